@@ -40,7 +40,8 @@ fn bench_watches(criterion: &mut Criterion) {
                 turn += 1;
                 let labels = json!({"metadata": {"labels": {"turn": turn.to_string()}}});
                 api.send("PATCH", &format!("{PODS_PATH}/pod-0"), &labels.to_string());
-                let told = open.iter_mut().map(|watch| api.poll_event_count(watch)).sum::<usize>();
+                let told =
+                    open.iter_mut().map(|watch| api.poll_and_count_events(watch)).sum::<usize>();
                 assert_eq!(told, usize::from(watchers));
             });
         });

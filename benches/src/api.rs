@@ -55,7 +55,7 @@ impl BenchApiServer {
     }
 
     /// Polls `watch` and returns the number of events received.
-    pub fn poll_event_count(&self, watch: &mut Watch) -> usize {
+    pub fn poll_and_count_events(&self, watch: &mut Watch) -> usize {
         watch.poll_events(&self.server, self.now).lines.len()
     }
 }

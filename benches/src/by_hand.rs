@@ -25,7 +25,7 @@ type SecondsPerScalingStep = [f64; TARGET_CLUSTER_SIZES.len()];
 
 /// Options of `report by-hand`.
 #[derive(Clone, Debug, Args)]
-pub struct ScriptComparisonOptions {
+pub struct OperatorVersusScriptOptions {
     /// The script that scales etcd with kubectl and etcdctl. The values of --context and --namespace are passed to it
     /// in $CONTEXT and $NAMESPACE.
     #[arg(long, default_value = "benches/by-hand/scale", value_name = "PATH")]
@@ -46,7 +46,9 @@ pub struct ScriptComparisonOptions {
 /// # Errors
 ///
 /// Fails if `rounds` is 0, the cluster is unreachable, or the operator or the script does not finish.
-pub fn compare_with_script(options: &ScriptComparisonOptions) -> Result<(), Box<dyn Error>> {
+pub fn compare_operator_with_scaling_script(
+    options: &OperatorVersusScriptOptions,
+) -> Result<(), Box<dyn Error>> {
     if options.rounds == 0 {
         return Err("--rounds must be at least 1".into());
     }
@@ -60,10 +62,10 @@ pub fn compare_with_script(options: &ScriptComparisonOptions) -> Result<(), Box<
     };
     let (mut operator, mut script) = (Vec::new(), Vec::new());
     for round in 1..=options.rounds {
-        let seconds = time_scaling_by_operator(&world, &scenario);
+        let seconds = measure_operator_scaling_times(&world, &scenario);
         operator
             .push(seconds.map_err(|error| format!("failed to scale with the operator: {error}"))?);
-        let (seconds, path) = (time_scaling_by_script(options), options.script.display());
+        let (seconds, path) = (measure_scaling_by_script(options), options.script.display());
         script.push(
             seconds.map_err(|error| format!("failed to scale with the script {path}: {error}"))?,
         );
@@ -91,7 +93,7 @@ fn scaling_scenario(version: EtcdVersion) -> Result<Scenario, String> {
     Ok(scenario)
 }
 
-fn time_scaling_by_operator(
+fn measure_operator_scaling_times(
     world: &PreparedWorld,
     scenario: &Scenario,
 ) -> Result<SecondsPerScalingStep, Box<dyn Error>> {
@@ -110,8 +112,8 @@ fn time_scaling_by_operator(
     }
 }
 
-fn time_scaling_by_script(
-    options: &ScriptComparisonOptions,
+fn measure_scaling_by_script(
+    options: &OperatorVersusScriptOptions,
 ) -> Result<SecondsPerScalingStep, Box<dyn Error>> {
     let mut command = Command::new(&options.script);
     command.args(TARGET_CLUSTER_SIZES.map(|size| size.to_string()));

@@ -5,7 +5,7 @@
 use crate::{
     api::BenchApiServer,
     fleet::{Fleet, FleetError},
-    idle::IdleOptions,
+    idle::IdleBenchmarkOptions,
 };
 use simulator::kubernetes::api::{Reply, Watch};
 use std::time::Duration;
@@ -27,14 +27,16 @@ pub mod fleet {
 
 pub mod growth {
     #[deprecated]
-    pub use crate::growth::{GrowthDimension as Curve, measure_in_subprocess as in_a_process};
+    pub use crate::growth::{
+        GrowthBenchmarkVariable as Curve, measure_in_subprocess as in_a_process,
+    };
 }
 
 pub mod idle {
     #[deprecated]
-    pub use crate::idle::IdleOptions as Idle;
+    pub use crate::idle::IdleBenchmarkOptions as Idle;
     #[deprecated]
-    pub use crate::idle::{IdleMeasurements as Took, run_idle_benchmark as idle};
+    pub use crate::idle::{IdleBenchmarkMeasurements as Took, run_idle_benchmark as idle};
 }
 
 pub mod members {
@@ -53,7 +55,9 @@ pub mod served {
     #[deprecated]
     pub use crate::served::BinaryPaths as Programs;
     #[deprecated]
-    pub use crate::served::{OperatorMeasurements as Took, run_real_time_idle_benchmark as served};
+    pub use crate::served::{
+        IdleOperatorMeasurements as Took, run_real_time_idle_benchmark as served,
+    };
 }
 
 impl BenchApiServer {
@@ -62,9 +66,9 @@ impl BenchApiServer {
         self.send(method, path, body)
     }
 
-    #[deprecated = "renamed to `poll_event_count`"]
+    #[deprecated = "renamed to `poll_and_count_events`"]
     pub fn told(&self, watch: &mut Watch) -> usize {
-        self.poll_event_count(watch)
+        self.poll_and_count_events(watch)
     }
 }
 
@@ -75,7 +79,7 @@ impl Fleet {
     }
 }
 
-impl IdleOptions {
+impl IdleBenchmarkOptions {
     #[deprecated = "renamed to `node_count`"]
     pub fn nodes(&self) -> usize {
         self.node_count()
@@ -84,12 +88,12 @@ impl IdleOptions {
 
 pub mod by_hand {
     #[deprecated]
-    pub use crate::by_hand::ScriptComparisonOptions as ByHand;
+    pub use crate::by_hand::OperatorVersusScriptOptions as ByHand;
     #[deprecated]
-    pub use crate::by_hand::compare_with_script as compare;
+    pub use crate::by_hand::compare_operator_with_scaling_script as compare;
 }
 
 pub mod root {
     #[deprecated]
-    pub use crate::healthy_cluster_planner_inputs as healthy_cluster;
+    pub use crate::planner_inputs_for_healthy_cluster as healthy_cluster;
 }

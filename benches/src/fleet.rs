@@ -21,7 +21,7 @@ use tokio::time::Instant;
 /// number would distort the results.
 const CLUSTERS_PER_NAMESPACE: usize = 20;
 /// How many clusters are created at the same time. The limit lets a control plane on one CPU core keep up.
-const MAX_CONCURRENT_LAUNCHES: usize = 50;
+const MAX_CONCURRENT_CLUSTER_CREATIONS: usize = 50;
 
 /// An error while creating or updating the clusters.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +67,7 @@ impl Fleet {
             namespaces.create(&PostParams::default(), &namespace).await?;
         }
         let launches = stream::iter(0..self.count).map(|number| self.launch_cluster(number));
-        let launches = launches.buffer_unordered(MAX_CONCURRENT_LAUNCHES);
+        let launches = launches.buffer_unordered(MAX_CONCURRENT_CLUSTER_CREATIONS);
         launches.try_for_each(|()| future::ready(Ok(()))).await
     }
 

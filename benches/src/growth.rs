@@ -8,11 +8,11 @@ use clap::ValueEnum;
 use serde_json::json;
 
 pub use crate::compat::growth::*;
-use crate::idle::{IdleMeasurements, IdleOptions};
+use crate::idle::{IdleBenchmarkMeasurements, IdleBenchmarkOptions};
 
 /// The quantity that the `growth` benchmark increases from one measurement to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum GrowthDimension {
+pub enum GrowthBenchmarkVariable {
     /// Vary the number of one-member clusters, each idle for ten minutes.
     Clusters,
     /// Vary the number of members of one cluster, which is idle for an hour.
@@ -21,7 +21,7 @@ pub enum GrowthDimension {
     Days,
 }
 
-impl GrowthDimension {
+impl GrowthBenchmarkVariable {
     const ALL: [Self; 3] = [Self::Clusters, Self::Members, Self::Days];
 
     fn name(self) -> &'static str {
@@ -32,15 +32,22 @@ impl GrowthDimension {
         }
     }
 
-    fn options_per_data_point(self) -> Vec<(f64, IdleOptions)> {
-        let base =
-            IdleOptions { clusters: 1, members: 3, minutes: 60, changes: 20, backups: false };
-        let by_clusters = |clusters: usize| {
-            (clusters as f64, IdleOptions { clusters, members: 1, minutes: 10, ..base })
+    fn options_per_data_point(self) -> Vec<(f64, IdleBenchmarkOptions)> {
+        let base = IdleBenchmarkOptions {
+            clusters: 1,
+            members: 3,
+            minutes: 60,
+            changes: 20,
+            backups: false,
         };
-        let by_members = |members: u32| (f64::from(members), IdleOptions { members, ..base });
-        let by_hours =
-            |hours: u64| (hours as f64 / 24.0, IdleOptions { minutes: hours * 60, ..base });
+        let by_clusters = |clusters: usize| {
+            (clusters as f64, IdleBenchmarkOptions { clusters, members: 1, minutes: 10, ..base })
+        };
+        let by_members =
+            |members: u32| (f64::from(members), IdleBenchmarkOptions { members, ..base });
+        let by_hours = |hours: u64| {
+            (hours as f64 / 24.0, IdleBenchmarkOptions { minutes: hours * 60, ..base })
+        };
         match self {
             Self::Clusters => [1, 10, 100, 1000].map(by_clusters).to_vec(),
             Self::Members => [1, 3, 5, 9].map(by_members).to_vec(),
@@ -55,16 +62,16 @@ impl GrowthDimension {
 /// # Errors
 ///
 /// Fails if a measurement fails or a file cannot be written.
-pub fn report(curves: &[GrowthDimension], output_dir: &Path) -> Result<(), Box<dyn Error>> {
+pub fn report(curves: &[GrowthBenchmarkVariable], output_dir: &Path) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(output_dir)
         .map_err(|error| format!("failed to create {}: {error}", output_dir.display()))?;
-    let chosen = GrowthDimension::ALL.into_iter();
+    let chosen = GrowthBenchmarkVariable::ALL.into_iter();
     for curve in chosen.filter(|curve| curves.is_empty() || curves.contains(curve)) {
         let mut points = Vec::new();
         println!("{}", table_header(curve));
         for (x, idle) in curve.options_per_data_point() {
             let measured = measure_in_subprocess(idle)?;
-            println!("{}", table_row(x, idle, &measured));
+            println!("{}", format_table_row(x, idle, &measured));
             points.push(json!({"idle": idle, "took": measured}));
             let file = output_dir.join(format!("{}.json", curve.name()));
             fs::write(file, serde_json::to_string_pretty(&points)?)?;
@@ -79,7 +86,9 @@ pub fn report(curves: &[GrowthDimension], output_dir: &Path) -> Result<(), Box<d
 /// # Errors
 ///
 /// Fails if the child process does not produce a result.
-pub fn measure_in_subprocess(idle: IdleOptions) -> Result<IdleMeasurements, Box<dyn Error>> {
+pub fn measure_in_subprocess(
+    idle: IdleBenchmarkOptions,
+) -> Result<IdleBenchmarkMeasurements, Box<dyn Error>> {
     let options = [
         ("--clusters", idle.clusters as u64),
         ("--members", u64::from(idle.members)),
@@ -96,7 +105,7 @@ pub fn measure_in_subprocess(idle: IdleOptions) -> Result<IdleMeasurements, Box<
     }
     let output = command.stderr(std::process::Stdio::inherit()).output()?;
     if !output.status.success() {
-        let (IdleOptions { clusters, members, .. }, status) = (idle, output.status);
+        let (IdleBenchmarkOptions { clusters, members, .. }, status) = (idle, output.status);
         return Err(format!(
             "failed to measure {clusters} clusters of {members} members: the benchmark process ended with \
              {status}"
@@ -106,7 +115,7 @@ pub fn measure_in_subprocess(idle: IdleOptions) -> Result<IdleMeasurements, Box<
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-fn table_header(curve: GrowthDimension) -> String {
+fn table_header(curve: GrowthBenchmarkVariable) -> String {
     format!(
         "{:>8} {:>10} {:>12} {:>12} {:>8} {:>12} {:>8} {:>16}",
         curve.name(),
@@ -120,7 +129,11 @@ fn table_header(curve: GrowthDimension) -> String {
     )
 }
 
-fn table_row(varied_value: f64, options: IdleOptions, measured: &IdleMeasurements) -> String {
+fn format_table_row(
+    varied_value: f64,
+    options: IdleBenchmarkOptions,
+    measured: &IdleBenchmarkMeasurements,
+) -> String {
     format!(
         "{varied_value:>8.3} {:>10.1} {:>12.2} {:>12.0} {:>8.0} {:>12.2} {:>8} {:>8.1} {:>8.1}",
         measured.launch_s,

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use chaos::world::CallCounts;
+use chaos::world::ApiAndEtcdCallCounts;
 use clap::Args;
 use scenarios::cli::output::progress::ProgressSpinner;
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ const EXTRA_IP_COUNT: usize = 16;
 
 /// The size and duration of an idle benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Args)]
-pub struct IdleOptions {
+pub struct IdleBenchmarkOptions {
     /// The number of clusters.
     #[arg(long, default_value_t = 1, value_parser = parse_cluster_count)]
     pub clusters: usize,
@@ -53,7 +53,7 @@ fn parse_cluster_count(text: &str) -> Result<usize, String> {
     (number > 0).then_some(number).ok_or_else(|| "--clusters must be at least 1".to_owned())
 }
 
-impl IdleOptions {
+impl IdleBenchmarkOptions {
     /// Returns the number of nodes needed for all members, at least 3.
     #[must_use]
     pub fn node_count(&self) -> usize {
@@ -76,7 +76,7 @@ impl IdleOptions {
 
 /// The measurements of an idle benchmark in the simulated world.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct IdleMeasurements {
+pub struct IdleBenchmarkMeasurements {
     /// Simulated seconds until all clusters were running.
     pub launch_s: f64,
     /// CPU seconds used until all clusters were running.
@@ -101,7 +101,7 @@ pub struct IdleMeasurements {
 ///
 /// Panics if the simulation or the clusters fail to start.
 #[must_use]
-pub fn run_idle_benchmark(idle: IdleOptions) -> IdleMeasurements {
+pub fn run_idle_benchmark(idle: IdleBenchmarkOptions) -> IdleBenchmarkMeasurements {
     let body = async |simulation: Simulation| {
         let options =
             WorldOptions { nodes: idle.node_count(), ..WorldOptions::new(simulation.seed) };
@@ -112,7 +112,7 @@ pub fn run_idle_benchmark(idle: IdleOptions) -> IdleMeasurements {
         let operator = operator.expect("an address for the operator");
         let user = world.net().add_host("user").expect("an address for a user");
         let counter = CallCounter::default();
-        let client = world.client_with_own_api_server(user, "user", &counter).await;
+        let client = world.start_extra_api_server_and_connect(user, "user", &counter).await;
         let client = client.expect("a port for a user");
         let fleet = Fleet::new(client, idle.clusters, idle.members).with_backups(idle.backups);
         measure_fleet(idle, &operator, &fleet).await
@@ -121,7 +121,11 @@ pub fn run_idle_benchmark(idle: IdleOptions) -> IdleMeasurements {
         .unwrap_or_else(|failed| panic!("failed to {failed}"))
 }
 
-async fn measure_fleet(idle: IdleOptions, operator: &Operator, fleet: &Fleet) -> IdleMeasurements {
+async fn measure_fleet(
+    idle: IdleBenchmarkOptions,
+    operator: &Operator,
+    fleet: &Fleet,
+) -> IdleBenchmarkMeasurements {
     let (start, core) = (Instant::now(), process_cpu_time());
     let mut progress = ProgressSpinner::on_stderr();
     progress.show(&format!("launching {} clusters", idle.clusters));
@@ -130,18 +134,20 @@ async fn measure_fleet(idle: IdleOptions, operator: &Operator, fleet: &Fleet) ->
     // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
-    let (before, idle_core) = (CallCounts::from(operator.call_counter()), process_cpu_time());
+    let (before, idle_core) =
+        (ApiAndEtcdCallCounts::from(operator.call_counter()), process_cpu_time());
     for minute in 0..idle.minutes {
         progress.show(&format!("idle for {minute} of {} minutes", idle.minutes));
         sleep(Duration::from_secs(60)).await;
     }
-    let (after, idled_core) = (CallCounts::from(operator.call_counter()), process_cpu_time());
+    let (after, idled_core) =
+        (ApiAndEtcdCallCounts::from(operator.call_counter()), process_cpu_time());
     let latencies = fleet.measure_edit_latencies(idle.changes).await;
     let mut latencies = latencies.unwrap_or_else(|failed| panic!("{failed}"));
     latencies.sort_unstable();
-    let sum = |calls: &CallCounts| calls.kubernetes.values().sum::<u64>();
-    let etcd = |calls: &CallCounts| calls.etcd.values().sum::<u64>();
-    IdleMeasurements {
+    let sum = |calls: &ApiAndEtcdCallCounts| calls.kubernetes.values().sum::<u64>();
+    let etcd = |calls: &ApiAndEtcdCallCounts| calls.etcd.values().sum::<u64>();
+    IdleBenchmarkMeasurements {
         launch_s: launched.as_secs_f64(),
         launch_core_s: (launched_core - core).as_secs_f64(),
         idle_core_s: (idled_core - idle_core).as_secs_f64(),

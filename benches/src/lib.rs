@@ -23,7 +23,7 @@ use operator::{
 
 /// Returns planner inputs for a healthy cluster with `voters` voting members and a desired size of `size`.
 #[must_use]
-pub fn healthy_cluster_planner_inputs(voters: u32, size: u32) -> (Desired, Observed) {
+pub fn planner_inputs_for_healthy_cluster(voters: u32, size: u32) -> (Desired, Observed) {
     let desired = desired_state(size);
     let mut observed = Observed {
         stateful_set: Some(StatefulSetView {

@@ -5,10 +5,10 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use benches::{
-    by_hand::{self, ScriptComparisonOptions},
-    growth::{self, GrowthDimension},
-    idle::{self, IdleOptions},
-    scale::{self, ScaleOptions},
+    by_hand::{self, OperatorVersusScriptOptions},
+    growth::{self, GrowthBenchmarkVariable},
+    idle::{self, IdleBenchmarkOptions},
+    scale::{self, ScaleBenchmarkOptions},
     served::{self, BinaryPaths},
     targets,
 };
@@ -39,24 +39,24 @@ enum Command {
     Growth {
         /// The curve to measure (default: all).
         #[arg(long, value_enum)]
-        only: Vec<GrowthDimension>,
+        only: Vec<GrowthBenchmarkVariable>,
         /// The directory for the JSON results.
         #[arg(long, default_value = "growth", value_name = "FOLDER")]
         out: PathBuf,
     },
     /// Measure idle clusters in a simulation and print JSON. `growth` runs this once for each data point.
-    Idle(IdleOptions),
+    Idle(IdleBenchmarkOptions),
     /// Compare how fast the operator and a kubectl/etcdctl script scale etcd, on the kubeconfig's cluster.
-    ByHand(ScriptComparisonOptions),
+    ByHand(OperatorVersusScriptOptions),
     /// Measure an operator process with idle clusters, against `simulator serve` in real time. Prints JSON.
     Served {
         #[command(flatten)]
-        idle: IdleOptions,
+        idle: IdleBenchmarkOptions,
         #[command(flatten)]
         programs: BinaryPaths,
     },
     /// Measure an operator process with thousands of TLS clusters: first idle, then with 10% of them unresponsive.
-    Scale(ScaleOptions),
+    Scale(ScaleBenchmarkOptions),
 }
 
 fn main() -> ExitCode {
@@ -69,7 +69,7 @@ fn main() -> ExitCode {
         Command::Targets { json } => targets::report(json.as_deref()),
         Command::Growth { only, out } => growth::report(&only, &out),
         Command::Idle(idle) => print_json(&idle::run_idle_benchmark(idle)),
-        Command::ByHand(options) => by_hand::compare_with_script(&options),
+        Command::ByHand(options) => by_hand::compare_operator_with_scaling_script(&options),
         Command::Served { idle, programs } => {
             served::run_real_time_idle_benchmark(&programs, idle).and_then(|took| print_json(&took))
         }
@@ -106,7 +106,10 @@ mod tests {
                     --kubeconfig config --context kind --namespace test --keep \
                     --operator in-process --image etcd --commands commands.yaml --reach forward";
         let cli = Cli::try_parse_from(line.split_whitespace()).unwrap();
-        assert!(matches!(cli.command, Command::ByHand(ScriptComparisonOptions { rounds: 2, .. })));
+        assert!(matches!(
+            cli.command,
+            Command::ByHand(OperatorVersusScriptOptions { rounds: 2, .. })
+        ));
     }
 
     #[test]

@@ -27,7 +27,7 @@ use tokio::{
 };
 
 pub use crate::compat::served::*;
-use crate::{cost::memory_mib, fleet::Fleet, idle::IdleOptions};
+use crate::{cost::memory_mib, fleet::Fleet, idle::IdleBenchmarkOptions};
 
 /// The binaries to measure.
 #[derive(Clone, Debug, Args)]
@@ -42,7 +42,7 @@ pub struct BinaryPaths {
 
 /// The measurements of an operator process with idle clusters.
 #[derive(Clone, Debug, Serialize)]
-pub struct OperatorMeasurements {
+pub struct IdleOperatorMeasurements {
     /// Seconds until all clusters were running.
     pub launch_s: f64,
     /// The operator's resident memory at the end of the idle period, in MiB.
@@ -74,16 +74,16 @@ impl Drop for KillOnDrop {
 /// Fails if a process does not start or an API request fails.
 pub fn run_real_time_idle_benchmark(
     programs: &BinaryPaths,
-    idle: IdleOptions,
-) -> Result<OperatorMeasurements, Box<dyn Error>> {
+    idle: IdleBenchmarkOptions,
+) -> Result<IdleOperatorMeasurements, Box<dyn Error>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(measure_operator(programs, idle))
 }
 
 async fn measure_operator(
     programs: &BinaryPaths,
-    idle: IdleOptions,
-) -> Result<OperatorMeasurements, Box<dyn Error>> {
+    idle: IdleBenchmarkOptions,
+) -> Result<IdleOperatorMeasurements, Box<dyn Error>> {
     let folder = tempfile::tempdir()?;
     let kubeconfig = folder.path().join("kubeconfig");
     let _world = start_simulator(&programs.simulator, &kubeconfig, idle).await?;
@@ -114,7 +114,7 @@ async fn measure_operator(
     let mut latencies = fleet.measure_edit_latencies(idle.changes).await?;
     latencies.sort_unstable();
     let minutes = idle.minutes as f64;
-    Ok(OperatorMeasurements {
+    Ok(IdleOperatorMeasurements {
         launch_s,
         operator_mib,
         operator_peak_mib: memory_mib(&process, "VmHWM:").unwrap_or(f64::NAN),
@@ -127,7 +127,7 @@ async fn measure_operator(
 async fn start_simulator(
     simulator: &Path,
     kubeconfig: &Path,
-    idle: IdleOptions,
+    idle: IdleBenchmarkOptions,
 ) -> io::Result<KillOnDrop> {
     let world = Command::new(simulator)
         .args(["serve", "--listen", "127.0.0.1:0", "--nodes"])

@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::{
     cost::measure_cpu_time,
     growth::{measure_in_subprocess, quantile},
-    idle::IdleOptions,
+    idle::IdleBenchmarkOptions,
 };
 
 const FUZZ_RUN_COUNT: usize = 60;
@@ -73,7 +73,8 @@ pub fn report(json_path: Option<&Path>) -> Result<(), Box<dyn Error>> {
 }
 
 fn measure_idle_simulation_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
-    let hour = IdleOptions { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
+    let hour =
+        IdleBenchmarkOptions { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
     let took = measure_in_subprocess(hour)?;
     let what = "simulated seconds per CPU second (idle 3-member cluster)";
     Ok(vec![PerformanceTargetResult::at_least(what, 10_000.0, 3600.0 / took.idle_core_s)])
@@ -82,10 +83,11 @@ fn measure_idle_simulation_speed() -> Result<Vec<PerformanceTargetResult>, Box<d
 fn measure_fuzz_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
     let kinds = Fault::one_of_each_kind();
     let all = (1..).map(|seed| (seed, generate::scenario(seed, &kinds)));
-    let (_, core) = run_scenarios(all.clone().take(FUZZ_RUN_COUNT));
+    let (_, core) = measure_simulated_and_cpu_time(all.clone().take(FUZZ_RUN_COUNT));
     let runs = FUZZ_RUN_COUNT as f64 * 60.0 / core.as_secs_f64();
     let of_five = all.filter(|(_, scenario)| scenario.cluster.size == 5);
-    let (simulated_five, core_five) = run_scenarios(of_five.take(FUZZ_RUN_COUNT / 3));
+    let (simulated_five, core_five) =
+        measure_simulated_and_cpu_time(of_five.take(FUZZ_RUN_COUNT / 3));
     let speed = simulated_five.as_secs_f64() / core_five.as_secs_f64();
     let what = "simulated seconds per CPU second (5 members, under faults)";
     Ok(vec![
@@ -95,7 +97,9 @@ fn measure_fuzz_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> 
 }
 
 /// Runs the scenarios and returns the total simulated time and CPU time.
-fn run_scenarios(seeded_scenarios: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
+fn measure_simulated_and_cpu_time(
+    seeded_scenarios: impl Iterator<Item = (u64, Scenario)>,
+) -> (Duration, Duration) {
     let (mut simulated, mut core) = (Duration::ZERO, Duration::ZERO);
     for (seed, scenario) in seeded_scenarios {
         let (ended, took) = measure_cpu_time(|| run_fuzz_scenario(&scenario, seed));
@@ -120,8 +124,13 @@ fn measure_model_checker() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error
 }
 
 fn measure_idle_fleet() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
-    let fleet =
-        IdleOptions { clusters: 1000, members: 1, minutes: 10, changes: 100, backups: true };
+    let fleet = IdleBenchmarkOptions {
+        clusters: 1000,
+        members: 1,
+        minutes: 10,
+        changes: 100,
+        backups: true,
+    };
     let took = measure_in_subprocess(fleet)?;
     let writes = took.writes as f64 / 10.0;
     println!(

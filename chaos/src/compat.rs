@@ -4,8 +4,8 @@
 
 use crate::{
     Observation, Span, Violation,
-    adapter::{Adapter, AdapterError, EvaluationSummary, Expression, Template},
-    destructive_call::{DataPlacement, DestructiveCall},
+    adapter::{Adapter, AdapterError, Expression, ExpressionEvaluationSummary, Template},
+    destructive_call::{ClusterDataPlacement, DestructiveCall},
     faults::{Fault, FaultDefinition, FaultInjector},
     history::HistorySummary,
     invariants::{
@@ -16,9 +16,10 @@ use crate::{
     observation::{Condition, ForbiddenBehavior, MemberList, ObservedCluster},
     recorder::CallRecorder,
     targeting::{AwaitedClusterState, ClusterStateAtFault, FaultTarget, FaultVictim, OperatorCall},
-    traffic::{Connection, Connector, ReceivedWrites, Traffic, Watcher},
+    traffic::{Connection, Connector, Traffic, Watcher, WritesReceivedByWatcher},
     world::{
-        ActiveFault, CallCounts, OperatorInterceptor, SimPods, WorldOperationError, WorldResult,
+        ActiveFault, ApiAndEtcdCallCounts, OperatorInterceptor, SimPods, WorldOperationError,
+        WorldResult,
     },
 };
 use etcd_client::Client;
@@ -28,7 +29,7 @@ use simulator::{
     net::SimNet,
     runtime::SimRuntime,
     trace::Trace,
-    world::{InterceptDecision, Interceptor, OutgoingCall, SimWorld, World},
+    world::{InterceptDecision, OutgoingCall, OutgoingCallInterceptor, SimWorld, World},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,8 +42,9 @@ pub mod root {
     #[deprecated]
     pub mod deed {
         pub use crate::destructive_call::{
-            CallEffect as Act, DataPlacement as Holdings, DestructiveCall as Deed,
-            MemberData as Data, VolumeState as Volume,
+            ClusterDataPlacement as Holdings, DestructiveCall as Deed,
+            DestructiveCallEffect as Act, MemberDataDirState as Data,
+            VolumeWithMemberData as Volume,
         };
     }
     #[deprecated]
@@ -85,8 +87,8 @@ pub mod root {
 pub mod destructive_call {
     #[deprecated]
     pub use crate::destructive_call::{
-        CallEffect as Act, ChangeRestriction as Wish, DataPlacement as Holdings,
-        MemberData as Data, VolumeState as Volume,
+        ClusterChangeRestriction as Wish, ClusterDataPlacement as Holdings,
+        DestructiveCallEffect as Act, MemberDataDirState as Data, VolumeWithMemberData as Volume,
     };
 }
 
@@ -100,12 +102,16 @@ pub mod history {
 
 pub mod history_read_back {
     #[deprecated]
-    pub use crate::history::read_back::{ReadBackError as Unreadable, ReadBackReport as ReadBack};
+    pub use crate::history::read_back::{
+        ReadBackError as Unreadable, WriteReadBackReport as ReadBack,
+    };
 }
 
 pub mod invariants {
     #[deprecated]
-    pub use crate::invariants::{InvariantMonitor as Watch, invariant_citation as source};
+    pub use crate::invariants::{
+        InvariantMonitor as Watch, source_document_of_invariant as source,
+    };
     #[deprecated]
     pub mod available_is_true {
         pub use crate::invariants::available_is_accurate::{
@@ -128,7 +134,7 @@ pub mod invariants {
     }
     #[deprecated]
     pub mod newest_is_kept {
-        pub use crate::invariants::unique_data_is_kept::UniqueDataIsKept as NewestIsKept;
+        pub use crate::invariants::unique_data_is_kept::LastCopyOfDataIsKept as NewestIsKept;
     }
     #[deprecated]
     pub mod one_change {
@@ -161,7 +167,8 @@ pub mod invariants {
 pub mod invariants_no_write_storm {
     #[deprecated]
     pub use crate::invariants::no_write_storm::{
-        MAX_WRITES_PER_WINDOW as MOST, WRITE_RATE_WINDOW as WITHIN, WriteRateTracker as Lately,
+        MAX_WRITES_TO_OBJECT_PER_WINDOW as MOST, WRITE_RATE_WINDOW as WITHIN,
+        WriteRateTracker as Lately,
     };
 }
 
@@ -175,8 +182,8 @@ pub mod observation {
     pub use crate::observation::ForbiddenBehavior as ForbiddenAct;
     #[deprecated]
     pub use crate::observation::{
-        BackupContent as Content, ForbiddenBehavior as Misdeed, ListedMember as Listed,
-        MemberList as List, MemberStatus as Member, ObservedBackup as Backup,
+        ForbiddenBehavior as Misdeed, ListedMember as Listed, MemberList as List,
+        MemberStatus as Member, ObservedBackup as Backup, ObservedBackupMetadata as Content,
         ObservedCluster as Resource, ObservedPod as Pod,
     };
 }
@@ -184,8 +191,8 @@ pub mod observation {
 pub mod traffic {
     #[deprecated]
     pub use crate::traffic::{
-        Connector as Door, RETRY_DELAY as PAUSE_AFTER_FAILURE, ReceivedWrites as Heard,
-        TrafficRates as Rates, key_prefix as keys_begin_with,
+        Connector as Door, RETRY_DELAY as PAUSE_AFTER_FAILURE, TrafficRates as Rates,
+        WritesReceivedByWatcher as Heard, key_prefix as keys_begin_with,
     };
 }
 
@@ -223,7 +230,7 @@ impl BugDetectionResult {
     }
 }
 
-impl CallCounts {
+impl ApiAndEtcdCallCounts {
     #[deprecated = "renamed to `writes_by_kind`"]
     pub fn changes(&self) -> BTreeMap<String, u64> {
         self.writes_by_kind()
@@ -232,7 +239,11 @@ impl CallCounts {
 
 impl CallRecorder {
     #[deprecated = "renamed to `new`"]
-    pub fn on(wire: Arc<dyn Interceptor>, world: World, pods: Option<SimRuntime>) -> Self {
+    pub fn on(
+        wire: Arc<dyn OutgoingCallInterceptor>,
+        world: World,
+        pods: Option<SimRuntime>,
+    ) -> Self {
         Self::new(wire, world, pods)
     }
 
@@ -241,9 +252,9 @@ impl CallRecorder {
         self.take_recorded_calls()
     }
 
-    #[deprecated = "renamed to `with_adapter`"]
+    #[deprecated = "renamed to `with_operator_adapter`"]
     pub fn through(self, adapter: Option<Arc<Adapter>>) -> Self {
-        self.with_adapter(adapter)
+        self.with_operator_adapter(adapter)
     }
 }
 
@@ -270,7 +281,7 @@ impl Connection {
     }
 }
 
-impl DataPlacement {
+impl ClusterDataPlacement {
     #[deprecated = "renamed to `voters_with_data`"]
     pub fn holders(&self) -> BTreeSet<u64> {
         self.voters_with_data()
@@ -289,7 +300,7 @@ impl Expression {
     }
 
     #[deprecated = "renamed to `evaluation_summary`"]
-    pub fn reading(&self) -> EvaluationSummary {
+    pub fn reading(&self) -> ExpressionEvaluationSummary {
         self.evaluation_summary()
     }
 
@@ -305,9 +316,9 @@ impl Expression {
 }
 
 impl Fault {
-    #[deprecated = "renamed to `trigger_call`"]
+    #[deprecated = "renamed to `triggering_call_number_and_kind`"]
     pub fn call(&self) -> Option<(u32, OperatorCall)> {
-        self.trigger_call()
+        self.triggering_call_number_and_kind()
     }
 
     #[deprecated = "renamed to `impairs_operator`"]
@@ -342,9 +353,10 @@ impl Fault {
 }
 
 impl ClusterStateAtFault {
-    #[deprecated = "use `scenarios::fuzz::situations::coverage_targets`"]
+    #[deprecated = "use `scenarios::fuzz::situations::fault_combinations_to_cover`"]
     pub fn can_meet(self, fault: &Fault) -> bool {
-        (fault.target().is_none() || self != Self::NoCluster) && fault.trigger_call().is_none()
+        (fault.target().is_none() || self != Self::NoCluster)
+            && fault.triggering_call_number_and_kind().is_none()
     }
 
     #[deprecated = "renamed to `from_observation`"]
@@ -402,9 +414,9 @@ impl FaultTarget {
 }
 
 impl FaultVictim {
-    #[deprecated = "renamed to `with_current_pods`"]
+    #[deprecated = "renamed to `with_refreshed_pod_details`"]
     pub fn successor(&self, look: &Observation) -> Option<Self> {
-        self.with_current_pods(look)
+        self.with_refreshed_pod_details(look)
     }
 }
 
@@ -428,19 +440,19 @@ impl InvariantMonitor {
 }
 
 impl Observation {
-    #[deprecated = "renamed to `was_replaced_by_restore`"]
+    #[deprecated = "renamed to `was_member_replaced_by_restore`"]
     pub fn made_room(&self, deed: &DestructiveCall, member: u64) -> bool {
-        self.was_replaced_by_restore(deed, member)
+        self.was_member_replaced_by_restore(deed, member)
     }
 
-    #[deprecated = "renamed to `check_members_agree`"]
+    #[deprecated = "renamed to `check_voters_healthy_and_agreeing`"]
     pub fn members_agree(&self, count: u32) -> Result<(), String> {
-        self.check_members_agree(count)
+        self.check_voters_healthy_and_agreeing(count)
     }
 
-    #[deprecated = "renamed to `newest_member_list`"]
+    #[deprecated = "renamed to `newest_applied_index_and_member_list`"]
     pub fn newest_list(&self) -> Option<(u64, &MemberList)> {
-        self.newest_member_list()
+        self.newest_applied_index_and_member_list()
     }
 
     #[deprecated = "renamed to `check_converged`"]
@@ -476,9 +488,9 @@ impl OperatorInterceptor {
         self.remove_fault_rule(number)
     }
 
-    #[deprecated = "renamed to `redirect_cache_reads`"]
+    #[deprecated = "renamed to `redirect_watches_and_paged_lists`"]
     pub fn read_from(&self, server: Option<String>) {
-        self.redirect_cache_reads(server)
+        self.redirect_watches_and_paged_lists(server)
     }
 
     #[deprecated = "renamed to `set_watches_paused`"]
@@ -486,9 +498,9 @@ impl OperatorInterceptor {
         self.set_watches_paused(silent)
     }
 
-    #[deprecated = "renamed to `coverage_counts`"]
+    #[deprecated = "renamed to `fuzz_coverage_counts`"]
     pub fn situations(&self) -> BTreeMap<String, u64> {
-        self.coverage_counts()
+        self.fuzz_coverage_counts()
     }
 }
 
@@ -501,15 +513,15 @@ impl PlantedBug {
 
 impl PlantedBugInterceptor {
     #[deprecated = "renamed to `new`"]
-    pub fn on(wire: Arc<dyn Interceptor>, plant: &'static PlantedBug) -> Self {
+    pub fn on(wire: Arc<dyn OutgoingCallInterceptor>, plant: &'static PlantedBug) -> Self {
         Self::new(wire, plant)
     }
 }
 
 impl ReadyCountIsAccurate {
-    #[deprecated = "renamed to `longest_overcount_time`"]
+    #[deprecated = "renamed to `longest_ready_overcount_duration`"]
     pub fn longest(&self) -> Duration {
-        self.longest_overcount_time()
+        self.longest_ready_overcount_duration()
     }
 }
 
@@ -542,32 +554,32 @@ impl AwaitedClusterState {
 }
 
 impl Violation {
-    #[deprecated = "renamed to `describe_invariant`"]
+    #[deprecated = "renamed to `describe_violated_invariant`"]
     pub fn rule(&self) -> String {
-        self.describe_invariant()
+        self.describe_violated_invariant()
     }
 }
 
 impl Watcher {
     #[deprecated = "renamed to `received_writes`"]
-    pub fn heard(&self) -> MutexGuard<'_, ReceivedWrites> {
+    pub fn heard(&self) -> MutexGuard<'_, WritesReceivedByWatcher> {
         self.received_writes()
     }
 }
 
 impl WriteRateTracker {
-    #[deprecated = "renamed to `record_write`"]
+    #[deprecated = "renamed to `record_write_and_detect_storm`"]
     pub fn written(&mut self, object: &str, at: Duration) -> Option<ForbiddenBehavior> {
-        self.record_write(object, at)
+        self.record_write_and_detect_storm(object, at)
     }
 }
 
-impl crate::destructive_call::DataPlacement {
+impl crate::destructive_call::ClusterDataPlacement {
     #[deprecated = "renamed to `member_data_on_pvcs`"]
     pub fn data_on<'a>(
         &'a self,
         claims: &'a std::collections::BTreeSet<String>,
-    ) -> impl Iterator<Item = (&'a str, &'a crate::destructive_call::MemberData)> {
+    ) -> impl Iterator<Item = (&'a str, &'a crate::destructive_call::MemberDataDirState)> {
         self.member_data_on_pvcs(claims)
     }
 }
@@ -598,9 +610,9 @@ impl crate::faults::Fault {
         self.kind_name()
     }
 
-    #[deprecated = "renamed to `traffic_factor`"]
+    #[deprecated = "renamed to `client_traffic_multiplier`"]
     pub fn factor(&self) -> Option<u32> {
-        self.traffic_factor()
+        self.client_traffic_multiplier()
     }
 }
 
@@ -636,13 +648,13 @@ impl crate::world::OperatorInterceptor {
 }
 
 impl crate::targeting::victim::FaultTarget {
-    #[deprecated = "renamed to `find_victim_pair`"]
+    #[deprecated = "renamed to `find_victim_with_peer`"]
     pub fn find_link(
         self,
         other: Self,
         observed: &crate::Observation,
     ) -> Option<crate::targeting::victim::FaultVictim> {
-        self.find_victim_pair(other, observed)
+        self.find_victim_with_peer(other, observed)
     }
 
     #[deprecated = "renamed to `selects_multiple_members`"]
@@ -658,7 +670,7 @@ impl crate::world::SimPods {
     }
 }
 
-impl crate::world::CallCounts {
+impl crate::world::ApiAndEtcdCallCounts {
     #[deprecated = "renamed to `increase_since`"]
     pub fn since(&self, earlier: &Self) -> Self {
         self.increase_since(earlier)
@@ -705,7 +717,7 @@ pub mod invariants_no_empty_successor {
 
 pub mod invariants_copies_are_kept {
     #[deprecated]
-    pub use crate::invariants::copies_are_kept::DataCopiesAreKept as CopiesAreKept;
+    pub use crate::invariants::copies_are_kept::KeepsEnoughDataCopies as CopiesAreKept;
 }
 
 pub mod text {

@@ -14,14 +14,14 @@ pub struct DestructiveCall {
     pub at: Duration,
     /// The call as it appears in violation messages: `DELETE pods demo-1`.
     pub call: String,
-    pub act: CallEffect,
+    pub act: DestructiveCallEffect,
     /// The members and volumes that held the cluster's data just before the call. Left empty if the call was recorded
     /// only for ignoring a pause, skipping maintenance approval, or changing an object that no EtcdCluster owns.
-    pub before: DataPlacement,
+    pub before: ClusterDataPlacement,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CallEffect {
+pub enum DestructiveCallEffect {
     RemovesMember(u64),
     /// Deletes the volumes of these PVCs, either immediately or when the pods that use them are gone.
     DropsVolumes(BTreeSet<String>),
@@ -30,12 +30,12 @@ pub enum CallEffect {
     /// Writes or deletes the named Kubernetes object, which no EtcdCluster owns.
     TouchesStranger(String),
     /// Destroys no data, but changes a cluster that is paused or is waiting for maintenance approval.
-    Disturbs(ChangeRestriction),
+    Disturbs(ClusterChangeRestriction),
 }
 
 /// A user's restriction on changes to a running cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChangeRestriction {
+pub enum ClusterChangeRestriction {
     /// The cluster is paused: the operator must not change its members.
     Paused,
     /// `spec.maintenance` is set but has no windows, so the operator must wait for the user's approval before it
@@ -45,19 +45,19 @@ pub enum ChangeRestriction {
 
 /// The members and volumes that hold a cluster's data at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DataPlacement {
+pub struct ClusterDataPlacement {
     /// The desired cluster size; `None` if the user has deleted the cluster.
     pub wanted: Option<u32>,
     /// IDs of the voters; `None` if no member reports the membership.
     pub voters: Option<BTreeSet<u64>>,
     pub learners: BTreeSet<u64>,
     /// Every volume that the cluster's pods use or have used.
-    pub volumes: Vec<VolumeState>,
+    pub volumes: Vec<VolumeWithMemberData>,
 }
 
 /// A volume and the member data on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct VolumeState {
+pub struct VolumeWithMemberData {
     /// The name of the PVC.
     pub claim: String,
     /// Whether a member can still start on the volume. True if the PVC exists and a node can mount the volume.
@@ -65,12 +65,12 @@ pub struct VolumeState {
     /// Whether the PVC has been deleted. If so, the volume is lost as soon as the pod that uses it is gone.
     pub going: bool,
     /// The data directories on the volume from which a member could start.
-    pub data: Vec<MemberData>,
+    pub data: Vec<MemberDataDirState>,
 }
 
 /// One member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemberData {
+pub struct MemberDataDirState {
     pub member: u64,
     /// The index of the last Raft entry that the member knows to be committed.
     pub committed: u64,
@@ -78,7 +78,7 @@ pub struct MemberData {
     pub also_on: BTreeSet<String>,
 }
 
-impl DataPlacement {
+impl ClusterDataPlacement {
     /// Returns the IDs of the voters that still have data on a usable volume, including voters that are down. If the
     /// membership is unknown, every member counts as a voter.
     #[must_use]
@@ -93,7 +93,7 @@ impl DataPlacement {
     pub fn member_data_on_pvcs<'a>(
         &'a self,
         claims: &'a BTreeSet<String>,
-    ) -> impl Iterator<Item = (&'a str, &'a MemberData)> {
+    ) -> impl Iterator<Item = (&'a str, &'a MemberDataDirState)> {
         let volumes = self.volumes.iter().filter(|it| claims.contains(&it.claim));
         volumes.flat_map(|volume| volume.data.iter().map(|data| (volume.claim.as_str(), data)))
     }
@@ -106,19 +106,23 @@ pub(crate) mod example {
     use super::*;
     use crate::Observation;
 
-    /// Builds a test [`DataPlacement`] with voter IDs 1 to `voters`. The members in `holders` have identical data.
-    pub(crate) fn data_placement(wanted: u32, voters: u64, holders: &[u64]) -> DataPlacement {
+    /// Builds a test [`ClusterDataPlacement`] with voter IDs 1 to `voters`. The members in `holders` have identical data.
+    pub(crate) fn data_placement(
+        wanted: u32,
+        voters: u64,
+        holders: &[u64],
+    ) -> ClusterDataPlacement {
         let claims = |but: u64| {
             let peers = holders.iter().filter(move |id| **id != but);
             peers.map(|id| format!("data-{id}")).collect()
         };
-        let volumes = holders.iter().map(|id| VolumeState {
+        let volumes = holders.iter().map(|id| VolumeWithMemberData {
             claim: format!("data-{id}"),
             in_reach: true,
             going: false,
-            data: vec![MemberData { member: *id, committed: 10, also_on: claims(*id) }],
+            data: vec![MemberDataDirState { member: *id, committed: 10, also_on: claims(*id) }],
         });
-        DataPlacement {
+        ClusterDataPlacement {
             wanted: Some(wanted),
             voters: Some((1..=voters).collect()),
             learners: BTreeSet::new(),
@@ -126,7 +130,10 @@ pub(crate) mod example {
         }
     }
 
-    pub(crate) fn observation_with_call(act: CallEffect, before: DataPlacement) -> Observation {
+    pub(crate) fn observation_with_call(
+        act: DestructiveCallEffect,
+        before: ClusterDataPlacement,
+    ) -> Observation {
         let call =
             DestructiveCall { at: Duration::from_secs(1), call: "CALL".to_owned(), act, before };
         Observation { destructive_calls: vec![call], ..Observation::default() }

@@ -77,11 +77,11 @@ pub struct ObservedBackup {
     /// Whether the operator has bound the backup to an etcd cluster in `status.clusterID`.
     pub has_cluster_id: bool,
     /// The backup's contents, once its status says that it is complete.
-    pub content: Option<BackupContent>,
+    pub content: Option<ObservedBackupMetadata>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct BackupContent {
+pub struct ObservedBackupMetadata {
     /// The EtcdCluster that was backed up, as `NAMESPACE/NAME/UID`.
     pub cluster: String,
     /// The backup contains every write up to this etcd revision.
@@ -256,8 +256,9 @@ impl Observation {
     /// Whether an in-place restore had already replaced `member` when `call` was sent. This is assumed if the user has
     /// requested a restore and `member` was not a voter at the time of the call.
     #[must_use]
-    pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
-        let listed = || self.newest_member_list().map(|(_, list)| list.voter_ids());
+    pub fn was_member_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
+        let listed =
+            || self.newest_applied_index_and_member_list().map(|(_, list)| list.voter_ids());
         // Prefer the voters at the time of the call, and fall back to the current ones.
         let voters = call.before.voters.clone().or_else(listed);
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
@@ -267,8 +268,8 @@ impl Observation {
     pub fn track_removed_voters(&mut self, previous: &Self) {
         let mut removed = previous.removed_voters.clone();
         let known = previous.last_member_list.as_ref().map(|(applied, list)| (*applied, list));
-        let mut known = known.or_else(|| previous.newest_member_list());
-        if let Some((applied, list)) = self.newest_member_list() {
+        let mut known = known.or_else(|| previous.newest_applied_index_and_member_list());
+        if let Some((applied, list)) = self.newest_applied_index_and_member_list() {
             // A lagging member's list may lack a voter that was added later.
             let earlier = known.filter(|(index, _)| *index <= applied);
             removed.extend(earlier.iter().flat_map(|(_, list)| list.voter_ids()));
@@ -284,7 +285,7 @@ impl Observation {
 
     /// Returns the applied index and member list of the most up-to-date member that reported a list.
     #[must_use]
-    pub fn newest_member_list(&self) -> Option<(u64, &MemberList)> {
+    pub fn newest_applied_index_and_member_list(&self) -> Option<(u64, &MemberList)> {
         let lists = self.member_statuses().filter_map(|it| Some((it.applied, it.list.as_ref()?)));
         lists.max_by_key(|(applied, _)| *applied)
     }

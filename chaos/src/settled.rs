@@ -16,7 +16,7 @@ impl Observation {
     /// Describes the first unmet requirement.
     pub fn check_converged(&self, voter_count: u32) -> Result<(), String> {
         let resource = self.resource.as_ref().ok_or("there is no EtcdCluster")?;
-        self.check_members_agree(voter_count)?;
+        self.check_voters_healthy_and_agreeing(voter_count)?;
         let mut members = self.pods.iter().filter_map(|pod| pod.member.as_ref());
         if let Some(other) = members.find(|it| it.version != resource.version) {
             let (actual, desired) = (&other.version, &resource.version);
@@ -79,7 +79,7 @@ impl Observation {
     ///
     /// # Errors
     /// Describes the first unmet requirement.
-    pub fn check_members_agree(&self, voter_count: u32) -> Result<(), String> {
+    pub fn check_voters_healthy_and_agreeing(&self, voter_count: u32) -> Result<(), String> {
         if self.pods.len() != voter_count as usize {
             return Err(format!("there are {} pods instead of {voter_count}", self.pods.len()));
         }

@@ -25,7 +25,7 @@ const UNIT_ALIASES: [(&str, &[&str]); 5] = [
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 /// The day unit in milliseconds. It is accepted when parsing, but a day is printed as `24h`.
-const DAY_UNIT: (&str, u64) = ("d", 24 * 3_600_000);
+const DAY_SUFFIX_AND_MILLIS: (&str, u64) = ("d", 24 * 3_600_000);
 
 impl Span {
     pub const SECOND: Self = Self { millis: 1_000 };
@@ -57,7 +57,7 @@ impl FromStr for Span {
         let typed = text.trim().to_ascii_lowercase();
         let (mut left, mut millis) = (typed.as_str(), Some(0_u64));
         while !left.is_empty() {
-            let (part, rest) = parse_first_component(left);
+            let (part, rest) = parse_leading_number_and_unit(left);
             millis = millis.zip(part).and_then(|(sum, part)| sum.checked_add(part));
             left = rest;
         }
@@ -68,7 +68,7 @@ impl FromStr for Span {
 }
 
 /// Parses the leading number and unit, such as `1m` in `1m30s`. Returns the milliseconds and the remaining text.
-fn parse_first_component(text: &str) -> (Option<u64>, &str) {
+fn parse_leading_number_and_unit(text: &str) -> (Option<u64>, &str) {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, rest) = text.split_at(digits);
     let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
@@ -76,7 +76,7 @@ fn parse_first_component(text: &str) -> (Option<u64>, &str) {
     let unit = unit.trim();
     let alias = UNIT_ALIASES.iter().find(|(_, aliases)| aliases.contains(&unit));
     let unit = alias.map_or(unit, |(unit, _)| unit);
-    let known = UNITS.into_iter().chain([DAY_UNIT]).find(|(name, _)| *name == unit);
+    let known = UNITS.into_iter().chain([DAY_SUFFIX_AND_MILLIS]).find(|(name, _)| *name == unit);
     (known.and_then(|(_, millis)| decimal_to_millis(number, millis)), rest)
 }
 

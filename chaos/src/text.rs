@@ -7,7 +7,7 @@ pub use crate::compat::text::*;
 use std::{fs, io, path::Path};
 
 #[derive(Debug, thiserror::Error)]
-pub enum ReadTextError {
+pub enum TextFileReadError {
     #[error(transparent)]
     Unreadable(#[from] io::Error),
     /// The file is neither UTF-8 nor UTF-16. `line` is the first line with invalid bytes, counted from 1.
@@ -16,19 +16,19 @@ pub enum ReadTextError {
 }
 
 /// Reads and decodes a text file.
-pub fn read_file(path: &Path) -> Result<String, ReadTextError> {
+pub fn read_file(path: &Path) -> Result<String, TextFileReadError> {
     decode_text(&fs::read(path)?)
 }
 
 /// Decodes UTF-8 or UTF-16 bytes and normalizes line endings to `\n`.
 ///
 /// # Errors
-/// Returns [`ReadTextError::Encoding`] for any other encoding.
-pub fn decode_text(bytes: &[u8]) -> Result<String, ReadTextError> {
+/// Returns [`TextFileReadError::Encoding`] for any other encoding.
+pub fn decode_text(bytes: &[u8]) -> Result<String, TextFileReadError> {
     Ok(decode_unicode(bytes)?.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
-fn decode_unicode(bytes: &[u8]) -> Result<String, ReadTextError> {
+fn decode_unicode(bytes: &[u8]) -> Result<String, TextFileReadError> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = bytes.as_chunks().0.iter().copied().map(unit);
         String::from_utf16_lossy(&units.collect::<Vec<u16>>())
@@ -44,11 +44,11 @@ fn decode_unicode(bytes: &[u8]) -> Result<String, ReadTextError> {
     }
 }
 
-fn decode_utf8(bytes: &[u8]) -> Result<String, ReadTextError> {
+fn decode_utf8(bytes: &[u8]) -> Result<String, TextFileReadError> {
     let text = std::str::from_utf8(bytes).map_err(|wrong| {
         let before = bytes.iter().take(wrong.valid_up_to());
         let line = before.filter(|byte| **byte == b'\n').count() + 1;
-        ReadTextError::Encoding { line }
+        TextFileReadError::Encoding { line }
     })?;
     Ok(text.to_owned())
 }

@@ -4,10 +4,10 @@
 
 pub mod root {
     #[deprecated]
-    pub use crate::TracedViolation as Violation;
+    pub use crate::ViolationWithTrace as Violation;
     #[deprecated]
     pub use crate::{
-        BrokenRule as Broken, MAX_MEMBERS as SLOTS, SearchBounds as Bounds,
+        MAX_MEMBERS as SLOTS, OperatorRuleViolation as Broken, SearchBounds as Bounds,
         SearchProgress as Progress, SearchReport as Report,
     };
 }
@@ -17,7 +17,7 @@ pub mod trust {
     pub use crate::trust::SigningCa as Signer;
     #[deprecated]
     pub use crate::trust::{
-        CertRotationReport as Found, CertificateSigners as Seal, RotationRule as Rule,
+        CertRotationReport as Found, CertRotationStepFn as Rule, SignersAndTrustBundles as Seal,
         check_certificate_rotation as check, next_rotation_step as next,
     };
 }

@@ -5,23 +5,23 @@
 //! and Kubernetes acting first, and once with the operator acting first.
 
 use crate::{
-    decision::DecisionCache,
+    decision::PlannerDecisionCache,
     fingerprint_set::FingerprintSet,
-    operator_view::{OperatorView, TimeSinceChange},
+    operator_view::{OperatorView, TimeSinceClusterChange},
     packed::PackedWorld,
     reconcile::{ReconcilePass, run_reconcile_pass},
-    safety::BrokenRule,
-    steps::{Step, StepResult, commit_pending_change, visit_environment_steps},
+    safety::OperatorRuleViolation,
+    steps::{ModelStepResult, Step, commit_pending_change, visit_etcd_and_kubernetes_steps},
     world::{
-        Claim, Data, File, MemberState, OrdinalObjects, Pod, Published, RecordedMember,
-        RemainingBudget, Role, StatefulSetState, Template, World, all_pod_ordinals,
+        Claim, Data, File, KubeObjectsAtOrdinal, MemberState, Pod, Published, RecordedMember,
+        RemainingEditsAndFaults, Role, StatefulSetState, Template, World, all_pod_ordinals,
     },
 };
 
 const MAX_STEPS_TO_CONVERGE: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum StepPriority {
+enum WorldOrOperatorFirst {
     /// etcd and Kubernetes take all their steps before the next reconcile pass.
     World,
     /// Before each step of etcd or Kubernetes, the operator reconciles until a pass changes nothing.
@@ -33,30 +33,30 @@ pub struct ConvergenceFailure {
     /// The steps of the run, each with the state before it.
     pub taken: Vec<(Step, World)>,
     /// The rule that the run breaks.
-    pub broken: BrokenRule,
+    pub broken: OperatorRuleViolation,
 }
 
 /// Checks that the cluster converges to its spec once faults stop. Remembers which states are known to converge.
 pub struct ConvergenceChecker {
-    by_schedule: [(StepPriority, FingerprintSet); 2],
+    by_schedule: [(WorldOrOperatorFirst, FingerprintSet); 2],
 }
 
 impl ConvergenceChecker {
     pub fn new() -> Self {
-        let schedules = [StepPriority::World, StepPriority::Operator];
+        let schedules = [WorldOrOperatorFirst::World, WorldOrOperatorFirst::Operator];
         Self { by_schedule: schedules.map(|schedule| (schedule, FingerprintSet::new())) }
     }
 
     /// Checks that the cluster in `world` reaches its spec if no more faults occur. The check runs once for each
-    /// [`StepPriority`], which decides the order of the steps.
+    /// [`WorldOrOperatorFirst`], which decides the order of the steps.
     ///
     /// # Errors
-    /// Returns the steps taken and the safety rule that they break, or [`BrokenRule::Stuck`] if the spec is never
+    /// Returns the steps taken and the safety rule that they break, or [`OperatorRuleViolation::Stuck`] if the spec is never
     /// reached.
     pub fn check_convergence(
         &mut self,
         world: &World,
-        decisions: &mut DecisionCache<'_>,
+        decisions: &mut PlannerDecisionCache<'_>,
     ) -> Result<(), ConvergenceFailure> {
         let start = with_faults_cleared(world);
         if is_sole_voter_pvc_terminating(&start) {
@@ -80,7 +80,10 @@ impl ConvergenceChecker {
                         continue;
                     }
                     None if has_converged(&world, decisions) => break,
-                    _ => (None, BrokenRule::Stuck(describe_stuck_state(&world, decisions))),
+                    _ => (
+                        None,
+                        OperatorRuleViolation::Stuck(describe_stuck_state(&world, decisions)),
+                    ),
                 };
                 taken.extend(end.0.map(|step| (step, world)));
                 return Err(ConvergenceFailure { taken, broken: end.1 });
@@ -105,7 +108,8 @@ fn is_sole_voter_pvc_terminating(world: &World) -> bool {
 
 /// Returns `world` with fresh caches, a valid spec, pending changes committed, and no more faults or edits allowed.
 fn with_faults_cleared(world: &World) -> World {
-    let mut start = World { cache: None, left: RemainingBudget { edits: 0, faults: 0 }, ..*world };
+    let mut start =
+        World { cache: None, left: RemainingEditsAndFaults { edits: 0, faults: 0 }, ..*world };
     start.kube.bad = false;
     match start.pending {
         Some(change) => commit_pending_change(&start, change),
@@ -115,26 +119,28 @@ fn with_faults_cleared(world: &World) -> World {
 
 fn next_step(
     world: &World,
-    priority: StepPriority,
-    decisions: &mut DecisionCache<'_>,
-) -> Option<(Step, StepResult)> {
-    use TimeSinceChange::{Old, Settled};
+    priority: WorldOrOperatorFirst,
+    decisions: &mut PlannerDecisionCache<'_>,
+) -> Option<(Step, ModelStepResult)> {
+    use TimeSinceClusterChange::{Old, Settled};
     let mut reconcile = |age| {
-        let pass = ReconcilePass::fault_free(age);
+        let pass = ReconcilePass::without_faults(age);
         Some((Step::Pass(pass), run_reconcile_pass(world, pass, decisions)?))
     };
     let next_enabled = match priority {
-        StepPriority::World => next_environment_step(world).or_else(|| reconcile(Settled)),
-        StepPriority::Operator => reconcile(Settled).or_else(|| next_environment_step(world)),
+        WorldOrOperatorFirst::World => next_environment_step(world).or_else(|| reconcile(Settled)),
+        WorldOrOperatorFirst::Operator => {
+            reconcile(Settled).or_else(|| next_environment_step(world))
+        }
     };
     // Timeouts expire only when no other step is enabled.
     next_enabled.or_else(|| reconcile(Old))
 }
 
-fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
+fn next_environment_step(world: &World) -> Option<(Step, ModelStepResult)> {
     all_pod_ordinals().find_map(|slot| {
         let mut first = None;
-        visit_environment_steps(world, slot, &mut |step, next| {
+        visit_etcd_and_kubernetes_steps(world, slot, &mut |step, next| {
             first.get_or_insert((step, next));
         });
         first
@@ -142,9 +148,9 @@ fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
 }
 
 /// Whether the cluster matches the spec and the planner has nothing to do or wait for.
-fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
+fn has_converged(world: &World, decisions: &mut PlannerDecisionCache<'_>) -> bool {
     let size = usize::from(world.kube.size);
-    let view = OperatorView::from_world(world, TimeSinceChange::Settled, None);
+    let view = OperatorView::from_world(world, TimeSinceClusterChange::Settled, None);
     let matches_spec = if size == 0 {
         world.kube.slots.iter().all(|seen| seen.pod == Pod::None)
     } else {
@@ -162,7 +168,7 @@ fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
     matches_spec && decisions.decision_for(&view).settled
 }
 
-fn is_healthy_voter(member: &MemberState, objects: &OrdinalObjects) -> bool {
+fn is_healthy_voter(member: &MemberState, objects: &KubeObjectsAtOrdinal) -> bool {
     *member == MemberState { role: Role::Voter, published: Published::All, data: Data::Here }
         && (objects.pod, objects.template) == (Pod::Running, Template::Good)
         && (objects.claim, objects.file) == (Claim::Bound, File::Started)
@@ -170,14 +176,14 @@ fn is_healthy_voter(member: &MemberState, objects: &OrdinalObjects) -> bool {
         && !objects.record.learner
 }
 
-fn is_ordinal_unused(member: &MemberState, objects: &OrdinalObjects) -> bool {
+fn is_ordinal_unused(member: &MemberState, objects: &KubeObjectsAtOrdinal) -> bool {
     member.role == Role::None
         && (objects.pod, objects.claim, objects.file) == (Pod::None, Claim::None, File::None)
         && objects.record.member_ref == RecordedMember::Nobody
 }
 
-fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {
-    let view = OperatorView::from_world(world, TimeSinceChange::Old, None);
+fn describe_stuck_state(world: &World, decisions: &PlannerDecisionCache<'_>) -> String {
+    let view = OperatorView::from_world(world, TimeSinceClusterChange::Old, None);
     let plan = decisions.describe_plan(&view);
     format!("{world}\n     after ten minutes in this state, the operator's plan is: {plan}")
 }

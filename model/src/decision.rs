@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use operator::{
     api::version::EtcdVersion,
     observe::Observed,
-    plan::{Action, Plan, RemovalReason, RestartReason, SeedStep, audit::audit},
+    plan::{Action, EmptyClusterBootstrapStep, Plan, RemovalReason, RestartReason, audit::audit},
     report,
     validate::Desired,
 };
@@ -22,7 +22,7 @@ use operator::{
 use crate::{
     operator_view::{FIXED_PLANNER_TIME, OperatorView},
     packed::hash_words,
-    translate::PlannerTranslator,
+    translate::ModelPlannerConverter,
     world::{File, MAX_MEMBERS, MemberStatusEntry},
 };
 
@@ -58,19 +58,19 @@ pub struct PlannerDecision {
     pub finding: Option<String>,
 }
 
-pub struct DecisionCache<'a> {
+pub struct PlannerDecisionCache<'a> {
     planner: Planner<'a>,
-    translator: PlannerTranslator,
+    translator: ModelPlannerConverter,
     learner_limit: usize,
     by_view: HashMap<u128, u32, BuildHasherDefault<DeterministicHasher>>,
     all: Vec<PlannerDecision>,
 }
 
-impl<'a> DecisionCache<'a> {
+impl<'a> PlannerDecisionCache<'a> {
     pub fn new(planner: Planner<'a>, version: EtcdVersion) -> Self {
         Self {
             planner,
-            translator: PlannerTranslator::new(version),
+            translator: ModelPlannerConverter::new(version),
             learner_limit: version.learner_limit(),
             by_view: HashMap::default(),
             all: Vec::new(),
@@ -134,7 +134,9 @@ impl<'a> DecisionCache<'a> {
             files: plan.config.as_ref().map(|files| self.translator.classify_config_files(files)),
             act: plan.action.as_ref().map(to_model_action),
             seeds: match &plan.seeding {
-                Some(SeedStep::Create { cluster, .. }) => u8::try_from(cluster.members).ok(),
+                Some(EmptyClusterBootstrapStep::Create { cluster, .. }) => {
+                    u8::try_from(cluster.members).ok()
+                }
                 _ => None,
             },
             records,

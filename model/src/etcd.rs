@@ -7,15 +7,15 @@
 
 use crate::{
     quorum::quorum,
-    safety::BrokenRule,
+    safety::OperatorRuleViolation,
     world::{
-        Claim, Data, File, MemberState, MembershipChange, OrdinalObjects, Pod, Published,
+        Claim, Data, File, KubeObjectsAtOrdinal, MemberState, MembershipChange, Pod, Published,
         RecordedMember, Role, Template, Volume, World, all_pod_ordinals, ordinal_to_u8,
     },
 };
 
 impl World {
-    pub fn is_running(&self, slot: usize) -> bool {
+    pub fn is_pod_running(&self, slot: usize) -> bool {
         self.kube.slots[slot].pod == Pod::Running
     }
 
@@ -25,7 +25,7 @@ impl World {
     }
 
     pub fn running_voter_count(&self) -> usize {
-        self.voters().filter(|slot| self.is_running(*slot)).count()
+        self.voters().filter(|slot| self.is_pod_running(*slot)).count()
     }
 
     /// Whether a majority of voters runs.
@@ -46,11 +46,11 @@ impl World {
     /// down if it has stopped, is no longer a voter, or has lost quorum.
     pub fn update_bootstrap_and_leader_state(&mut self) {
         if !self.formed {
-            self.try_bootstrap();
+            self.bootstrap_if_majority_is_running();
         }
         if let Some(leader) = self.leader {
             let leader = usize::from(leader);
-            let leads = self.members[leader].role == Role::Voter && self.is_running(leader);
+            let leads = self.members[leader].role == Role::Voter && self.is_pod_running(leader);
             if !leads || !self.has_quorum() {
                 self.leader = None;
             }
@@ -59,14 +59,14 @@ impl World {
 
     /// Bootstraps the cluster if a majority of the initial members (those with `initial-cluster-state: new`) is
     /// running. Every initial member becomes a voter, even if it is not running.
-    fn try_bootstrap(&mut self) {
+    fn bootstrap_if_majority_is_running(&mut self) {
         let initial = || all_pod_ordinals().filter(|slot| self.kube.slots[*slot].file == File::New);
-        let running = initial().filter(|slot| self.is_running(*slot)).count();
+        let running = initial().filter(|slot| self.is_pod_running(*slot)).count();
         if running == 0 || running < quorum(initial().count()) {
             return;
         }
         for slot in initial().collect::<Vec<_>>() {
-            let data = if self.is_running(slot) { Data::Here } else { Data::Never };
+            let data = if self.is_pod_running(slot) { Data::Here } else { Data::Never };
             self.members[slot] =
                 MemberState { role: Role::Voter, published: Published::Name, data };
         }
@@ -92,12 +92,12 @@ impl World {
                     let member = self.members[usize::from(slot)];
                     member.role == Role::Learner
                         && member.data == Data::Here
-                        && self.is_running(usize::from(slot))
+                        && self.is_pod_running(usize::from(slot))
                 }
                 MembershipChange::Remove(slot) => {
                     let slot = usize::from(slot);
                     let votes = usize::from(self.members[slot].role == Role::Voter);
-                    let lives = usize::from(votes == 1 && self.is_running(slot));
+                    let lives = usize::from(votes == 1 && self.is_pod_running(slot));
                     self.members[slot].role != Role::None
                         && (votes == 0
                             || (voters > 1
@@ -146,7 +146,7 @@ impl World {
     /// Returns the model state after the kubelet starts etcd in the pending or exited pod at ordinal `slot`, or the
     /// correctness rule that this start violates. Returns `None` if the container cannot start, or nothing would
     /// change.
-    pub fn start_container(&self, slot: usize) -> Option<Result<Self, BrokenRule>> {
+    pub fn start_container(&self, slot: usize) -> Option<Result<Self, OperatorRuleViolation>> {
         let seen = self.kube.slots[slot];
         let has_exited = matches!(seen.pod, Pod::Crashed | Pod::ExitedNoData | Pod::ExitedNoConfig);
         let waits = seen.pod == Pod::Pending || has_exited;
@@ -166,7 +166,7 @@ impl World {
             // If an initial member never published itself, its peers cannot know that it had data.
             let voted = member.role == Role::Voter && member.published != Published::Name;
             if voted && member.data == Data::Lost {
-                return Some(Err(BrokenRule::Forgotten(ordinal_to_u8(slot))));
+                return Some(Err(OperatorRuleViolation::Forgotten(ordinal_to_u8(slot))));
             }
             member.data = Data::Here;
         }
@@ -179,7 +179,7 @@ impl World {
     fn pod_state_after_container_start(&self, slot: usize) -> Option<Pod> {
         let member = self.members[slot];
         let has_running_peer = all_pod_ordinals().any(|other| {
-            other != slot && self.members[other].role != Role::None && self.is_running(other)
+            other != slot && self.members[other].role != Role::None && self.is_pod_running(other)
         });
         Some(match self.kube.slots[slot].file {
             File::None => Pod::ExitedNoConfig,
@@ -201,7 +201,7 @@ impl World {
     pub fn publish_client_urls(&self, slot: usize) -> Option<Self> {
         let member = self.members[slot];
         let is_due = member.role != Role::None && member.published != Published::All;
-        let can_publish = self.is_running(slot) && self.has_leader();
+        let can_publish = self.is_pod_running(slot) && self.has_leader();
         self.successor_if_enabled(is_due && can_publish, |world| {
             world.members[slot].published = Published::All
         })
@@ -209,7 +209,7 @@ impl World {
 
     /// Returns the state after member `slot` is elected leader, or `None` if it cannot be elected now.
     pub fn elect_leader(&self, slot: usize) -> Option<Self> {
-        let is_eligible = self.members[slot].role == Role::Voter && self.is_running(slot);
+        let is_eligible = self.members[slot].role == Role::Voter && self.is_pod_running(slot);
         let can_elect = self.leader.is_none() && self.has_quorum();
         self.successor_if_enabled(is_eligible && can_elect, |world| {
             world.leader = Some(ordinal_to_u8(slot))
@@ -255,7 +255,7 @@ impl MemberState {
     }
 }
 
-fn mark_status_and_config_stale(objects: &mut OrdinalObjects) {
+fn mark_status_and_config_stale(objects: &mut KubeObjectsAtOrdinal) {
     if objects.record.member_ref == RecordedMember::Present {
         objects.record.member_ref = RecordedMember::Earlier;
         objects.record.volume = Volume::None;

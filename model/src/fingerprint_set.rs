@@ -3,7 +3,7 @@
 //! It uses open addressing in a power-of-two array that is at most five eighths full.
 
 /// The value of an empty bucket. To avoid a clash, a fingerprint that is itself 0 is stored as 1.
-const EMPTY_BUCKET: u64 = 0;
+const EMPTY_BUCKET_MARKER: u64 = 0;
 
 pub struct FingerprintSet {
     buckets: Vec<u64>,
@@ -12,7 +12,7 @@ pub struct FingerprintSet {
 
 impl FingerprintSet {
     pub fn new() -> Self {
-        Self { buckets: vec![EMPTY_BUCKET; 1 << 12], len: 0 }
+        Self { buckets: vec![EMPTY_BUCKET_MARKER; 1 << 12], len: 0 }
     }
 
     pub fn contains(&self, fingerprint: u64) -> bool {
@@ -39,16 +39,16 @@ impl FingerprintSet {
     fn find_bucket(&self, fingerprint: u64) -> usize {
         let mask = self.buckets.len() - 1;
         let mut index = fingerprint as usize & mask;
-        while self.buckets[index] != EMPTY_BUCKET && self.buckets[index] != fingerprint {
+        while self.buckets[index] != EMPTY_BUCKET_MARKER && self.buckets[index] != fingerprint {
             index = (index + 1) & mask;
         }
         index
     }
 
     fn grow(&mut self) {
-        let larger = vec![EMPTY_BUCKET; self.buckets.len() * 2];
+        let larger = vec![EMPTY_BUCKET_MARKER; self.buckets.len() * 2];
         let before = std::mem::replace(&mut self.buckets, larger);
-        for print in before.into_iter().filter(|print| *print != EMPTY_BUCKET) {
+        for print in before.into_iter().filter(|print| *print != EMPTY_BUCKET_MARKER) {
             let index = self.find_bucket(print);
             self.buckets[index] = print;
         }

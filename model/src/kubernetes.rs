@@ -82,21 +82,21 @@ impl World {
 
     /// Returns the state after member `slot` crashes without losing data, or `None` if it is not running.
     pub fn crash_container(&self, slot: usize) -> Option<Self> {
-        self.successor_if_enabled(self.is_running(slot), |world| {
+        self.successor_if_enabled(self.is_pod_running(slot), |world| {
             world.mark_container_crashed(slot);
             world.update_bootstrap_and_leader_state();
         })
     }
 
     /// Returns the state after the operator's caches stop updating, or `None` if they have already stopped.
-    pub fn freeze_cache(&self) -> Option<Self> {
+    pub fn with_operator_caches_frozen(&self) -> Option<Self> {
         let same = [true; MAX_MEMBERS];
         let cache = StaleCache { kube: self.kube, same_pod: same, same_claim: same, edited: false };
         self.cache.is_none().then_some(Self { cache: Some(cache), ..*self })
     }
 
     /// Returns the state after the operator's stale caches catch up, or `None` if they are already current.
-    pub fn refresh_cache(&self) -> Option<Self> {
+    pub fn state_after_cache_refresh(&self) -> Option<Self> {
         self.cache.is_some().then_some(Self { cache: None, ..*self })
     }
 
@@ -106,7 +106,7 @@ impl World {
     }
 
     /// Returns the state after the user makes a valid edit to the pod template. All existing pods become outdated.
-    pub fn edit_template(&self) -> Self {
+    pub fn with_edited_pod_template(&self) -> Self {
         let mut world = *self;
         let earlier = |template: &mut Template| {
             if *template == Template::Good {
@@ -129,7 +129,7 @@ impl World {
     }
 
     /// Models a spec edit that breaks the pod template so that no member starts, or repairs it if `is_broken` is false.
-    pub fn set_template_broken(&self, is_broken: bool) -> Option<Self> {
+    pub fn with_pod_template_broken(&self, is_broken: bool) -> Option<Self> {
         self.successor_if_enabled(self.kube.bad != is_broken, |world| world.kube.bad = is_broken)
     }
 

@@ -38,6 +38,6 @@ mod world;
 
 pub use crate::compat::root::*;
 pub use decision::Planner;
-pub use safety::BrokenRule;
-pub use search::{SearchBounds, SearchProgress, SearchReport, TracedViolation, search};
+pub use safety::OperatorRuleViolation;
+pub use search::{SearchBounds, SearchProgress, SearchReport, ViolationWithTrace, search};
 pub use world::MAX_MEMBERS;

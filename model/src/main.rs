@@ -8,7 +8,9 @@ use std::{
 };
 
 use clap::Parser;
-use model::{BrokenRule, MAX_MEMBERS, SearchBounds, SearchProgress, SearchReport, search, trust};
+use model::{
+    MAX_MEMBERS, OperatorRuleViolation, SearchBounds, SearchProgress, SearchReport, search, trust,
+};
 use operator::{api::version::EtcdVersion, plan::plan};
 
 // Most of the run time is spent allocating short-lived strings.
@@ -114,7 +116,7 @@ fn print_report(report: &SearchReport) -> ExitCode {
     }
     println!("{}", violation.broken);
     match violation.broken {
-        BrokenRule::Stuck(_) => ExitCode::from(2),
+        OperatorRuleViolation::Stuck(_) => ExitCode::from(2),
         _ => ExitCode::from(1),
     }
 }

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     packed::{self, BitWriter},
-    world::{KubeState, MAX_MEMBERS, MemberState, Pod, World, all_pod_ordinals},
+    world::{KubeObjectsState, MAX_MEMBERS, MemberState, Pod, World, all_pod_ordinals},
 };
 
 /// The fixed time that every planner call receives.
@@ -16,7 +16,7 @@ pub const FIXED_PLANNER_TIME: Timestamp = Timestamp::constant(1_800_000_000, 0);
 /// How long ago the cluster last changed. The model has no clock, so it gives this same age to every past event, such
 /// as a pod starting or a member going down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimeSinceChange {
+pub enum TimeSinceClusterChange {
     /// One second: shorter than every timeout of the planner.
     Young,
     /// 30 seconds: long enough for the planner's short delays to pass, but not for its long timeouts to expire.
@@ -25,7 +25,7 @@ pub enum TimeSinceChange {
     Old,
 }
 
-impl TimeSinceChange {
+impl TimeSinceClusterChange {
     pub const ALL: [Self; 3] = [Self::Young, Self::Settled, Self::Old];
 
     pub fn duration(self) -> SignedDuration {
@@ -43,21 +43,25 @@ pub struct OperatorView {
     pub members: [MemberState; MAX_MEMBERS],
     pub answers: [bool; MAX_MEMBERS],
     pub leader: Option<u8>,
-    pub kube: KubeState,
-    pub age: TimeSinceChange,
+    pub kube: KubeObjectsState,
+    pub age: TimeSinceClusterChange,
 }
 
 impl OperatorView {
     /// Returns the part of `world` that the operator can observe. A member answers the operator only if it is running
     /// and its current pod is in the operator's cache. The member with the ordinal `unreachable` never answers.
     #[must_use]
-    pub fn from_world(world: &World, age: TimeSinceChange, unreachable: Option<usize>) -> Self {
+    pub fn from_world(
+        world: &World,
+        age: TimeSinceClusterChange,
+        unreachable: Option<usize>,
+    ) -> Self {
         let kube = *world.cached_kube_state();
         Self {
             members: world.members,
             answers: std::array::from_fn(|slot| {
                 Some(slot) != unreachable
-                    && world.is_running(slot)
+                    && world.is_pod_running(slot)
                     && world.is_cached_pod_current(slot)
                     && !matches!(kube.slots[slot].pod, Pod::Pending | Pod::None)
             }),
@@ -73,7 +77,7 @@ impl OperatorView {
         let (mut low, mut high) = (BitWriter::new(), BitWriter::new());
         for slot in all_pod_ordinals() {
             let writer = if slot < 3 { &mut low } else { &mut high };
-            packed::pack_ordinal_objects(writer, &self.kube.slots[slot]);
+            packed::pack_objects_of_ordinal(writer, &self.kube.slots[slot]);
             // The operator cannot observe whether a member has its data.
             writer.write_bits(self.members[slot].role.number(), 2);
             writer.write_bits(self.members[slot].published.number(), 2);

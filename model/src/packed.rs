@@ -3,9 +3,9 @@
 //! Invariants: packing is lossless, so two states are equal exactly when their packed forms are.
 
 use crate::world::{
-    Claim, Data, File, KubeState, MAX_MEMBERS, MemberState, MemberStatusEntry, MembershipChange,
-    OrdinalObjects, Pod, Published, RecordedMember, RemainingBudget, Role, StaleCache,
-    StatefulSetState, Template, Volume, World, all_pod_ordinals,
+    Claim, Data, File, KubeObjectsAtOrdinal, KubeObjectsState, MAX_MEMBERS, MemberState,
+    MemberStatusEntry, MembershipChange, Pod, Published, RecordedMember, RemainingEditsAndFaults,
+    Role, StaleCache, StatefulSetState, Template, Volume, World, all_pod_ordinals,
 };
 
 /// A model state ([`World`]) packed into bits: one `u64` per member, and one for the cluster-wide state.
@@ -60,9 +60,9 @@ impl PackedWorld {
         for slot in all_pod_ordinals() {
             let mut writer = BitWriter::new();
             pack_member(&mut writer, &world.members[slot]);
-            pack_ordinal_objects(&mut writer, &world.kube.slots[slot]);
+            pack_objects_of_ordinal(&mut writer, &world.kube.slots[slot]);
             if let Some(cache) = &world.cache {
-                pack_ordinal_objects(&mut writer, &cache.kube.slots[slot]);
+                pack_objects_of_ordinal(&mut writer, &cache.kube.slots[slot]);
                 writer.write_bits(u64::from(cache.same_pod[slot]), 1);
                 writer.write_bits(u64::from(cache.same_claim[slot]), 1);
             }
@@ -78,7 +78,7 @@ impl PackedWorld {
         let leader = reader.read_bits(3);
         let formed = reader.read_bool();
         let (kind, about) = (reader.read_bits(2), reader.read_u8(3));
-        let left = RemainingBudget { edits: reader.read_u8(3), faults: reader.read_u8(3) };
+        let left = RemainingEditsAndFaults { edits: reader.read_u8(3), faults: reader.read_u8(3) };
         let cached = reader.read_bool();
         let edited = reader.read_bool();
         let kube = unpack_kube_state(&mut reader);
@@ -105,9 +105,9 @@ impl PackedWorld {
         for slot in all_pod_ordinals() {
             let mut reader = BitReader(self.0[slot]);
             world.members[slot] = unpack_member(&mut reader);
-            world.kube.slots[slot] = unpack_ordinal_objects(&mut reader);
+            world.kube.slots[slot] = unpack_objects_of_ordinal(&mut reader);
             if let Some(cache) = &mut cache {
-                cache.kube.slots[slot] = unpack_ordinal_objects(&mut reader);
+                cache.kube.slots[slot] = unpack_objects_of_ordinal(&mut reader);
                 cache.same_pod[slot] = reader.read_bool();
                 cache.same_claim[slot] = reader.read_bool();
             }
@@ -126,16 +126,16 @@ impl PackedWorld {
 
 /// Hashes `words` in the style of wyhash: each round multiplies two `u64` values and XORs the product's halves.
 pub(crate) fn hash_words(words: &[u64]) -> u64 {
-    const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
+    const HASH_MIXING_CONSTANT: u64 = 0x9e37_79b9_7f4a_7c15;
     let mix = |one: u64, other: u64| {
         let product = u128::from(one) * u128::from(other);
         let (low, high) = (product as u64, (product >> 64) as u64);
         low ^ high
     };
-    let mixed = words.iter().fold(GOLDEN_RATIO, |sum, word| {
-        mix(sum ^ word ^ 0xa076_1d64_78bd_642f, GOLDEN_RATIO ^ sum.rotate_left(29))
+    let mixed = words.iter().fold(HASH_MIXING_CONSTANT, |sum, word| {
+        mix(sum ^ word ^ 0xa076_1d64_78bd_642f, HASH_MIXING_CONSTANT ^ sum.rotate_left(29))
     });
-    mix(mixed ^ 0xe703_7ed1_a0b4_28db, GOLDEN_RATIO)
+    mix(mixed ^ 0xe703_7ed1_a0b4_28db, HASH_MIXING_CONSTANT)
 }
 
 fn pack_member(writer: &mut BitWriter, member: &MemberState) {
@@ -152,7 +152,7 @@ fn unpack_member(reader: &mut BitReader) -> MemberState {
     }
 }
 
-pub(crate) fn pack_ordinal_objects(writer: &mut BitWriter, objects: &OrdinalObjects) {
+pub(crate) fn pack_objects_of_ordinal(writer: &mut BitWriter, objects: &KubeObjectsAtOrdinal) {
     writer.write_bits(objects.pod.number(), 3);
     writer.write_bits(objects.template.number(), 2);
     writer.write_bits(objects.claim.number(), 2);
@@ -162,8 +162,8 @@ pub(crate) fn pack_ordinal_objects(writer: &mut BitWriter, objects: &OrdinalObje
     writer.write_bits(objects.file.number(), 3);
 }
 
-fn unpack_ordinal_objects(reader: &mut BitReader) -> OrdinalObjects {
-    OrdinalObjects {
+fn unpack_objects_of_ordinal(reader: &mut BitReader) -> KubeObjectsAtOrdinal {
+    KubeObjectsAtOrdinal {
         pod: Pod::from_number(reader.read_bits(3)),
         template: Template::from_number(reader.read_bits(2)),
         claim: Claim::from_number(reader.read_bits(2)),
@@ -177,7 +177,7 @@ fn unpack_ordinal_objects(reader: &mut BitReader) -> OrdinalObjects {
 }
 
 /// Writes the cluster-wide fields of `kube` to `writer`. Each member's pod and PVC are packed separately.
-pub(crate) fn pack_kube_state(writer: &mut BitWriter, kube: &KubeState) {
+pub(crate) fn pack_kube_state(writer: &mut BitWriter, kube: &KubeObjectsState) {
     writer.write_bits(u64::from(kube.size), 3);
     writer.write_bits(u64::from(kube.bad), 1);
     writer.write_bits(u64::from(kube.has_id), 1);
@@ -187,13 +187,14 @@ pub(crate) fn pack_kube_state(writer: &mut BitWriter, kube: &KubeState) {
     writer.write_bits(set.template.number(), 2);
 }
 
-fn unpack_kube_state(reader: &mut BitReader) -> KubeState {
-    let World { kube: nothing, .. } = World::new(0, RemainingBudget { edits: 0, faults: 0 });
+fn unpack_kube_state(reader: &mut BitReader) -> KubeObjectsState {
+    let World { kube: nothing, .. } =
+        World::new(0, RemainingEditsAndFaults { edits: 0, faults: 0 });
     let (size, bad, has_id) = (reader.read_u8(3), reader.read_bool(), reader.read_bool());
     let exists = reader.read_bool();
     let replicas = reader.read_u8(3);
     let set = StatefulSetState { replicas, template: Template::from_number(reader.read_bits(2)) };
-    KubeState { size, bad, has_id, set: exists.then_some(set), ..nothing }
+    KubeObjectsState { size, bad, has_id, set: exists.then_some(set), ..nothing }
 }
 
 fn pack_cluster_state(world: &World) -> u64 {
@@ -226,14 +227,14 @@ mod tests {
     use operator::plan::plan;
 
     use super::*;
-    use crate::{decision::DecisionCache, steps::for_each_step};
+    use crate::{decision::PlannerDecisionCache, steps::for_each_step};
 
     /// Covers all states within five steps, including faults and edits.
     #[test]
     fn packing_round_trips_and_fingerprints_are_distinct() {
         let version = "3.6.16".parse().expect("a version");
-        let mut decisions = DecisionCache::new(&plan, version);
-        let left = RemainingBudget { edits: 2, faults: 2 };
+        let mut decisions = PlannerDecisionCache::new(&plan, version);
+        let left = RemainingEditsAndFaults { edits: 2, faults: 2 };
         let mut worlds = vec![World::new(2, left)];
         let mut prints = BTreeSet::new();
         let mut packs: Vec<PackedWorld> = Vec::new();

@@ -7,9 +7,9 @@
 use operator::plan::RemovalReason;
 
 use crate::{
-    decision::{DecisionCache, ModelAction, PlannerDecision},
-    operator_view::{OperatorView, TimeSinceChange},
-    safety::{self, BrokenRule},
+    decision::{ModelAction, PlannerDecision, PlannerDecisionCache},
+    operator_view::{OperatorView, TimeSinceClusterChange},
+    safety::{self, OperatorRuleViolation},
     world::{
         Claim, Data, File, MAX_MEMBERS, MemberState, MemberStatusEntry, MembershipChange,
         Published, RecordedMember, Role, StatefulSetState, Template, Volume, World,
@@ -37,7 +37,7 @@ pub enum ReconcileOutcome {
 /// unreachable, and whether the pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconcilePass {
-    pub age: TimeSinceChange,
+    pub age: TimeSinceClusterChange,
     /// The ordinal of a member that the operator cannot reach.
     pub unreachable: Option<usize>,
     pub end: ReconcileOutcome,
@@ -45,7 +45,7 @@ pub struct ReconcilePass {
 
 impl ReconcilePass {
     #[must_use]
-    pub fn fault_free(age: TimeSinceChange) -> Self {
+    pub fn without_faults(age: TimeSinceClusterChange) -> Self {
         Self { age, unreachable: None, end: ReconcileOutcome::Whole }
     }
 }
@@ -57,8 +57,8 @@ impl ReconcilePass {
 pub fn run_reconcile_pass(
     world: &World,
     pass: ReconcilePass,
-    decisions: &mut DecisionCache<'_>,
-) -> Option<Result<World, BrokenRule>> {
+    decisions: &mut PlannerDecisionCache<'_>,
+) -> Option<Result<World, OperatorRuleViolation>> {
     let limit = decisions.learner_limit();
     let decision =
         decisions.decision_for(&OperatorView::from_world(world, pass.age, pass.unreachable));
@@ -77,9 +77,9 @@ fn apply_decision(
     outcome: ReconcileOutcome,
     decision: &PlannerDecision,
     learner_limit: usize,
-) -> Result<World, BrokenRule> {
+) -> Result<World, OperatorRuleViolation> {
     if let Some(finding) = &decision.finding {
-        return Err(BrokenRule::Audit(finding.clone()));
+        return Err(OperatorRuleViolation::Audit(finding.clone()));
     }
     let mut after = *world;
     if outcome == ReconcileOutcome::WritesRejected {
@@ -90,12 +90,12 @@ fn apply_decision(
         bootstrap_initial_members(&mut after, members);
         return Ok(after);
     }
-    write_config_and_stateful_set(&mut after, decision);
-    safety::check_replicas_and_bootstrap(world, &after)?;
+    write_config_map_and_stateful_set(&mut after, decision);
+    safety::check_scale_down_and_bootstrap_safety(world, &after)?;
     if outcome == ReconcileOutcome::CrashAfterApply {
         return Ok(after);
     }
-    if let Some(act) = decision.act.filter(|act| preconditions_hold(world, *act)) {
+    if let Some(act) = decision.act.filter(|act| are_action_preconditions_met(world, *act)) {
         safety::check_action(world, act, learner_limit)?;
         match (outcome, membership_change_of(Some(act))) {
             (ReconcileOutcome::Late, Some(change)) => after.pending = Some(change),
@@ -136,7 +136,7 @@ fn bootstrap_initial_members(world: &mut World, member_count: u8) {
 ///
 /// - A ConfigMap that would bootstrap an existing cluster again.
 /// - A scale-down to zero that is based on an outdated spec.
-fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) {
+fn write_config_map_and_stateful_set(world: &mut World, decision: &PlannerDecision) {
     let read = *world.cached_kube_state();
     let differ = |files: &[File; MAX_MEMBERS]| {
         all_pod_ordinals().any(|slot| files[slot] != read.slots[slot].file)
@@ -162,7 +162,7 @@ fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) 
 }
 
 /// Whether `action` may go ahead. A removal or restart is skipped if it was planned from outdated cached objects.
-fn preconditions_hold(world: &World, action: ModelAction) -> bool {
+fn are_action_preconditions_met(world: &World, action: ModelAction) -> bool {
     let cached = world.cached_kube_state();
     match action {
         // Before removing a member, the operator rereads the spec, pod or PVC to confirm the reason.
@@ -199,7 +199,7 @@ fn execute_action(world: &mut World, action: ModelAction, learner_limit: usize) 
     }
     match action {
         ModelAction::MoveLeader(slot) => {
-            if world.has_leader() && world.is_running(usize::from(slot)) {
+            if world.has_leader() && world.is_pod_running(usize::from(slot)) {
                 world.leader = Some(slot);
             }
         }

@@ -13,7 +13,7 @@ use crate::{
 
 /// A safety or liveness rule that the operator broke.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BrokenRule {
+pub enum OperatorRuleViolation {
     /// The operator's built-in safety check rejects the operator's own plan. Holds the reason.
     #[error("the operator's own safety check rejects its plan: {0}")]
     Audit(String),
@@ -77,14 +77,17 @@ pub enum BrokenRule {
 
 /// Checks two safety rules for the reconcile pass that turned `before` into `after`. A scale-down must not remove the
 /// pod of a member that has data, unless the desired size is 0. An existing cluster must not be bootstrapped again.
-pub fn check_replicas_and_bootstrap(before: &World, after: &World) -> Result<(), BrokenRule> {
+pub fn check_scale_down_and_bootstrap_safety(
+    before: &World,
+    after: &World,
+) -> Result<(), OperatorRuleViolation> {
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);
     if before.kube.size > 0 && replicas < pods(before) {
         let mut beyond = all_pod_ordinals().skip(usize::from(replicas));
         let needed = |slot: &usize| before.members[*slot].data == Data::Here;
         if let Some(slot) = beyond.find(needed).map(ordinal_to_u8) {
-            return Err(BrokenRule::PodsBelowMembers { replicas, slot });
+            return Err(OperatorRuleViolation::PodsBelowMembers { replicas, slot });
         }
     }
     let exists = |file: File| matches!(file, File::Join | File::Started | File::Earlier);
@@ -93,7 +96,9 @@ pub fn check_replicas_and_bootstrap(before: &World, after: &World) -> Result<(),
     let bootstraps =
         |slot: &usize| files(after)[*slot] == File::New && files(before)[*slot] != File::New;
     match all_pod_ordinals().find(bootstraps) {
-        Some(slot) if is_bootstrapped => Err(BrokenRule::SecondBirth(ordinal_to_u8(slot))),
+        Some(slot) if is_bootstrapped => {
+            Err(OperatorRuleViolation::SecondBirth(ordinal_to_u8(slot)))
+        }
         _ => Ok(()),
     }
 }
@@ -103,28 +108,28 @@ pub fn check_action(
     world: &World,
     action: ModelAction,
     learner_limit: usize,
-) -> Result<(), BrokenRule> {
+) -> Result<(), OperatorRuleViolation> {
     match action {
         ModelAction::Add(_) => check_member_addition(world, learner_limit),
-        ModelAction::Promote(slot) => check_promotion(world, slot),
+        ModelAction::Promote(slot) => check_learner_promotion_is_safe(world, slot),
         ModelAction::Remove(slot, why) => check_member_removal(world, slot, why),
-        ModelAction::Restart(slot, why) => check_restart(world, slot, why),
+        ModelAction::Restart(slot, why) => check_restart_is_safe(world, slot, why),
         ModelAction::DeleteClaim(slot) => {
             let at = usize::from(slot);
             let needed = world.members[at].role != Role::None
                 && world.members[at].data == Data::Here
                 && world.is_cached_claim_current(at);
-            if needed { Err(BrokenRule::MembersVolume(slot)) } else { Ok(()) }
+            if needed { Err(OperatorRuleViolation::MembersVolume(slot)) } else { Ok(()) }
         }
         ModelAction::MoveLeader(_) => Ok(()),
     }
 }
 
-fn check_member_addition(world: &World, learner_limit: usize) -> Result<(), BrokenRule> {
+fn check_member_addition(world: &World, learner_limit: usize) -> Result<(), OperatorRuleViolation> {
     let learners = world.learner_count();
     let members = learners + world.voters().count();
     if learners >= learner_limit {
-        return Err(BrokenRule::TooManyLearners(learners));
+        return Err(OperatorRuleViolation::TooManyLearners(learners));
     }
     // One extra member is allowed while an ordinal below the desired size is vacant.
     let size = usize::from(world.kube.size);
@@ -134,42 +139,46 @@ fn check_member_addition(world: &World, learner_limit: usize) -> Result<(), Brok
     let is_safe = world.voters().any(|slot| !loses_volume(slot));
     let evacuates = all_pod_ordinals().any(loses_volume) && (members <= size || !is_safe);
     if world.cache.is_none() && !evacuates && (complete || members > size) {
-        return Err(BrokenRule::AddedBeyond(members));
+        return Err(OperatorRuleViolation::AddedBeyond(members));
     }
     Ok(())
 }
 
-fn check_promotion(world: &World, slot: u8) -> Result<(), BrokenRule> {
-    let runs = world.is_running(usize::from(slot));
+fn check_learner_promotion_is_safe(world: &World, slot: u8) -> Result<(), OperatorRuleViolation> {
+    let runs = world.is_pod_running(usize::from(slot));
     let live = world.running_voter_count() + usize::from(runs);
     check_quorum_kept(world, live, world.voters().count() + 1)?;
     // A stale cache may show a stopped pod as running. etcd itself then checks that the learner is in sync.
     if world.cache.is_none() && !runs {
-        return Err(BrokenRule::PromotedAsleep(slot));
+        return Err(OperatorRuleViolation::PromotedAsleep(slot));
     }
     Ok(())
 }
 
-fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> Result<(), BrokenRule> {
+fn check_member_removal(
+    world: &World,
+    slot: u8,
+    reason: RemovalReason,
+) -> Result<(), OperatorRuleViolation> {
     let at = usize::from(slot);
     if world.members[at].role != Role::Voter {
         return Ok(());
     }
     let voters = world.voters().count();
-    let live = world.running_voter_count() - usize::from(world.is_running(at));
+    let live = world.running_voter_count() - usize::from(world.is_pod_running(at));
     check_quorum_kept(world, live, voters - 1)?;
     let is_spare = voters > usize::from(world.kube.size) && runs_on_deleted_pvc(world, at);
     let is_kept = world.kube.slots[at].claim == Claim::Bound || runs_on_deleted_pvc(world, at);
     let has_data = world.members[at].data == Data::Here && is_kept && !is_spare;
     match reason {
-        RemovalReason::DataLost(_) if has_data => Err(BrokenRule::RemovedWithData(slot)),
+        RemovalReason::DataLost(_) if has_data => Err(OperatorRuleViolation::RemovedWithData(slot)),
         RemovalReason::DataLost(_) => Ok(()),
         RemovalReason::ScaleDown if voters > usize::from(world.kube.size) => Ok(()),
         RemovalReason::ScaleDown
         | RemovalReason::VolumeOutdated
         | RemovalReason::LearnerLate
         | RemovalReason::LearnerUnverified
-        | RemovalReason::LearnerMisled => Err(BrokenRule::RemovedUnasked(slot)),
+        | RemovalReason::LearnerMisled => Err(OperatorRuleViolation::RemovedUnasked(slot)),
     }
 }
 
@@ -177,24 +186,28 @@ fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> Resul
 fn runs_on_deleted_pvc(world: &World, slot: usize) -> bool {
     let member = world.members[slot];
     let has_data = member.role == Role::Voter && member.data == Data::Here;
-    has_data && world.kube.slots[slot].claim == Claim::Going && world.is_running(slot)
+    has_data && world.kube.slots[slot].claim == Claim::Going && world.is_pod_running(slot)
 }
 
-fn check_restart(world: &World, slot: u8, reason: RestartReason) -> Result<(), BrokenRule> {
+fn check_restart_is_safe(
+    world: &World,
+    slot: u8,
+    reason: RestartReason,
+) -> Result<(), OperatorRuleViolation> {
     let at = usize::from(slot);
     if world.cache.is_none() && runs_on_deleted_pvc(world, at) {
-        return Err(BrokenRule::MembersVolume(slot));
+        return Err(OperatorRuleViolation::MembersVolume(slot));
     }
-    let is_running_voter = world.members[at].role == Role::Voter && world.is_running(at);
+    let is_running_voter = world.members[at].role == Role::Voter && world.is_pod_running(at);
     // Without a leader the cluster is already unavailable, and a restart may repair it.
     if !is_running_voter || !world.has_leader() {
         return Ok(());
     }
     if world.running_voter_count() < world.voters().count() {
-        return Err(BrokenRule::RestartBesideSick(slot));
+        return Err(OperatorRuleViolation::RestartBesideSick(slot));
     }
     if reason.can_be_postponed() && world.learner_count() > 0 {
-        return Err(BrokenRule::RestartBesideLearner(slot));
+        return Err(OperatorRuleViolation::RestartBesideLearner(slot));
     }
     Ok(())
 }
@@ -203,22 +216,24 @@ fn check_quorum_kept(
     world: &World,
     running_voters: usize,
     voters: usize,
-) -> Result<(), BrokenRule> {
+) -> Result<(), OperatorRuleViolation> {
     if world.has_quorum() && running_voters < quorum(voters) {
-        return Err(BrokenRule::Quorum { live: running_voters, voters });
+        return Err(OperatorRuleViolation::Quorum { live: running_voters, voters });
     }
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use operator::plan::DataLoss;
+    use operator::plan::DataLossEvidence;
 
     use super::*;
-    use crate::world::{MemberState, Pod, Published, RemainingBudget, StatefulSetState, Template};
+    use crate::world::{
+        MemberState, Pod, Published, RemainingEditsAndFaults, StatefulSetState, Template,
+    };
 
     fn running_cluster(voters: u8) -> World {
-        let left = RemainingBudget { edits: 0, faults: 0 };
+        let left = RemainingEditsAndFaults { edits: 0, faults: 0 };
         let mut world = World::new(voters, left);
         for slot in 0..usize::from(voters) {
             world.members[slot] =
@@ -238,22 +253,25 @@ mod tests {
     }
 
     fn data_loss_removal() -> RemovalReason {
-        RemovalReason::DataLost(DataLoss::VolumeReplaced)
+        RemovalReason::DataLost(DataLossEvidence::VolumeReplaced)
     }
 
     #[test]
     fn removal_requires_scale_down_or_data_loss_and_keeps_quorum() {
         let three = running_cluster(3);
         let remove = |world: &World, why| check_action(world, ModelAction::Remove(2, why), 1);
-        let unasked = Err(BrokenRule::RemovedUnasked(2));
+        let unasked = Err(OperatorRuleViolation::RemovedUnasked(2));
         assert_eq!(remove(&three, RemovalReason::ScaleDown), unasked);
         let shrinking = modified(three, |world| world.kube.size = 2);
         assert_eq!(remove(&shrinking, RemovalReason::ScaleDown), Ok(()));
-        assert_eq!(remove(&three, data_loss_removal()), Err(BrokenRule::RemovedWithData(2)));
+        assert_eq!(
+            remove(&three, data_loss_removal()),
+            Err(OperatorRuleViolation::RemovedWithData(2))
+        );
         let dead = modified(three, |world| world.members[2].data = Data::Lost);
         assert_eq!(remove(&dead, data_loss_removal()), Ok(()));
         let degraded = modified(shrinking, |world| world.mark_container_crashed(1));
-        let no_quorum = Err(BrokenRule::Quorum { live: 1, voters: 2 });
+        let no_quorum = Err(OperatorRuleViolation::Quorum { live: 1, voters: 2 });
         assert_eq!(remove(&degraded, RemovalReason::ScaleDown), no_quorum);
     }
 
@@ -263,13 +281,13 @@ mod tests {
             world.kube.size = 3;
             world.members[2].role = Role::Learner;
         });
-        let asleep = Err(BrokenRule::PromotedAsleep(2));
+        let asleep = Err(OperatorRuleViolation::PromotedAsleep(2));
         assert_eq!(check_action(&growing, ModelAction::Promote(2), 1), asleep);
         let awake = modified(growing, |world| world.kube.slots[2].pod = Pod::Running);
         assert_eq!(check_action(&awake, ModelAction::Promote(2), 1), Ok(()));
-        let many = Err(BrokenRule::TooManyLearners(1));
+        let many = Err(OperatorRuleViolation::TooManyLearners(1));
         assert_eq!(check_action(&growing, ModelAction::Add(3), 1), many);
-        let beyond = Err(BrokenRule::AddedBeyond(3));
+        let beyond = Err(OperatorRuleViolation::AddedBeyond(3));
         assert_eq!(check_action(&running_cluster(3), ModelAction::Add(3), 1), beyond);
         let moving = modified(running_cluster(2), |world| world.kube.size = 3);
         assert_eq!(check_action(&moving, ModelAction::Add(2), 1), Ok(()));
@@ -281,26 +299,29 @@ mod tests {
         let restart = |world: &World| check_action(world, act, 1);
         assert_eq!(restart(&running_cluster(3)), Ok(()));
         let one_down = modified(running_cluster(3), |world| world.mark_container_crashed(2));
-        assert_eq!(restart(&one_down), Err(BrokenRule::RestartBesideSick(1)));
+        assert_eq!(restart(&one_down), Err(OperatorRuleViolation::RestartBesideSick(1)));
         let growing = modified(running_cluster(3), |world| world.members[3].role = Role::Learner);
-        assert_eq!(restart(&growing), Err(BrokenRule::RestartBesideLearner(1)));
+        assert_eq!(restart(&growing), Err(OperatorRuleViolation::RestartBesideLearner(1)));
     }
 
     #[test]
     fn member_keeps_its_volume_pod_and_config() {
         let three = running_cluster(3);
         let delete = |world: &World| check_action(world, ModelAction::DeleteClaim(1), 1);
-        assert_eq!(delete(&three), Err(BrokenRule::MembersVolume(1)));
+        assert_eq!(delete(&three), Err(OperatorRuleViolation::MembersVolume(1)));
         let left = modified(three, |world| world.members[1] = MemberState::NONE);
         assert_eq!(delete(&left), Ok(()));
 
         let two_pods = StatefulSetState { replicas: 2, template: Template::Good };
         let fewer = modified(three, |world| world.kube.set = Some(two_pods));
-        let too_few = Err(BrokenRule::PodsBelowMembers { replicas: 2, slot: 2 });
-        assert_eq!(check_replicas_and_bootstrap(&three, &fewer), too_few);
+        let too_few = Err(OperatorRuleViolation::PodsBelowMembers { replicas: 2, slot: 2 });
+        assert_eq!(check_scale_down_and_bootstrap_safety(&three, &fewer), too_few);
         let again = modified(three, |world| world.kube.slots[0].file = File::New);
-        assert_eq!(check_replicas_and_bootstrap(&three, &again), Err(BrokenRule::SecondBirth(0)));
-        assert_eq!(check_replicas_and_bootstrap(&three, &three), Ok(()));
+        assert_eq!(
+            check_scale_down_and_bootstrap_safety(&three, &again),
+            Err(OperatorRuleViolation::SecondBirth(0))
+        );
+        assert_eq!(check_scale_down_and_bootstrap_safety(&three, &three), Ok(()));
     }
 
     #[test]
@@ -311,6 +332,6 @@ mod tests {
             world.members[2].published = Published::Nothing;
             world.members[2].lose_data();
         });
-        assert_eq!(forgetful.start_container(2), Some(Err(BrokenRule::Forgotten(2))));
+        assert_eq!(forgetful.start_container(2), Some(Err(OperatorRuleViolation::Forgotten(2))));
     }
 }

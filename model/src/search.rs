@@ -7,12 +7,12 @@ use operator::api::version::EtcdVersion;
 
 use crate::{
     convergence::{ConvergenceChecker, ConvergenceFailure},
-    decision::{DecisionCache, Planner},
+    decision::{Planner, PlannerDecisionCache},
     fingerprint_set::FingerprintSet,
     packed::PackedWorld,
-    safety::BrokenRule,
+    safety::OperatorRuleViolation,
     steps::{Step, for_each_step},
-    world::{MAX_MEMBERS, RemainingBudget, World},
+    world::{MAX_MEMBERS, RemainingEditsAndFaults, World},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,13 +45,13 @@ pub struct SearchReport {
     pub progress: SearchProgress,
     /// Whether every state within the bounds was visited.
     pub complete: bool,
-    pub violation: Option<TracedViolation>,
+    pub violation: Option<ViolationWithTrace>,
 }
 
 /// A broken rule, with the trace that leads to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TracedViolation {
-    pub broken: BrokenRule,
+pub struct ViolationWithTrace {
+    pub broken: OperatorRuleViolation,
     /// A description of each step from the initial state, and of the state after it.
     pub trace: Vec<(String, String)>,
 }
@@ -108,7 +108,7 @@ pub fn search(
     );
     let mut search = StateSpaceSearch {
         bounds: *bounds,
-        decisions: DecisionCache::new(planner, bounds.version),
+        decisions: PlannerDecisionCache::new(planner, bounds.version),
         convergence: ConvergenceChecker::new(),
         known: VisitedStates { prints: FingerprintSet::new(), in_order: vec![], from: vec![] },
         progress: SearchProgress::default(),
@@ -124,7 +124,7 @@ pub fn search(
 
 struct StateSpaceSearch<'a> {
     bounds: SearchBounds,
-    decisions: DecisionCache<'a>,
+    decisions: PlannerDecisionCache<'a>,
     convergence: ConvergenceChecker,
     known: VisitedStates,
     progress: SearchProgress,
@@ -132,13 +132,13 @@ struct StateSpaceSearch<'a> {
 
 /// A rule violation with only the end of its trace: the steps from `state` to the violation. The steps that lead from
 /// the initial state to `state` are reconstructed later.
-struct ViolationWithoutTrace {
+struct ViolationWithPartialTrace {
     state: u32,
     /// The steps from `state` to the violation, each paired with the state in which it was taken.
     taken: Vec<(Step, World)>,
     /// Whether the violation was found while checking convergence, that is, after all faults had stopped.
     is_fault_free: bool,
-    broken: BrokenRule,
+    broken: OperatorRuleViolation,
 }
 
 const STATES_PER_PROGRESS_REPORT: usize = 1 << 16;
@@ -146,13 +146,13 @@ const STATES_PER_PROGRESS_REPORT: usize = 1 << 16;
 impl StateSpaceSearch<'_> {
     fn initial_states(&self) -> impl Iterator<Item = World> + use<> {
         let SearchBounds { largest, edits, faults, .. } = self.bounds;
-        (1..=largest).map(move |size| World::new(size, RemainingBudget { edits, faults }))
+        (1..=largest).map(move |size| World::new(size, RemainingEditsAndFaults { edits, faults }))
     }
 
     fn run(
         &mut self,
         on_progress: &mut dyn FnMut(&SearchProgress),
-    ) -> Option<ViolationWithoutTrace> {
+    ) -> Option<ViolationWithPartialTrace> {
         let mut layer = Vec::new();
         for world in self.initial_states() {
             let packed = PackedWorld::new(&world);
@@ -193,10 +193,10 @@ impl StateSpaceSearch<'_> {
         state_id: u32,
         world: &World,
         next_layer: &mut Vec<(u32, PackedWorld)>,
-    ) -> Option<ViolationWithoutTrace> {
+    ) -> Option<ViolationWithPartialTrace> {
         if let Err(failure) = self.convergence.check_convergence(world, &mut self.decisions) {
             let ConvergenceFailure { taken, broken } = failure;
-            return Some(ViolationWithoutTrace {
+            return Some(ViolationWithPartialTrace {
                 state: state_id,
                 taken,
                 is_fault_free: true,
@@ -220,15 +220,15 @@ impl StateSpaceSearch<'_> {
         });
         let (step, broken) = found?;
         let taken = vec![(step, *world)];
-        Some(ViolationWithoutTrace { state: state_id, taken, is_fault_free: false, broken })
+        Some(ViolationWithPartialTrace { state: state_id, taken, is_fault_free: false, broken })
     }
 
-    fn build_trace(&mut self, violation: ViolationWithoutTrace) -> TracedViolation {
+    fn build_trace(&mut self, violation: ViolationWithPartialTrace) -> ViolationWithTrace {
         let path = self.known.path_to(violation.state);
         let mut world = self
             .initial_states()
             .find(|world| PackedWorld::new(world).fingerprint() == path[0])
-            .unwrap_or_else(|| World::new(0, RemainingBudget { edits: 0, faults: 0 }));
+            .unwrap_or_else(|| World::new(0, RemainingEditsAndFaults { edits: 0, faults: 0 }));
         let mut trace = vec![("the user creates the cluster".to_owned(), world.to_string())];
         for print in &path[1..] {
             let mut taken = None;
@@ -255,6 +255,6 @@ impl StateSpaceSearch<'_> {
             let after = violation.taken.get(at + 1).map(|(_, world)| world.to_string());
             trace.push((description, after.unwrap_or_default()));
         }
-        TracedViolation { broken: violation.broken, trace }
+        ViolationWithTrace { broken: violation.broken, trace }
     }
 }

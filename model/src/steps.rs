@@ -6,11 +6,11 @@
 use std::fmt;
 
 use crate::{
-    decision::DecisionCache,
-    operator_view::{OperatorView, TimeSinceChange},
+    decision::PlannerDecisionCache,
+    operator_view::{OperatorView, TimeSinceClusterChange},
     reconcile::{ReconcileOutcome, ReconcilePass, run_reconcile_pass},
-    safety::BrokenRule,
-    world::{MembershipChange, RemainingBudget, World, all_pod_ordinals},
+    safety::OperatorRuleViolation,
+    world::{MembershipChange, RemainingEditsAndFaults, World, all_pod_ordinals},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,45 +36,45 @@ pub enum Step {
 }
 
 /// The model state after a step, or the correctness rule that the step violates.
-pub type StepResult = Result<World, BrokenRule>;
+pub type ModelStepResult = Result<World, OperatorRuleViolation>;
 
 /// Calls `visit` with each step that is possible from `world`, and with that step's result.
 pub fn for_each_step(
     world: &World,
     max_cluster_size: u8,
-    decisions: &mut DecisionCache<'_>,
-    visit: &mut dyn FnMut(Step, StepResult),
+    decisions: &mut PlannerDecisionCache<'_>,
+    visit: &mut dyn FnMut(Step, ModelStepResult),
 ) {
-    for age in TimeSinceChange::ALL {
-        let pass = ReconcilePass::fault_free(age);
+    for age in TimeSinceClusterChange::ALL {
+        let pass = ReconcilePass::without_faults(age);
         if let Some(next) = run_reconcile_pass(world, pass, decisions) {
             visit(Step::Pass(pass), next);
         }
     }
     for slot in all_pod_ordinals() {
-        visit_environment_steps(world, slot, visit);
+        visit_etcd_and_kubernetes_steps(world, slot, visit);
     }
     if let Some(change) = world.pending {
         visit(Step::Arrive, Ok(commit_pending_change(world, change)));
     }
-    if let Some(next) = world.refresh_cache() {
+    if let Some(next) = world.state_after_cache_refresh() {
         visit(Step::Thaw, Ok(next));
     }
     if world.left.edits > 0 {
-        visit_edits(world, max_cluster_size, visit);
+        visit_spec_edit_steps(world, max_cluster_size, visit);
     }
     if world.left.faults > 0 {
-        visit_faults(world, visit);
-        visit_faulty_reconcile_passes(world, decisions, visit);
+        for_each_fault_step(world, visit);
+        for_each_faulty_reconcile_pass(world, decisions, visit);
     }
 }
 
 /// Calls `visit` for each normal action that etcd or Kubernetes can take for pod ordinal `slot`, such as creating the
 /// pod or electing its member as leader.
-pub fn visit_environment_steps(
+pub fn visit_etcd_and_kubernetes_steps(
     world: &World,
     slot: usize,
-    visit: &mut dyn FnMut(Step, StepResult),
+    visit: &mut dyn FnMut(Step, ModelStepResult),
 ) {
     let infallible = [
         (Step::Gone(slot), world.finish_pod_deletion(slot)),
@@ -100,8 +100,12 @@ pub fn commit_pending_change(world: &World, change: MembershipChange) -> World {
     next
 }
 
-fn visit_edits(world: &World, max_cluster_size: u8, visit: &mut dyn FnMut(Step, StepResult)) {
-    let left = RemainingBudget { edits: world.left.edits - 1, ..world.left };
+fn visit_spec_edit_steps(
+    world: &World,
+    max_cluster_size: u8,
+    visit: &mut dyn FnMut(Step, ModelStepResult),
+) {
+    let left = RemainingEditsAndFaults { edits: world.left.edits - 1, ..world.left };
     let mut edit = |step, next: Option<World>| {
         if let Some(next) = next {
             visit(step, Ok(World { left, ..next }));
@@ -110,17 +114,17 @@ fn visit_edits(world: &World, max_cluster_size: u8, visit: &mut dyn FnMut(Step, 
     for size in 0..=max_cluster_size {
         edit(Step::Resize(size), world.edit_desired_size(size));
     }
-    edit(Step::Edit, Some(world.edit_template()));
-    edit(Step::Mistake(true), world.set_template_broken(true));
-    edit(Step::Mistake(false), world.set_template_broken(false));
+    edit(Step::Edit, Some(world.with_edited_pod_template()));
+    edit(Step::Mistake(true), world.with_pod_template_broken(true));
+    edit(Step::Mistake(false), world.with_pod_template_broken(false));
 }
 
-fn budget_after_fault(world: &World) -> RemainingBudget {
-    RemainingBudget { faults: world.left.faults - 1, ..world.left }
+fn budget_minus_one_fault(world: &World) -> RemainingEditsAndFaults {
+    RemainingEditsAndFaults { faults: world.left.faults - 1, ..world.left }
 }
 
-fn visit_faults(world: &World, visit: &mut dyn FnMut(Step, StepResult)) {
-    let left = budget_after_fault(world);
+fn for_each_fault_step(world: &World, visit: &mut dyn FnMut(Step, ModelStepResult)) {
+    let left = budget_minus_one_fault(world);
     let mut fault = |step, next: Option<World>| {
         if let Some(next) = next {
             visit(step, Ok(World { left, ..next }));
@@ -132,31 +136,34 @@ fn visit_faults(world: &World, visit: &mut dyn FnMut(Step, StepResult)) {
         fault(Step::LoseData(slot), world.lose_data(slot));
         fault(Step::DeleteClaim(slot), world.delete_claim(slot));
     }
-    fault(Step::Freeze, world.freeze_cache());
+    fault(Step::Freeze, world.with_operator_caches_frozen());
 }
 
 /// Calls `visit` for each way in which a reconcile can go wrong: a rejected write, an operator crash, a lost response
 /// or an unreachable member.
-fn visit_faulty_reconcile_passes(
+fn for_each_faulty_reconcile_pass(
     world: &World,
-    decisions: &mut DecisionCache<'_>,
-    visit: &mut dyn FnMut(Step, StepResult),
+    decisions: &mut PlannerDecisionCache<'_>,
+    visit: &mut dyn FnMut(Step, ModelStepResult),
 ) {
     use ReconcileOutcome::{CrashAfterApply, CrashBeforeStatus, Late, WritesRejected};
-    let left = budget_after_fault(world);
+    let left = budget_minus_one_fault(world);
     let mut try_pass = |one: ReconcilePass| {
         if let Some(next) = run_reconcile_pass(world, one, decisions) {
             visit(Step::Pass(one), next.map(|next| World { left, ..next }));
         }
     };
-    for age in TimeSinceChange::ALL {
+    for age in TimeSinceClusterChange::ALL {
         for end in [WritesRejected, CrashAfterApply, CrashBeforeStatus, Late] {
-            try_pass(ReconcilePass { end, ..ReconcilePass::fault_free(age) });
+            try_pass(ReconcilePass { end, ..ReconcilePass::without_faults(age) });
         }
     }
-    for age in [TimeSinceChange::Settled, TimeSinceChange::Old] {
-        for slot in all_pod_ordinals().filter(|slot| world.is_running(*slot)) {
-            try_pass(ReconcilePass { unreachable: Some(slot), ..ReconcilePass::fault_free(age) });
+    for age in [TimeSinceClusterChange::Settled, TimeSinceClusterChange::Old] {
+        for slot in all_pod_ordinals().filter(|slot| world.is_pod_running(*slot)) {
+            try_pass(ReconcilePass {
+                unreachable: Some(slot),
+                ..ReconcilePass::without_faults(age)
+            });
         }
     }
 }
@@ -164,7 +171,7 @@ fn visit_faulty_reconcile_passes(
 impl Step {
     /// Describes the step for a trace. A reconcile pass includes its plan.
     #[must_use]
-    pub fn describe(&self, world: &World, decisions: &DecisionCache<'_>) -> String {
+    pub fn describe(&self, world: &World, decisions: &PlannerDecisionCache<'_>) -> String {
         let Self::Pass(pass) = self else { return self.to_string() };
         let view = OperatorView::from_world(world, pass.age, pass.unreachable);
         format!("{self}. Its plan: {}", decisions.describe_plan(&view))
@@ -202,9 +209,9 @@ impl fmt::Display for Step {
 fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::Result {
     use ReconcileOutcome::*;
     let when = match pass.age {
-        TimeSinceChange::Young => "immediately",
-        TimeSinceChange::Settled => "after half a minute",
-        TimeSinceChange::Old => "after ten minutes",
+        TimeSinceClusterChange::Young => "immediately",
+        TimeSinceClusterChange::Settled => "after half a minute",
+        TimeSinceClusterChange::Old => "after ten minutes",
     };
     write!(f, "the operator reconciles {when}")?;
     if let Some(slot) = pass.unreachable {

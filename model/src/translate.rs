@@ -29,14 +29,14 @@ const CLUSTER_ID: u64 = 0xc;
 const VOLUME_SIZE: &str = "1Gi";
 
 /// Converts an [`OperatorView`] into the planner's input, and the planner's output back into the model's types.
-pub struct PlannerTranslator {
+pub struct ModelPlannerConverter {
     /// The planner's desired states, indexed by cluster size and then by whether the pod template is broken.
     desired: [[Desired; 2]; MAX_MEMBERS + 1],
     version: String,
-    slots: [MemberFixture; MAX_MEMBERS],
+    slots: [MemberIdentityAndConfigs; MAX_MEMBERS],
 }
 
-struct MemberFixture {
+struct MemberIdentityAndConfigs {
     ordinal: u32,
     name: String,
     /// The etcd member ID. Unlike real etcd, the model reuses the ID when it replaces the member.
@@ -50,7 +50,7 @@ struct MemberFixture {
     earlier: String,
 }
 
-impl PlannerTranslator {
+impl ModelPlannerConverter {
     /// Creates a translator for this etcd version. Precomputes each member's name, ID, URLs and configuration files.
     pub fn new(version: EtcdVersion) -> Self {
         let desired = default_desired_state(version);
@@ -60,12 +60,13 @@ impl PlannerTranslator {
             .map(|ordinal| (ordinal, identity.bootstrap_member_id(ordinal)))
             .collect();
         let new = member_config::bootstrap_config_files(&desired, &ids);
-        let join = member_config::config_files(&desired, &ids, &BTreeSet::new());
+        let join =
+            member_config::config_files_for_existing_cluster(&desired, &ids, &BTreeSet::new());
         let slots = std::array::from_fn(|slot| {
             let ordinal = u32::from(ordinal_to_u8(slot));
             let file_name = member_config::file_name(identity, ordinal);
             let started = |id| member_config::config_for_started_member(&desired, ordinal, id);
-            MemberFixture {
+            MemberIdentityAndConfigs {
                 ordinal,
                 name: identity.member_name(ordinal),
                 id: ids[&ordinal],
@@ -132,7 +133,7 @@ impl PlannerTranslator {
             observed.reports.insert(ordinal, Err("connection refused".to_owned()));
         }
         observed.pods.extend(pod.map(|pod| (ordinal, pod)));
-        observed.claims.extend(claim_view(view, slot).map(|claim| (ordinal, claim)));
+        observed.claims.extend(pvc_view_for_ordinal(view, slot).map(|claim| (ordinal, claim)));
         observed.status.members.extend(self.status_entry_for_member(view, slot));
     }
 
@@ -161,11 +162,11 @@ impl PlannerTranslator {
         }
         let members = all_pod_ordinals().zip(&view.members);
         let members = members.filter(|(_, member)| member.role != Role::None);
-        let members = members.map(|(slot, member)| self.etcd_member(slot, member));
+        let members = members.map(|(slot, member)| self.build_etcd_member(slot, member));
         Membership::Known { cluster_id: CLUSTER_ID, members: members.collect() }
     }
 
-    fn etcd_member(&self, slot: usize, member: &MemberState) -> etcd::Member {
+    fn build_etcd_member(&self, slot: usize, member: &MemberState) -> etcd::Member {
         let slot = &self.slots[slot];
         etcd::Member {
             id: slot.id,
@@ -253,7 +254,7 @@ impl PlannerTranslator {
                 File::Started
             } else if member_config::member_id(file) != Some(slot.id) {
                 File::Earlier
-            } else if member_config::joins_existing_cluster(file) {
+            } else if member_config::is_config_for_existing_cluster(file) {
                 File::Join
             } else {
                 File::New
@@ -360,7 +361,7 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
     })
 }
 
-fn claim_view(view: &OperatorView, slot: usize) -> Option<ClaimView> {
+fn pvc_view_for_ordinal(view: &OperatorView, slot: usize) -> Option<ClaimView> {
     let seen = &view.kube.slots[slot];
     (seen.claim != Claim::None).then(|| ClaimView {
         uid: claim_uid(slot),

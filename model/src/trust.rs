@@ -16,8 +16,8 @@ use operator::tls::{
 };
 
 /// The number of processes that mount certificates: two etcd members and the user's etcd client.
-const CERT_HOLDER_COUNT: usize = 3;
-const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
+const CERT_MOUNTING_PROCESS_COUNT: usize = 3;
+const MEMBER_COUNT: usize = CERT_MOUNTING_PROCESS_COUNT - 1;
 
 /// How far the model backdates a CA change, to simulate that the operator has waited for clients to load the new CA.
 const CA_PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
@@ -35,7 +35,7 @@ pub enum SigningCa {
 
 /// The model's summary of a cluster's certificates: which CA signed each one, and which CAs each trust bundle lists.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CertificateSigners {
+pub struct SignersAndTrustBundles {
     server: SigningCa,
     authorities: Vec<SigningCa>,
     operator: SigningCa,
@@ -66,14 +66,14 @@ struct CertRotationState {
     company: Option<u8>,
     now: SignerSetId,
     age: SecretPropagationStage,
-    files: [SignerSetId; CERT_HOLDER_COUNT],
+    files: [SignerSetId; CERT_MOUNTING_PROCESS_COUNT],
     /// The certificates that each member had at startup. A member trusts only the CAs that it loaded then.
     started: [SignerSetId; MEMBER_COUNT],
 }
 
 /// The inputs of one rotation decision by the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct CertRotationInput {
+struct CertRotationDecisionInput {
     now: SignerSetId,
     signers: u8,
     company: Option<u8>,
@@ -83,7 +83,7 @@ struct CertRotationInput {
 }
 
 /// A function that computes one certificate rotation step: the operator's own, or a deliberately buggy one for tests.
-pub type RotationRule<'a> =
+pub type CertRotationStepFn<'a> =
     &'a dyn Fn(&ActiveCertificates, &DesiredCertificates<'_>) -> ActiveCertificates;
 
 /// Runs one step of the operator's real certificate rotation, and returns the certificates that replace `in_use`.
@@ -107,13 +107,13 @@ pub struct CertRotationReport {
 
 /// Real certificates for every CA in the model, and a cache of the operator's certificate rotation decisions.
 struct CertificateFixtures<'a> {
-    rule: RotationRule<'a>,
+    rule: CertRotationStepFn<'a>,
     time: Timestamp,
     clusters: Vec<(ClusterCas, ActiveCertificates)>,
     companies: Vec<ExternalCertificate>,
-    sets: Vec<CertificateSigners>,
+    sets: Vec<SignersAndTrustBundles>,
     signed: BTreeMap<String, SigningCa>,
-    decisions: BTreeMap<CertRotationInput, SignerSetId>,
+    decisions: BTreeMap<CertRotationDecisionInput, SignerSetId>,
 }
 
 const SERVICE_DNS_NAME: &str = "demo-client.default.svc";
@@ -136,13 +136,13 @@ fn desired_certificates<'a>(
 }
 
 impl<'a> CertificateFixtures<'a> {
-    fn new(rule: RotationRule<'a>, changes: u8) -> Self {
+    fn new(rule: CertRotationStepFn<'a>, changes: u8) -> Self {
         let time = "2026-12-21T00:00:00Z".parse().expect("a time");
         let names = [SERVICE_DNS_NAME.to_owned()];
         let begin = |name: &str| {
             let signers = ClusterCas::new(name, time).expect("authorities");
             let desired = desired_certificates(&signers, &names, time);
-            let first = ActiveCertificates::issue_initial(&desired).expect("certificates");
+            let first = ActiveCertificates::issue_for_new_cluster(&desired).expect("certificates");
             (signers, first)
         };
         let companies = (0..=changes).map(|_| {
@@ -161,7 +161,10 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn cluster_certificates(&self, signer: SigningCa) -> &(ClusterCas, ActiveCertificates) {
+    fn cas_and_certificates_for_signer(
+        &self,
+        signer: SigningCa,
+    ) -> &(ClusterCas, ActiveCertificates) {
         let (SigningCa::Cluster(index) | SigningCa::Next(index) | SigningCa::Company(index)) =
             signer;
         &self.clusters[usize::from(index)]
@@ -170,12 +173,12 @@ impl<'a> CertificateFixtures<'a> {
     fn server_certificate(&self, signer: SigningCa) -> CertKeyPair {
         match signer {
             SigningCa::Company(number) => self.companies[usize::from(number)].server.clone(),
-            _ => self.cluster_certificates(signer).1.server.clone(),
+            _ => self.cas_and_certificates_for_signer(signer).1.server.clone(),
         }
     }
 
     fn ca_certificate(&self, signer: SigningCa, is_peer_ca: bool) -> String {
-        let ClusterCas { clients, peers } = &self.cluster_certificates(signer).0;
+        let ClusterCas { clients, peers } = &self.cas_and_certificates_for_signer(signer).0;
         let both = if is_peer_ca { peers } else { clients };
         match signer {
             SigningCa::Cluster(_) => both.current.certificate.clone(),
@@ -184,7 +187,7 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn all_signers(&self) -> impl Iterator<Item = SigningCa> {
+    fn all_signing_cas(&self) -> impl Iterator<Item = SigningCa> {
         let clusters = (0_u8..).take(self.clusters.len());
         let clusters = clusters.flat_map(|it| [SigningCa::Cluster(it), SigningCa::Next(it)]);
         clusters.chain((0_u8..).take(self.companies.len()).map(SigningCa::Company))
@@ -192,7 +195,7 @@ impl<'a> CertificateFixtures<'a> {
 
     fn build_certificates(
         &self,
-        set: &CertificateSigners,
+        set: &SignersAndTrustBundles,
         is_propagated: bool,
     ) -> ActiveCertificates {
         let list = |signers: &[SigningCa], is_peer_ca| {
@@ -203,29 +206,37 @@ impl<'a> CertificateFixtures<'a> {
             server: self.server_certificate(set.server),
             authorities: list(&set.authorities, false),
             changed: self.time - ago,
-            operator: self.cluster_certificates(set.operator).1.operator.clone(),
-            user: self.cluster_certificates(set.user).1.user.clone(),
+            operator: self.cas_and_certificates_for_signer(set.operator).1.operator.clone(),
+            user: self.cas_and_certificates_for_signer(set.user).1.user.clone(),
             // The gateway certificate always has the same signer as the user's.
-            gateway: self.cluster_certificates(set.user).1.gateway.clone(),
+            gateway: self.cas_and_certificates_for_signer(set.user).1.gateway.clone(),
             accepted: list(&set.accepted, false),
-            peer: self.cluster_certificates(set.peer).1.peer.clone(),
-            peer_client: self.cluster_certificates(set.peer_client).1.peer_client.clone(),
+            peer: self.cas_and_certificates_for_signer(set.peer).1.peer.clone(),
+            peer_client: self
+                .cas_and_certificates_for_signer(set.peer_client)
+                .1
+                .peer_client
+                .clone(),
             peers_accepted: list(&set.peers_accepted, true),
         }
     }
 
-    fn find_signer(&mut self, pair: &CertKeyPair, is_peer_ca: bool) -> SigningCa {
+    fn find_signing_ca(&mut self, pair: &CertKeyPair, is_peer_ca: bool) -> SigningCa {
         if let Some(known) = self.signed.get(&pair.certificate) {
             return *known;
         }
         let is_signer = |it: &SigningCa| pair.is_signed_by(&self.ca_certificate(*it, is_peer_ca));
-        let found = self.all_signers().find(is_signer).expect("a known CA signed the certificate");
+        let found =
+            self.all_signing_cas().find(is_signer).expect("a known CA signed the certificate");
         self.signed.insert(pair.certificate.clone(), found);
         found
     }
 
-    fn identify_certificate_signers(&mut self, active: &ActiveCertificates) -> CertificateSigners {
-        let mut signer = |pair, is_peer_ca| self.find_signer(pair, is_peer_ca);
+    fn identify_certificate_signers(
+        &mut self,
+        active: &ActiveCertificates,
+    ) -> SignersAndTrustBundles {
+        let mut signer = |pair, is_peer_ca| self.find_signing_ca(pair, is_peer_ca);
         let (server, operator, user) = (
             signer(&active.server, false),
             signer(&active.operator, false),
@@ -234,13 +245,13 @@ impl<'a> CertificateFixtures<'a> {
         let (peer, peer_client) = (signer(&active.peer, true), signer(&active.peer_client, true));
         let list = |certificates: &[String], is_peer_ca| {
             let signers = certificates.iter().map(|certificate| {
-                let mut all = self.all_signers();
+                let mut all = self.all_signing_cas();
                 let found = all.find(|it| self.ca_certificate(*it, is_peer_ca) == *certificate);
                 found.expect("the bundle contains only known CAs")
             });
             signers.collect()
         };
-        CertificateSigners {
+        SignersAndTrustBundles {
             server,
             authorities: list(&active.authorities, false),
             operator,
@@ -252,7 +263,7 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn intern_signer_set(&mut self, set: CertificateSigners) -> SignerSetId {
+    fn intern_signer_set(&mut self, set: SignersAndTrustBundles) -> SignerSetId {
         let known = self.sets.iter().position(|it| *it == set);
         known.unwrap_or_else(|| {
             self.sets.push(set);
@@ -260,7 +271,7 @@ impl<'a> CertificateFixtures<'a> {
         })
     }
 
-    fn signers_after_rotation_step(&mut self, input: CertRotationInput) -> SignerSetId {
+    fn signers_after_rotation_step(&mut self, input: CertRotationDecisionInput) -> SignerSetId {
         if let Some(known) = self.decisions.get(&input) {
             return *known;
         }
@@ -307,14 +318,14 @@ impl CertRotationState {
             company: None,
             now,
             age: SecretPropagationStage::Done,
-            files: [now; CERT_HOLDER_COUNT],
+            files: [now; CERT_MOUNTING_PROCESS_COUNT],
             started: [now; MEMBER_COUNT],
         }
     }
 
     fn reconcile_certificates(mut self, certs: &mut CertificateFixtures<'_>) -> Self {
         let mut started = self.started.iter();
-        let input = CertRotationInput {
+        let input = CertRotationDecisionInput {
             now: self.now,
             signers: self.signers,
             company: self.company,
@@ -325,8 +336,10 @@ impl CertRotationState {
         let mut next = certs.signers_after_rotation_step(input);
         let files = &self.files[..MEMBER_COUNT];
         if !files.iter().all(|it| certs.is_trusted_by(*it, next)) {
-            next = certs
-                .signers_after_rotation_step(CertRotationInput { members_show: false, ..input });
+            next = certs.signers_after_rotation_step(CertRotationDecisionInput {
+                members_show: false,
+                ..input
+            });
         }
         if next != self.now {
             (self.now, self.age) = (next, SecretPropagationStage::New);
@@ -358,7 +371,7 @@ impl CertRotationState {
         for member in 0..MEMBER_COUNT {
             step(format!("member {member} restarts"), &|it| it.started[member] = it.now);
         }
-        for holder in 0..CERT_HOLDER_COUNT {
+        for holder in 0..CERT_MOUNTING_PROCESS_COUNT {
             let who =
                 if holder < MEMBER_COUNT { format!("member {holder}") } else { "the user".into() };
             let what = format!("{who} receives the updated certificate files");
@@ -376,7 +389,7 @@ impl CertRotationState {
         steps
     }
 
-    fn find_tls_rejection(&self, certs: &CertificateFixtures<'_>) -> Option<String> {
+    fn find_tls_handshake_problem(&self, certs: &CertificateFixtures<'_>) -> Option<String> {
         let set = |id: SignerSetId| &certs.sets[id];
         let (files, now) = (self.files.map(set), set(self.now));
         let (user, members) = files.split_last()?;
@@ -405,7 +418,7 @@ impl CertRotationState {
 /// search covers every order of events in which the user replaces the CAs at most `max_ca_changes` times.
 #[must_use]
 pub fn check_certificate_rotation(
-    rule: RotationRule<'_>,
+    rule: CertRotationStepFn<'_>,
     max_ca_changes: u8,
 ) -> CertRotationReport {
     let mut certs = CertificateFixtures::new(rule, max_ca_changes);
@@ -415,7 +428,7 @@ pub fn check_certificate_rotation(
     let mut all: Vec<(CertRotationState, usize, String)> = vec![(first, 0, String::new())];
     let mut next = 0;
     while let Some(world) = all.get(next).map(|(world, ..)| *world) {
-        if let Some(refused) = world.find_tls_rejection(&certs) {
+        if let Some(refused) = world.find_tls_handshake_problem(&certs) {
             let refused = Some((refused, steps_leading_to(&all, next)));
             return CertRotationReport { worlds: all.len(), refused };
         }

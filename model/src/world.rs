@@ -126,7 +126,7 @@ pub struct MemberStatusEntry {
 
 /// The Kubernetes data for one StatefulSet ordinal: pod, PVC, EtcdCluster status entry and etcd configuration file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OrdinalObjects {
+pub struct KubeObjectsAtOrdinal {
     pub pod: Pod,
     /// The template that the pod was created from.
     pub template: Template,
@@ -153,8 +153,8 @@ pub struct StatefulSetState {
 
 /// The state that the operator reads from the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KubeState {
-    pub slots: [OrdinalObjects; MAX_MEMBERS],
+pub struct KubeObjectsState {
+    pub slots: [KubeObjectsAtOrdinal; MAX_MEMBERS],
     pub set: Option<StatefulSetState>,
     pub size: u8,
     /// Whether the spec has a broken pod template, with which no member starts.
@@ -166,7 +166,7 @@ pub struct KubeState {
 /// A stale cache, from which the operator reads an earlier Kubernetes state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StaleCache {
-    pub kube: KubeState,
+    pub kube: KubeObjectsState,
     /// For each ordinal, whether the cache and the API server have the same pod (or both have none).
     pub same_pod: [bool; MAX_MEMBERS],
     /// For each ordinal, whether the cache and the API server have the same PVC (or both have none).
@@ -185,7 +185,7 @@ pub enum MembershipChange {
 
 /// The number of spec edits and faults that may still occur in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RemainingBudget {
+pub struct RemainingEditsAndFaults {
     pub edits: u8,
     pub faults: u8,
 }
@@ -194,7 +194,7 @@ pub struct RemainingBudget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct World {
     pub members: [MemberState; MAX_MEMBERS],
-    pub kube: KubeState,
+    pub kube: KubeObjectsState,
     /// The operator's cache, if it is stale.
     pub cache: Option<StaleCache>,
     /// Ordinal of the leader.
@@ -203,7 +203,7 @@ pub struct World {
     pub formed: bool,
     /// A requested membership change that etcd may still commit.
     pub pending: Option<MembershipChange>,
-    pub left: RemainingBudget,
+    pub left: RemainingEditsAndFaults,
 }
 
 pub fn all_pod_ordinals() -> std::ops::Range<usize> {
@@ -227,8 +227,8 @@ impl MemberState {
 impl World {
     /// Returns the initial state: an EtcdCluster of this size, and no other objects.
     #[must_use]
-    pub fn new(size: u8, left: RemainingBudget) -> Self {
-        let nothing = OrdinalObjects {
+    pub fn new(size: u8, left: RemainingEditsAndFaults) -> Self {
+        let nothing = KubeObjectsAtOrdinal {
             pod: Pod::None,
             template: Template::Good,
             claim: Claim::None,
@@ -238,7 +238,7 @@ impl World {
         let slots = [nothing; MAX_MEMBERS];
         Self {
             members: [MemberState::NONE; MAX_MEMBERS],
-            kube: KubeState { slots, set: None, size, bad: false, has_id: false },
+            kube: KubeObjectsState { slots, set: None, size, bad: false, has_id: false },
             cache: None,
             leader: None,
             formed: false,
@@ -262,7 +262,7 @@ impl World {
 
     /// Returns the Kubernetes state as the operator reads it through its caches.
     #[must_use]
-    pub fn cached_kube_state(&self) -> &KubeState {
+    pub fn cached_kube_state(&self) -> &KubeObjectsState {
         self.cache.as_ref().map_or(&self.kube, |cache| &cache.kube)
     }
 

@@ -6,28 +6,33 @@ use crate::{
     Dial, EtcdCluster, Metrics,
     agent::{AgentCommand, AgentContext, BackupJob},
     api::{
-        Access, DesiredStateVersion, EtcdBackup, EtcdClusterStatus, EtcdOptions, EtcdUser,
+        Access, DesiredStateFingerprint, EtcdBackup, EtcdClusterStatus, EtcdOptions, EtcdUser,
         MemberStatus, PeerConnections, PodMetadata, Restore, ServerSideEncryption, Store,
         restore_target::RestoreTarget,
-        version::{EtcdVersion, KnownBugError, RunningVersions, VersionChangeError},
+        version::{BuggyEtcdVersionError, EtcdVersion, RunningVersionRange, VersionChangeError},
     },
     backup::Schedule,
-    cluster::{defaults::EtcdOptionDefaults, desired::PeerListeners, identity::ClusterIdentity},
+    cluster::{
+        defaults::EtcdDefaultsProfile, desired::PeerListenerTlsMode, identity::ClusterIdentity,
+    },
     etcd::{EtcdCallError, KeyRange, Member, MemberClient, MemberStatusResponse},
-    execute::{ActionOutcome, DeferReason, Executor, WriteFailed},
+    execute::{ActionDeferralReason, ActionOutcome, Executor, WriteFailed},
     manager::{crds::CrdMonitor, server_clock::ServerClock},
     memory::{CorruptionVerdict, ReconcileMemory, UserSyncOutcome},
     metrics::{CountRequestsLayer, CrdProblem},
     observe::{
         CachesSynced, ClusterObjects, ConnectionPool, LatestBackup, LatestBackupTracker,
-        LiveObjects, MemberEndpoint, Membership, ObjectCaches, Observed, PodView, RestoreResolver,
-        RestoreView,
+        LiveObjects, MemberEndpoint, Membership, ObjectCaches, Observed, PodView,
+        RestoreRequestResolver, RestoreView,
     },
-    plan::{Action, Plan, Precondition, QuorumError, QuorumGate, RestoreStep, Task, Waiting},
+    plan::{
+        Action, Plan, Precondition, QuorumSafetyChecker, RestoreStep, Task,
+        TooFewHealthyVotersError, Waiting,
+    },
     tls::{
         ActiveCertificates, CertKeyPair, Certificates, ClusterCas, DesiredCertificates,
-        ExternalCaPolicy, ExternalCertificate, PresentedCertificate, RotatingCa, TlsClient,
-        TlsError,
+        ExternalCaClientCertPolicy, ExternalCertificate, PresentedCertificate, RotatingCa,
+        TlsClient, TlsError,
     },
     validate::Desired,
 };
@@ -58,7 +63,7 @@ pub mod root {
     };
     #[deprecated]
     pub mod defaults {
-        pub use crate::cluster::defaults::EtcdOptionDefaults as Defaults;
+        pub use crate::cluster::defaults::EtcdDefaultsProfile as Defaults;
     }
     #[deprecated]
     pub mod own_pod {
@@ -78,14 +83,16 @@ pub mod root {
         };
         pub mod stateful_set {
             pub use crate::resources::stateful_set::{
-                claim_template as claim, resize_claim_patch as claim_growth, stateful_set,
+                claim_template as claim, patch_to_resize_pvc as claim_growth, stateful_set,
             };
 
             pub fn claim_ownership(
                 desired: &crate::validate::Desired,
                 claim: &str,
             ) -> serde_json::Value {
-                crate::resources::stateful_set::claim_ownership_patch(desired, claim, None)
+                crate::resources::stateful_set::patch_to_set_pvc_owner_and_member(
+                    desired, claim, None,
+                )
             }
         }
     }
@@ -117,7 +124,7 @@ pub mod root {
     pub mod desired {
         pub use crate::{
             cluster::desired::{
-                DesiredTls as Tls, DowngradeTarget as Downgrade, PeerListeners as Listeners,
+                DesiredTls as Tls, DowngradeTarget as Downgrade, PeerListenerTlsMode as Listeners,
                 RestoreSource,
             },
             validate::Desired,
@@ -135,8 +142,8 @@ pub mod root {
             DRILL_ANNOTATION, MAINTENANCE_ANNOTATION, METRICS_PORT, PEER_PORT,
             RECOVER_QUORUM_ANNOTATION as RECOVERY_ANNOTATION, REMOVE_MEMBERS_ANNOTATION,
             RESTART_ANNOTATION, RESTORE_ANNOTATION, SECURE_PEER_PORT, START_EMPTY_ANNOTATION,
-            TLS_MOUNT, USE_VOLUMES_ANNOTATION, data_dir,
-            domain_from_resolv_conf as domain_of_resolver, domain_from_status as domain_of,
+            TLS_MOUNT, USE_VOLUMES_ANNOTATION, data_dir, dns_domain_from_status as domain_of,
+            domain_from_resolv_conf as domain_of_resolver,
         };
     }
     #[deprecated]
@@ -169,27 +176,27 @@ pub mod root {
     pub mod quantity {
         pub use crate::k8s::quantity::{
             is_less as less, max_quantity as larger, min_quantity as smaller,
-            normalize_spelling as meant, round_up_to_units as in_whole_units,
-            to_thousandths as thousandths, to_whole_units as units,
+            normalize_quantity_spelling as meant, parse_as_whole_units as units,
+            round_up_to_whole_number as in_whole_units, to_thousandths as thousandths,
         };
     }
     #[deprecated]
     pub mod users {
         pub use crate::controller::users::diff::{
             AuthChanges as Changes, AuthState as Found, describe_permissions as in_words,
-            desired_permissions as wanted, is_auth_enabled_by_operator as is_ours,
-            needs_role_lookup as concerns, permissions_from_spec as permissions,
-            plan_auth_changes as changes, role_name as role_of, user_of_role,
-            user_warnings as caveats,
+            desired_permissions as wanted, permissions_from_spec as permissions,
+            plan_auth_changes as changes, role_name_for_user as role_of,
+            should_fetch_user_roles as concerns, user_of_role, user_warnings as caveats,
+            was_auth_enabled_by_operator as is_ours,
         };
     }
     #[deprecated]
     pub mod version {
         pub use crate::api::version::{
-            BackupVersionTooNewError as TooNew, DEFAULT_VERSION, EtcdVersion,
-            KnownBugError as Faulty, MAX_LEARNERS as MOST_LEARNERS,
-            ParseVersionError as NotAVersion, RunningVersions as Running,
-            SUPPORTED_VERSIONS as SUPPORTED, VersionChangeError as PathRefused,
+            BackupVersionTooNewError as TooNew, BuggyEtcdVersionError as Faulty, DEFAULT_VERSION,
+            EtcdVersion, MAX_LEARNERS as MOST_LEARNERS, ParseVersionError as NotAVersion,
+            RunningVersionRange as Running, SUPPORTED_VERSIONS as SUPPORTED,
+            VersionChangeError as PathRefused,
         };
     }
 }
@@ -201,15 +208,16 @@ pub mod agent {
     pub use crate::agent::ArchiveChangeLogJob as FollowJob;
     #[deprecated]
     pub use crate::agent::{
-        AgentError as AgentFailed, AgentOutcome as Done, COPIED_DATA_DIR as COPIED,
-        ClusterPath as Name, DirectoryOpener as Folders, EXIT_NEEDS_BACKUP as WANTS_BACKUP,
-        EXIT_NEEDS_NEW_POD as WANTS_POD, HttpClientError as NoHttp, HttpServerStarter as ServePage,
+        AgentError as AgentFailed, AgentOutcome as Done, COPIED_DATA_DIR_NAME as COPIED,
+        ClusterPathInStore as Name, DirectoryOpener as Folders,
+        EXIT_CODE_NEEDS_FULL_BACKUP as WANTS_BACKUP, EXIT_NEEDS_NEW_POD as WANTS_POD,
+        HttpClientError as NoHttp, HttpServerStarter as ServePage,
         InvalidProxyUrlError as UnknownProxy, LATEST_BACKUP as LATEST,
         MISSING_DECRYPTION_KEY_MESSAGE as WANTS_IDENTITY, RequestHandler as Page,
         RetainedBackupTimes as Kept, SNAPSHOT_FILE as SNAPSHOT, STAGING_DIR as STAGING,
         ShutdownSignal as Stop, StoreError as StoreFailed, open_directory as open_folder,
-        production_http_client as live_http_client, retained_backups as keep,
-        serve_http_connection as answer, start_http_server as serve_page,
+        production_http_client as live_http_client, serve_http_connection as answer,
+        start_http_server as serve_page, times_of_backups_to_keep as keep,
     };
     #[deprecated]
     pub use crate::agent::{BackupManifest as Manifest, CopyDataDirJob as CopyJob};
@@ -217,7 +225,7 @@ pub mod agent {
 
 pub mod api {
     #[deprecated]
-    pub use crate::api::DesiredStateVersion as SpecVersion;
+    pub use crate::api::DesiredStateFingerprint as SpecVersion;
     #[deprecated]
     pub use crate::api::STORE_PROXY_ENV_VAR as STORE_PROXY;
     #[deprecated]
@@ -231,7 +239,7 @@ pub mod api {
         FENCED_ANNOTATION as FENCED, InvalidRecipients as RecipientsRefused,
         InvalidWindow as WindowRefused, MAX_CLUSTER_SIZE as MAX_SIZE, PAUSED_ANNOTATION as PAUSED,
         STORE_CA_BUNDLE_SECRET_ENTRY as STORE_AUTHORITIES,
-        STORE_CA_FILE_ENV_VAR as STORE_AUTHORITIES_FILE, spec_schemas as specs,
+        STORE_CA_FILE_ENV_VAR as STORE_AUTHORITIES_FILE, strict_spec_schemas as specs,
     };
 }
 
@@ -243,10 +251,10 @@ pub mod backend {
 pub mod backup {
     #[deprecated]
     pub use crate::backup::{
-        BackupAttempt as Attempt, BackupStep as Step, DueBackup as Due, ObservedBackup as Seen,
-        backed_up_condition as condition, backup_status as status, blocked_backup_step as held_up,
-        due_backup as due, finished_drill_status as drilled, next_backup_step as next,
-        plan_drill as drill,
+        BackupAttempt as Attempt, BackupReconcilePlan as Step, DueBackup as Due,
+        ObservedBackup as Seen, backed_up_condition as condition, backup_status as status,
+        find_due_scheduled_backup as due, next_backup_step as next, plan_drill as drill,
+        status_for_finished_drill as drilled, step_for_blocked_backup as held_up,
     };
 }
 
@@ -271,11 +279,11 @@ pub mod etcd {
 
 pub mod execute {
     #[deprecated]
-    pub use crate::execute::ActionOutcome as Outcome;
+    pub use crate::execute::ActionDeferralReason as NotNow;
     #[deprecated]
-    pub use crate::execute::DeferReason as NotNow;
+    pub use crate::execute::ActionOutcome as Outcome;
 
-    #[deprecated = "use `DesiredStateVersion::from_cluster`"]
+    #[deprecated = "use `DesiredStateFingerprint::from_cluster`"]
     pub fn edition(cluster: &crate::EtcdCluster) -> (Option<&str>, Option<i64>, bool) {
         let metadata = &cluster.metadata;
         (metadata.uid.as_deref(), metadata.generation, metadata.deletion_timestamp.is_some())
@@ -302,7 +310,8 @@ pub mod metrics {
     pub use crate::metrics::PROMETHEUS_CONTENT_TYPE as CONTENT_TYPE;
     #[deprecated]
     pub use crate::metrics::{
-        CountRequestsLayer as CountRequests, CrdProblem as Lacking, OperatorState as Standing,
+        CountRequestsLayer as CountRequests, CrdProblem as Lacking,
+        OperatorReadinessState as Standing,
     };
 }
 
@@ -310,7 +319,7 @@ pub mod observe {
     #[deprecated]
     pub use crate::observe::CompressedObject as Packed;
     #[deprecated]
-    pub use crate::observe::DeletedCluster as EarlierCluster;
+    pub use crate::observe::DeletedClusterWithRetainedPvcs as EarlierCluster;
     #[deprecated]
     pub use crate::observe::LatestBackupTracker as LatestBackups;
     #[deprecated]
@@ -324,17 +333,17 @@ pub mod observe {
         error::error_chain_to_string as chain,
         memory::CorruptionVerdict as Corruption,
         observe::{
-            BEFORE_RESTORE_ANNOTATION as BEFORE_RESTORE,
-            BEFORE_UPGRADE_ANNOTATION as BEFORE_UPGRADE, BackupsView as Backups,
             CachesSynced as Filled, ClusterObjects as Objects, ConnectionPool as Connections,
             ContainerExit as Exit, ContinuousBackupView as LogView,
-            DroppedMemberDataRetention as Kept, ExternalMembers as Others, JoinTarget as Host,
-            JoinTargetCluster as HostCluster, JoinTargetMember as HostMember,
-            LatestBackup as Latest, LogArchiverPodView as Follower, MemberEndpoint as Door,
-            NO_ETCDUTL_MESSAGE as NO_ETCDUTL, PreRestoreBackup as First,
-            PreUpgradeBackup as BeforeUpgrade, RestoreResolver as Restores,
-            UnownedObject as Stranger, VolumeReachability as Home, admission_rejection as refusal,
-            agent_pod_view as agent_pod, find_unowned_objects as strangers,
+            DroppedMemberDataRetention as Kept, ExternalClusterToJoin as Host,
+            ExternalMembers as Others, JoinTargetCluster as HostCluster, LatestBackup as Latest,
+            LogArchiverPodView as Follower, MemberEndpoint as Door,
+            MemberOfClusterToJoin as HostMember, NO_ETCDUTL_MESSAGE as NO_ETCDUTL,
+            ObservedBackupState as Backups, PRE_RESTORE_BACKUP_ANNOTATION as BEFORE_RESTORE,
+            PRE_UPGRADE_BACKUP_ANNOTATION as BEFORE_UPGRADE, PreRestoreBackupProgress as First,
+            PreUpgradeBackup as BeforeUpgrade, RestoreRequestResolver as Restores,
+            UnownedObject as Stranger, VolumeReachability as Home, agent_pod_view as agent_pod,
+            dry_run_pod_and_claim_admission as refusal, find_unowned_objects as strangers,
             find_unowned_pods as foreign_pods, list_live_pods as pods_afresh,
             list_live_pods as live_pods, lookup_volume_reachability as home,
             members_receiving_snapshot as receiving, observe_volume_reachability as find_homes,
@@ -344,14 +353,14 @@ pub mod observe {
 
 pub mod plan {
     #[deprecated]
-    pub use crate::plan::QuorumGate as Gate;
+    pub use crate::plan::QuorumSafetyChecker as Gate;
     #[deprecated]
     pub use crate::plan::quorum_size as quorum;
     #[deprecated]
     pub use crate::plan::{
-        DataLoss as Damage, Precondition as Question, QuorumError as Refusal, QuorumLoss as Loss,
-        RemovalReason as Removal, RestartReason as Restart, RestoreStep as Restoring,
-        SeedStep as Seeding,
+        DataLossEvidence as Damage, EmptyClusterBootstrapStep as Seeding, Precondition as Question,
+        QuorumLoss as Loss, RemovalReason as Removal, RestartReason as Restart,
+        RestoreStep as Restoring, TooFewHealthyVotersError as Refusal,
     };
 }
 
@@ -365,12 +374,12 @@ pub mod report {
     pub use crate::report::has_unreported_stopped_member as lists_stopped_members;
     #[deprecated]
     pub use crate::report::{
-        compute_status as status, differ_only_in_messages as differ_by_words,
-        differ_only_in_progressing as differ_by_a_step,
-        has_unreported_quorum_loss as lacks_majority,
-        has_unreported_stopped_member as counts_the_gone, invalid_spec_status as refused,
-        mark_stopped_members as without_the_gone, peer_connections as peers,
-        quorum_lost_status as without_majority, status_during_possible_election as in_doubt,
+        compute_status as status, current_peer_tls_mode as peers,
+        differ_only_in_messages as differ_by_words, has_unreported_quorum_loss as lacks_majority,
+        has_unreported_stopped_member as counts_the_gone,
+        is_equal_ignoring_progressing_text as differ_by_a_step,
+        mark_stopped_members as without_the_gone, quorum_lost_status as without_majority,
+        status_during_possible_election as in_doubt, status_for_invalid_spec as refused,
     };
 }
 
@@ -381,15 +390,16 @@ pub mod resources {
     pub mod agent_pod {
         pub use crate::resources::backup::agent_pod::{
             AGENT_CONTAINER as AGENT, BACKUP_LABEL, BackupPodInputs as BackupSource,
-            COPY_CONTAINER as COPY, RESTORE_CONTAINER as RESTORE, backup_pod, backup_pod_name,
-            legacy_backup_pod_name as earlier_backup_pod_name, restore_pod, restore_pod_name,
-            with_pull_policy as pulled, with_snapshot_storage as with_room,
+            DATA_DIR_COPY_CONTAINER as COPY, RESTORE_CONTAINER as RESTORE, backup_pod,
+            backup_pod_name, legacy_backup_pod_name as earlier_backup_pod_name,
+            resources_with_room_for_snapshot as with_room, restore_pod, restore_pod_name,
+            with_pull_policy as pulled,
         };
     }
     #[deprecated]
     pub mod data_of {
         pub use crate::resources::member_annotation::{
-            InvalidMemberAnnotation as NoMember, MemberAnnotation as DataOf,
+            InvalidMemberAnnotation as NoMember, PvcMemberAnnotation as DataOf,
         };
     }
     #[deprecated]
@@ -405,7 +415,7 @@ pub mod resources_drift {
     #[deprecated]
     pub use crate::resources::drift::without_extra_list_items as without_added_items;
     #[deprecated]
-    pub use crate::resources::drift::{contains_fields as covers, is_in_sync as says};
+    pub use crate::resources::drift::{contains_desired_fields as covers, is_in_sync as says};
 
     #[deprecated = "compare the values with `==`"]
     pub fn same(live: Option<&serde_json::Value>, wanted: &serde_json::Value) -> bool {
@@ -417,15 +427,16 @@ pub mod resources_member_config {
     #[deprecated]
     pub use crate::resources::member_config::bootstrap_config_files as bootstrap_files;
     #[deprecated]
-    pub use crate::resources::member_config::joins_existing_cluster as joins_existing;
+    pub use crate::resources::member_config::is_config_for_existing_cluster as joins_existing;
     #[deprecated]
     pub use crate::resources::member_config::{
-        config_files as files, config_for_started_member as started_file,
-        files_with_external_members as files_beside, force_new_cluster_file as forced_file,
-        is_fenced as is_stopped, previous_pod_uid as earlier_pod,
-        with_cluster_state_existing as joining, with_desired_settings as with_settings,
-        with_previous_pod_uid as in_place_of, with_startup_blocked as stopped,
-        with_startup_unblocked as started_again,
+        config_file_with_force_new_cluster as forced_file,
+        config_files_for_existing_cluster as files,
+        config_files_with_external_members as files_beside,
+        config_for_started_member as started_file, config_with_desired_settings as with_settings,
+        config_with_startup_blocked as stopped, config_with_startup_unblocked as started_again,
+        is_startup_blocked as is_stopped, previous_pod_uid_in_config as earlier_pod,
+        with_existing_as_cluster_state as joining, with_pre_recovery_pod_uid as in_place_of,
     };
 }
 
@@ -439,7 +450,7 @@ pub mod resources_pod {
 pub mod resources_rendering {
     #[deprecated]
     pub use crate::resources::rendering::{
-        RENDERING_VERSION as RENDERING, rendering_version as rendering,
+        POD_TEMPLATE_RENDERER_VERSION as RENDERING, pod_template_renderer_version as rendering,
     };
 }
 
@@ -450,13 +461,15 @@ pub mod resources_services {
 
 pub mod resources_stateful_set {
     #[deprecated]
-    pub use crate::resources::stateful_set::claim_ownership_patch as claim_ownership;
+    pub use crate::resources::stateful_set::patch_to_set_pvc_owner_and_member as claim_ownership;
     #[deprecated]
     pub use crate::resources::{
-        rendering::{RENDERING_VERSION as RENDERING, rendering_version as rendering},
+        rendering::{
+            POD_TEMPLATE_RENDERER_VERSION as RENDERING, pod_template_renderer_version as rendering,
+        },
         stateful_set::{
             claim_template as claim, claim_with_owner_reference as own_claim,
-            resize_claim_patch as claim_growth,
+            patch_to_resize_pvc as claim_growth,
         },
     };
 }
@@ -465,16 +478,16 @@ pub mod tls {
     #[deprecated]
     pub use crate::tls::{
         ActiveCertificates as InUse, CertKeyPair as Pair, ClusterCas as Signers,
-        DesiredCertificates as Wanted, ExternalCaPolicy as Others, PresentedCertificate as Shown,
-        RotatingCa as Authorities, TlsError as TlsFailed, expiry_time as expires,
-        split_pem_bundle as split,
+        DesiredCertificates as Wanted, ExternalCaClientCertPolicy as Others,
+        PresentedCertificate as Shown, RotatingCa as Authorities, TlsError as TlsFailed,
+        expiry_time as expires, split_pem_bundle as split,
     };
 }
 
 pub mod validate {
     #[deprecated]
-    pub use crate::validate::{InvalidSpec as Invalid, apply_downgrade as downgraded};
-    use crate::{api::PeerConnections, cluster::desired::PeerListeners, validate::Desired};
+    pub use crate::validate::{InvalidSpec as Invalid, switch_to_downgrade_target as downgraded};
+    use crate::{api::PeerConnections, cluster::desired::PeerListenerTlsMode, validate::Desired};
 
     #[deprecated = "set the fields of `Desired`, then its `template_hash`"]
     pub fn with_peers(
@@ -482,7 +495,7 @@ pub mod validate {
         accepted: Option<String>,
         peers: PeerConnections,
     ) -> Desired {
-        desired.peers = PeerListeners::for_tls_migration(peers, desired.tls.is_some());
+        desired.peers = PeerListenerTlsMode::for_tls_migration(peers, desired.tls.is_some());
         desired.identity.secure_peers = peers == PeerConnections::Secure;
         desired.accepted = accepted;
         desired.template_hash = crate::resources::template_hash(&desired);
@@ -510,27 +523,27 @@ impl ActiveCertificates {
         self.ca_bundle_hash()
     }
 
-    #[deprecated = "renamed to `external_certificate`"]
+    #[deprecated = "renamed to `externally_signed_server_cert`"]
     pub fn brought(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
-        self.external_certificate(signers)
+        self.externally_signed_server_cert(signers)
     }
 
-    #[deprecated = "renamed to `issue_initial`"]
+    #[deprecated = "renamed to `issue_for_new_cluster`"]
     pub fn first(wanted: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
-        Self::issue_initial(wanted)
+        Self::issue_for_new_cluster(wanted)
     }
 
-    #[deprecated = "renamed to `issue_initial_with_policy`"]
+    #[deprecated = "renamed to `issue_initial_with_external_ca_policy`"]
     pub fn first_with(
         wanted: &DesiredCertificates<'_>,
-        others: ExternalCaPolicy,
+        others: ExternalCaClientCertPolicy,
     ) -> Result<Self, TlsError> {
-        Self::issue_initial_with_policy(wanted, others)
+        Self::issue_initial_with_external_ca_policy(wanted, others)
     }
 
-    #[deprecated = "renamed to `is_ca_removed_in`"]
+    #[deprecated = "renamed to `has_trusted_ca_missing_from`"]
     pub fn forgets_with(&self, next: &Self) -> bool {
-        self.is_ca_removed_in(next)
+        self.has_trusted_ca_missing_from(next)
     }
 
     #[deprecated = "renamed to `is_well_formed`"]
@@ -538,14 +551,14 @@ impl ActiveCertificates {
         self.is_well_formed()
     }
 
-    #[deprecated = "renamed to `cert_without_common_name`"]
+    #[deprecated = "renamed to `client_cert_without_common_name`"]
     pub fn nameless(
         &self,
         has: Option<CertKeyPair>,
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.cert_without_common_name(has, signers, now)
+        self.client_cert_without_common_name(has, signers, now)
     }
 
     #[deprecated = "renamed to `next_rotation_step`"]
@@ -553,16 +566,16 @@ impl ActiveCertificates {
         self.next_rotation_step(wanted)
     }
 
-    #[deprecated = "renamed to `next_rotation_step_with_policy`"]
+    #[deprecated = "renamed to `next_rotation_step_with_ca_policy`"]
     pub fn next_with(
         &self,
         wanted: &DesiredCertificates<'_>,
-        others: ExternalCaPolicy,
+        others: ExternalCaClientCertPolicy,
     ) -> Result<Self, TlsError> {
-        self.next_rotation_step_with_policy(wanted, others)
+        self.next_rotation_step_with_ca_policy(wanted, others)
     }
 
-    #[deprecated = "renamed to `user_certificate`"]
+    #[deprecated = "renamed to `issue_or_renew_user_certificate`"]
     pub fn of_user(
         &self,
         name: &str,
@@ -570,11 +583,11 @@ impl ActiveCertificates {
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.user_certificate(name, has, signers, now)
+        self.issue_or_renew_user_certificate(name, has, signers, now)
     }
 
     #[deprecated = "renamed to `external_ca_policy`"]
-    pub fn others(&self, signers: &ClusterCas) -> ExternalCaPolicy {
+    pub fn others(&self, signers: &ClusterCas) -> ExternalCaClientCertPolicy {
         self.external_ca_policy(signers)
     }
 }
@@ -678,9 +691,9 @@ impl ClusterIdentity {
         self.client_service_url()
     }
 
-    #[deprecated = "renamed to `is_single_member_bootstrap`"]
+    #[deprecated = "renamed to `are_ids_from_single_member_bootstrap`"]
     pub fn has_begun_alone(&self, member: u64, cluster: u64) -> bool {
-        self.is_single_member_bootstrap(member, cluster)
+        self.are_ids_from_single_member_bootstrap(member, cluster)
     }
 
     #[deprecated = "renamed to `member_dns_name`"]
@@ -708,9 +721,9 @@ impl ClusterIdentity {
         self.peer_url_for_tls_mode(ordinal, tls)
     }
 
-    #[deprecated = "renamed to `parse_recovery_number`"]
+    #[deprecated = "renamed to `parse_recovery_number_from_name`"]
     pub fn recovery_of_name(&self, name: &str) -> Option<u32> {
-        self.parse_recovery_number(name)
+        self.parse_recovery_number_from_name(name)
     }
 
     #[deprecated = "renamed to `server_certificate_name`"]
@@ -723,9 +736,9 @@ impl ClusterIdentity {
         self.tls_secret_name()
     }
 
-    #[deprecated = "renamed to `volume_name`"]
+    #[deprecated = "renamed to `data_volume_name`"]
     pub fn volume(&self) -> String {
-        self.volume_name()
+        self.data_volume_name()
     }
 }
 
@@ -784,7 +797,7 @@ impl CrdMonitor {
     }
 }
 
-impl EtcdOptionDefaults {
+impl EtcdDefaultsProfile {
     #[deprecated = "renamed to `fill_in_etcd_options`"]
     pub fn complete(self, options: &EtcdOptions, volume: i128) -> EtcdOptions {
         self.fill_in_etcd_options(options, volume)
@@ -853,9 +866,9 @@ impl EtcdOptions {
         self.effective_quota_bytes()
     }
 
-    #[deprecated = "renamed to `config_entries`"]
+    #[deprecated = "renamed to `config_file_entries`"]
     pub fn settings(&self) -> Vec<(&'static str, String)> {
-        self.config_entries()
+        self.config_file_entries()
     }
 }
 
@@ -866,7 +879,7 @@ impl EtcdVersion {
     }
 
     #[deprecated = "renamed to `check_known_bugs`"]
-    pub fn check(self) -> Result<(), KnownBugError> {
+    pub fn check(self) -> Result<(), BuggyEtcdVersionError> {
         self.check_known_bugs()
     }
 
@@ -921,7 +934,7 @@ impl Executor<'_> {
         questions: impl IntoIterator<Item = Precondition>,
         since: Instant,
         observed: &Observed,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    ) -> Result<Result<(), ActionDeferralReason>, WriteFailed> {
         self.check_preconditions(questions, since, observed).await
     }
 
@@ -940,13 +953,13 @@ impl Executor<'_> {
         self.apply_objects(plan, observed, live).await
     }
 
-    #[deprecated = "renamed to `run_tasks`"]
+    #[deprecated = "renamed to `run_backup_tasks`"]
     pub async fn do_tasks(
         &self,
         tasks: &[Task],
         observed: &mut Observed,
     ) -> Result<(), WriteFailed> {
-        self.run_tasks(tasks, observed).await
+        self.run_backup_tasks(tasks, observed).await
     }
 
     #[deprecated = "renamed to `is_spec_current`"]
@@ -968,7 +981,7 @@ impl Executor<'_> {
         &self,
         step: &RestoreStep,
         observed: &Observed,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    ) -> Result<Result<(), ActionDeferralReason>, WriteFailed> {
         self.execute_restore_step(step, observed).await
     }
 }
@@ -980,29 +993,29 @@ impl ExternalCertificate {
     }
 }
 
-impl QuorumGate {
+impl QuorumSafetyChecker {
     #[deprecated = "renamed to `healthy_count`"]
     pub fn healthy(&self) -> usize {
         self.healthy_count()
     }
 
     #[deprecated = "renamed to `check_promotion`"]
-    pub fn promotion(&self) -> Result<(), QuorumError> {
+    pub fn promotion(&self) -> Result<(), TooFewHealthyVotersError> {
         self.check_promotion()
     }
 
-    #[deprecated = "renamed to `check_unresponsive_learner_promotion`"]
-    pub fn promotion_unseen(&self) -> Result<(), QuorumError> {
-        self.check_unresponsive_learner_promotion()
+    #[deprecated = "renamed to `check_can_promote_unresponsive_learner`"]
+    pub fn promotion_unseen(&self) -> Result<(), TooFewHealthyVotersError> {
+        self.check_can_promote_unresponsive_learner()
     }
 
     #[deprecated = "renamed to `check_removal`"]
-    pub fn removal(&self, id: u64) -> Result<(), QuorumError> {
+    pub fn removal(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
         self.check_removal(id)
     }
 
     #[deprecated = "renamed to `check_restart`"]
-    pub fn restart(&self, id: u64) -> Result<(), QuorumError> {
+    pub fn restart(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
         self.check_restart(id)
     }
 
@@ -1011,9 +1024,9 @@ impl QuorumGate {
         self.unhealthy_voters()
     }
 
-    #[deprecated = "renamed to `check_stop`"]
-    pub fn stop(&self, id: u64) -> Result<(), QuorumError> {
-        self.check_stop(id)
+    #[deprecated = "renamed to `check_indefinite_stop`"]
+    pub fn stop(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
+        self.check_indefinite_stop(id)
     }
 
     #[deprecated = "renamed to `voter_count`"]
@@ -1111,9 +1124,9 @@ impl MemberClient {
 }
 
 impl MemberStatusResponse {
-    #[deprecated = "renamed to `members_with_space_alarm`"]
+    #[deprecated = "renamed to `member_ids_with_nospace_alarm`"]
     pub fn full_members(&self) -> impl Iterator<Item = u64> + '_ {
-        self.members_with_space_alarm()
+        self.member_ids_with_nospace_alarm()
     }
 
     #[deprecated = "renamed to `has_unattributed_corrupt_alarm`"]
@@ -1147,9 +1160,9 @@ impl Metrics {
 }
 
 impl Observed {
-    #[deprecated = "renamed to `report_by_ordinal`"]
+    #[deprecated = "renamed to `status_response_by_ordinal`"]
     pub fn answer_of(&self, ordinal: u32) -> Option<&MemberStatusResponse> {
-        self.report_by_ordinal(ordinal)
+        self.status_response_by_ordinal(ordinal)
     }
 
     #[deprecated = "renamed to `responding_voters`"]
@@ -1162,9 +1175,9 @@ impl Observed {
         self.has_external_voters(identity)
     }
 
-    #[deprecated = "renamed to `discard_split_brain_report`"]
+    #[deprecated = "renamed to `discard_status_of_split_brain_member`"]
     pub fn recall_first_member(&mut self) {
-        self.discard_split_brain_report()
+        self.discard_status_of_split_brain_member()
     }
 
     #[deprecated = "renamed to `member_status_by_id`"]
@@ -1172,12 +1185,12 @@ impl Observed {
         self.member_status_by_id(id)
     }
 
-    #[deprecated = "renamed to `recorded_external_members`"]
+    #[deprecated = "renamed to `external_members_in_status`"]
     pub fn recorded_others(
         &self,
         identity: &ClusterIdentity,
     ) -> impl Iterator<Item = &MemberStatus> {
-        self.recorded_external_members(identity)
+        self.external_members_in_status(identity)
     }
 
     #[deprecated = "renamed to `unresponsive_reason`"]
@@ -1185,9 +1198,9 @@ impl Observed {
         self.unresponsive_reason(ordinal)
     }
 
-    #[deprecated = "renamed to `external_unresponsive_reason`"]
+    #[deprecated = "renamed to `why_external_member_is_unresponsive`"]
     pub fn silence_of_other(&self, member: &Member) -> String {
-        self.external_unresponsive_reason(member)
+        self.why_external_member_is_unresponsive(member)
     }
 
     #[deprecated = "renamed to `responding_voter_endpoints`"]
@@ -1196,7 +1209,7 @@ impl Observed {
     }
 }
 
-impl PeerListeners {
+impl PeerListenerTlsMode {
     #[deprecated = "renamed to `for_tls_migration`"]
     pub fn between(peers: PeerConnections, over_tls: bool) -> Self {
         Self::for_tls_migration(peers, over_tls)
@@ -1229,12 +1242,12 @@ impl PodView {
 }
 
 impl ReconcileMemory {
-    #[deprecated = "renamed to `record_webhook_additions`"]
+    #[deprecated = "renamed to `record_fields_added_by_webhook`"]
     pub fn adds_by_rule(&self, cluster: &EtcdCluster, object: String, part: &Value) {
-        self.record_webhook_additions(cluster, object, part)
+        self.record_fields_added_by_webhook(cluster, object, part)
     }
 
-    #[deprecated = "renamed to `record_applied`"]
+    #[deprecated = "renamed to `record_applied_object`"]
     pub fn applied(
         &self,
         cluster: &EtcdCluster,
@@ -1242,7 +1255,7 @@ impl ReconcileMemory {
         wanted: &Value,
         seen: Option<String>,
     ) {
-        self.record_applied(cluster, object, wanted, seen)
+        self.record_applied_object(cluster, object, wanted, seen)
     }
 
     #[deprecated = "renamed to `cached_certificates`"]
@@ -1260,19 +1273,19 @@ impl ReconcileMemory {
         self.release_rollout_slot(cluster)
     }
 
-    #[deprecated = "renamed to `record_live_cluster`"]
+    #[deprecated = "renamed to `record_cluster_from_api_server`"]
     pub fn hear(&self, cluster: &EtcdCluster) {
-        self.record_live_cluster(cluster)
+        self.record_cluster_from_api_server(cluster)
     }
 
-    #[deprecated = "renamed to `recent_live_status`"]
+    #[deprecated = "renamed to `recent_status_from_api_server`"]
     pub fn heard_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
-        self.recent_live_status(cluster)
+        self.recent_status_from_api_server(cluster)
     }
 
-    #[deprecated = "renamed to `is_added_by_webhook`"]
+    #[deprecated = "renamed to `are_extra_fields_from_webhook`"]
     pub fn is_added_by_rule(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
-        self.is_added_by_webhook(cluster, object, part)
+        self.are_extra_fields_from_webhook(cluster, object, part)
     }
 
     #[deprecated = "renamed to `is_already_applied`"]
@@ -1296,9 +1309,9 @@ impl ReconcileMemory {
         self.is_resource_version_stale(cluster, object, revision)
     }
 
-    #[deprecated = "renamed to `are_objects_known_in_sync`"]
+    #[deprecated = "renamed to `are_objects_known_to_match_spec`"]
     pub fn is_unchanged(&self, cluster: &EtcdCluster, picture: u64) -> bool {
-        self.are_objects_known_in_sync(cluster, picture)
+        self.are_objects_known_to_match_spec(cluster, picture)
     }
 
     #[deprecated = "renamed to `cache_certificates`"]
@@ -1313,9 +1326,9 @@ impl ReconcileMemory {
         self.cache_certificates(cluster, picture, settled, lasts, certificates)
     }
 
-    #[deprecated = "renamed to `cache_corruption_verdict`"]
+    #[deprecated = "renamed to `store_corruption_verdict`"]
     pub fn know_corruption(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
-        self.cache_corruption_verdict(cluster, corruption)
+        self.store_corruption_verdict(cluster, corruption)
     }
 
     #[deprecated = "renamed to `record_user_sync`"]
@@ -1353,9 +1366,9 @@ impl ReconcileMemory {
         self.record_rejected_write(cluster, write)
     }
 
-    #[deprecated = "renamed to `recently_rejected_write`"]
+    #[deprecated = "renamed to `recently_rejected_write_and_error`"]
     pub fn refused_lately(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
-        self.recently_rejected_write(cluster)
+        self.recently_rejected_write_and_error(cluster)
     }
 
     #[deprecated = "renamed to `time_since_status_write`"]
@@ -1368,24 +1381,24 @@ impl ReconcileMemory {
         self.status_at_reconcile_start(cluster)
     }
 
-    #[deprecated = "renamed to `take_concurrent_status`"]
+    #[deprecated = "renamed to `take_status_written_in_background`"]
     pub fn take_told(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
-        self.take_concurrent_status(cluster)
+        self.take_status_written_in_background(cluster)
     }
 
-    #[deprecated = "renamed to `record_concurrent_status`"]
+    #[deprecated = "renamed to `record_status_from_background_task`"]
     pub fn told_meanwhile(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
-        self.record_concurrent_status(cluster, status)
+        self.record_status_from_background_task(cluster, status)
     }
 
-    #[deprecated = "renamed to `request_rollout_slot`"]
+    #[deprecated = "renamed to `acquire_rollout_slot_or_wait_reason`"]
     pub fn turns_ahead(
         &self,
         cluster: &EtcdCluster,
         outdated: usize,
         edited: bool,
     ) -> Option<String> {
-        self.request_rollout_slot(cluster, outdated, edited)
+        self.acquire_rollout_slot_or_wait_reason(cluster, outdated, edited)
     }
 
     #[deprecated = "renamed to `recent_resource_version`"]
@@ -1410,9 +1423,9 @@ impl Restore {
         self.is_unset()
     }
 
-    #[deprecated = "renamed to `restore_target`"]
+    #[deprecated = "renamed to `parse_restore_target`"]
     pub fn moment(&self) -> Result<Option<RestoreTarget>, String> {
-        self.restore_target()
+        self.parse_restore_target()
     }
 
     #[deprecated = "renamed to `from_backup`"]
@@ -1421,7 +1434,7 @@ impl Restore {
     }
 }
 
-impl RestoreResolver<'_> {
+impl RestoreRequestResolver<'_> {
     #[deprecated = "renamed to `observe_restore`"]
     pub async fn look(&self, observed: &Observed, now: Timestamp) -> Option<RestoreView> {
         self.observe_restore(observed, now).await
@@ -1445,15 +1458,15 @@ impl RotatingCa {
     }
 }
 
-impl RunningVersions {
+impl RunningVersionRange {
     #[deprecated = "renamed to `is_minor_downgrade`"]
     pub fn goes_behind(self, to: EtcdVersion) -> bool {
         self.is_minor_downgrade(to)
     }
 
-    #[deprecated = "renamed to `check_change_to`"]
+    #[deprecated = "renamed to `check_version_change_to`"]
     pub fn may_become(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
-        self.check_change_to(to)
+        self.check_version_change_to(to)
     }
 }
 
@@ -1483,7 +1496,7 @@ impl ServerSideEncryption {
     }
 }
 
-impl DesiredStateVersion {
+impl DesiredStateFingerprint {
     #[deprecated = "renamed to `from_cluster`"]
     pub fn of(cluster: &EtcdCluster) -> Self {
         Self::from_cluster(cluster)
@@ -1525,9 +1538,9 @@ impl ObjectCaches {
 }
 
 impl TlsClient {
-    #[deprecated = "renamed to `clone_for_new_server`"]
+    #[deprecated = "renamed to `clone_without_presented_certificate`"]
     pub fn afresh(&self) -> Self {
-        self.clone_for_new_server()
+        self.clone_without_presented_certificate()
     }
 
     #[deprecated = "renamed to `handshake`"]
@@ -1579,14 +1592,14 @@ impl WriteFailed {
 }
 
 impl crate::cluster::identity::ClusterIdentity {
-    #[deprecated = "renamed to `recovery_member_name`"]
+    #[deprecated = "renamed to `member_name_during_quorum_recovery`"]
     pub fn recovering_member(&self, ordinal: u32, recovery: u32) -> String {
-        self.recovery_member_name(ordinal, recovery)
+        self.member_name_during_quorum_recovery(ordinal, recovery)
     }
 
-    #[deprecated = "renamed to `restore_cluster_token`"]
+    #[deprecated = "renamed to `cluster_token_for_restore`"]
     pub fn restored_token(&self, backup: &str, replaces: Option<&String>) -> String {
-        self.restore_cluster_token(backup, replaces)
+        self.cluster_token_for_restore(backup, replaces)
     }
 
     #[deprecated = "renamed to `namespace_name_and_uid`"]
@@ -1604,9 +1617,9 @@ impl crate::cluster::identity::ClusterIdentity {
         self.member_name(ordinal)
     }
 
-    #[deprecated = "renamed to `restored_cluster_and_member_id`"]
+    #[deprecated = "renamed to `cluster_and_member_id_after_restore`"]
     pub fn restored_ids(&self, backup: &str, replaces: Option<&String>) -> (u64, u64) {
-        self.restored_cluster_and_member_id(backup, replaces)
+        self.cluster_and_member_id_after_restore(backup, replaces)
     }
 }
 
@@ -1624,7 +1637,7 @@ impl crate::etcd::exit_cause::ExitCause {
 
 impl crate::metrics::Metrics {
     #[deprecated = "renamed to `operator_state`"]
-    pub fn standing(&self) -> crate::metrics::OperatorState {
+    pub fn standing(&self) -> crate::metrics::OperatorReadinessState {
         self.operator_state()
     }
 
@@ -1635,9 +1648,9 @@ impl crate::metrics::Metrics {
 }
 
 impl crate::observe::Observed {
-    #[deprecated = "renamed to `report_by_id`"]
+    #[deprecated = "renamed to `status_response_by_member_id`"]
     pub fn report_of(&self, id: u64) -> Option<&crate::etcd::MemberStatusResponse> {
-        self.report_by_id(id)
+        self.status_response_by_member_id(id)
     }
 }
 
@@ -1754,17 +1767,17 @@ impl crate::plan::RestartReason {
 }
 
 impl crate::memory::ReconcileMemory {
-    #[deprecated = "renamed to `track_and_detect_compaction`"]
+    #[deprecated = "renamed to `track_sizes_and_detect_compaction`"]
     pub fn is_compacting(
         &self,
         cluster: &crate::api::EtcdCluster,
         databases: &std::collections::BTreeMap<u32, crate::etcd::DatabaseStatus>,
     ) -> bool {
-        self.track_and_detect_compaction(cluster, databases)
+        self.track_sizes_and_detect_compaction(cluster, databases)
     }
 }
 
-impl crate::observe::RestoreResolver<'_> {
+impl crate::observe::RestoreRequestResolver<'_> {
     #[deprecated = "renamed to `observe_restore`"]
     pub async fn observe(
         &self,

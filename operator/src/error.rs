@@ -47,7 +47,7 @@ fn inner_kube_or_etcd_error<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Er
 }
 
 /// Returns the API server's response if the request is invalid, over quota or forbidden, so that a retry cannot help.
-pub(crate) fn permanent_rejection(error: &kube::Error) -> Option<&Status> {
+pub(crate) fn status_if_permanently_rejected(error: &kube::Error) -> Option<&Status> {
     match error {
         kube::Error::Api(status) if [400, 403, 422].contains(&status.code) => Some(status),
         _ => None,

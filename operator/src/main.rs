@@ -50,7 +50,7 @@ enum Command {
     /// Run the operator against the cluster that KUBECONFIG (or the pod's service account) names.
     Run(RunFlags),
     /// Show a cluster's observed state, the operator's next steps, and what it is waiting for. Changes nothing.
-    Explain(ExplainFlags),
+    Explain(ExplainCommandFlags),
     /// Print the CustomResourceDefinitions as YAML.
     Crd {
         /// Print only this CRD: etcdclusters, etcdbackups or etcdusers.
@@ -104,7 +104,7 @@ struct RunFlags {
 }
 
 #[derive(Args)]
-struct ExplainFlags {
+struct ExplainCommandFlags {
     /// Name of the EtcdCluster.
     name: String,
     /// Namespace of the EtcdCluster. Defaults to the namespace of the kubeconfig context.
@@ -262,7 +262,7 @@ async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
         }
     }
     tokio::spawn(heap::trim_heap_periodically());
-    operator::run(real_backend(kube, clock), options, stop).await;
+    operator::run(production_backend(kube, clock), options, stop).await;
     Ok(())
 }
 
@@ -282,18 +282,21 @@ const NAMESPACE_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/name
 async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
     let name = std::env::var("POD_NAME").ok()?;
     let mounted = std::fs::read_to_string(NAMESPACE_FILE).unwrap_or_default();
-    let namespace = pod_namespace(&mounted, std::env::var("LEASE_NAMESPACE").ok())?;
+    let namespace = operator_pod_namespace(&mounted, std::env::var("LEASE_NAMESPACE").ok())?;
     fetch_operator_image(kube, &namespace, &name).await
 }
 
 /// Returns the namespace of the operator's pod: `mounted_namespace`, which was read from [`NAMESPACE_FILE`]. Falls back
 /// to `lease_namespace` if that is empty because no ServiceAccount is mounted.
-fn pod_namespace(mounted_namespace: &str, lease_namespace: Option<String>) -> Option<String> {
+fn operator_pod_namespace(
+    mounted_namespace: &str,
+    lease_namespace: Option<String>,
+) -> Option<String> {
     Some(mounted_namespace.trim().to_owned()).filter(|it| !it.is_empty()).or(lease_namespace)
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn explain(flags: ExplainFlags) -> Result<(), Box<dyn std::error::Error>> {
+async fn explain(flags: ExplainCommandFlags) -> Result<(), Box<dyn std::error::Error>> {
     let config = infer_kube_config().await?;
     let namespace = flags.namespace.unwrap_or(config.default_namespace.clone());
     let clock = ServerClock::default();
@@ -301,7 +304,7 @@ async fn explain(flags: ExplainFlags) -> Result<(), Box<dyn std::error::Error>> 
         .with_layer(&client::server_clock_layer(&clock))
         .with_layer(&RequestTimeoutLayer)
         .build();
-    let backend = real_backend(kube, clock);
+    let backend = production_backend(kube, clock);
     let domain = resolve_cluster_domain(flags.cluster_domain);
     let explanation =
         operator::explain::explain(&backend, &domain, &namespace, &flags.name).await?;
@@ -326,7 +329,7 @@ async fn infer_kube_config() -> Result<kube::Config, String> {
     })
 }
 
-fn real_backend(kube: kube::Client, clock: ServerClock) -> Backend {
+fn production_backend(kube: kube::Client, clock: ServerClock) -> Backend {
     Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(clock) }
 }
 
@@ -349,7 +352,7 @@ fn options_from_flags(
     let lease_name = flags.tenancy.lease_name();
     Ok(Options {
         operator_namespace: named
-            .or_else(|| pod_namespace(&mounted, Some(lease_namespace.clone()))),
+            .or_else(|| operator_pod_namespace(&mounted, Some(lease_namespace.clone()))),
         namespace: flags.namespace,
         domain: resolve_cluster_domain(flags.cluster_domain),
         leadership: flags.leader_election.then_some(LeaderElectionConfig {
@@ -390,14 +393,14 @@ async fn shutdown_signal() {
 
 #[cfg(test)]
 mod tests {
-    use super::pod_namespace;
+    use super::operator_pod_namespace;
 
     #[test]
     fn own_pod_is_not_looked_up_in_the_namespace_of_the_lease() {
         let lease = || Some("leases".to_owned());
-        assert_eq!(pod_namespace("operators\n", lease()).as_deref(), Some("operators"));
-        assert_eq!(pod_namespace("operators", None).as_deref(), Some("operators"));
-        assert_eq!(pod_namespace("", lease()), lease());
-        assert_eq!(pod_namespace("", None), None);
+        assert_eq!(operator_pod_namespace("operators\n", lease()).as_deref(), Some("operators"));
+        assert_eq!(operator_pod_namespace("operators", None).as_deref(), Some("operators"));
+        assert_eq!(operator_pod_namespace("", lease()), lease());
+        assert_eq!(operator_pod_namespace("", None), None);
     }
 }

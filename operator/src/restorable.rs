@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 /// The etcd revisions in a cluster's backups and volumes. Do not mix revisions from before and after a quorum recovery,
 /// because the recovered cluster may reuse revision numbers for different writes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BackupAndVolumeRevisions {
+pub(crate) struct RevisionsInBackupsAndVolumes {
     /// The revisions of full backups whose snapshot is in the store.
     pub(crate) snapshots: Vec<i64>,
     /// The revisions of full backups whose manifest is in the store but whose snapshot is missing.
@@ -22,7 +22,7 @@ pub(crate) struct BackupAndVolumeRevisions {
 
 /// Where the highest recoverable etcd revision is found: in the backup store, or on a surviving member's volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RecoverySource {
+pub(crate) enum HighestRevisionLocation {
     Store,
     Volume,
 }
@@ -48,7 +48,7 @@ pub(crate) struct RestorableRevisions {
 }
 
 impl RestorableRevisions {
-    pub(crate) fn from_backups_and_volumes(mut copies: BackupAndVolumeRevisions) -> Self {
+    pub(crate) fn from_backups_and_volumes(mut copies: RevisionsInBackupsAndVolumes) -> Self {
         copies.snapshots.sort_unstable();
         copies.log.sort_unstable();
         let mut log = copies.log.iter().peekable();
@@ -74,16 +74,16 @@ impl RestorableRevisions {
 
     /// Returns the highest revision that can be recovered, and where it is. If both a member's volume and the backup
     /// store have that revision, picks the volume, because recovering from a volume is faster and keeps the cluster ID.
-    pub(crate) fn highest_revision(&self) -> Option<(i64, RecoverySource)> {
+    pub(crate) fn highest_revision_and_source(&self) -> Option<(i64, HighestRevisionLocation)> {
         match self.highest_revision_in_store() > self.on_volume {
-            true => Some((self.highest_revision_in_store()?, RecoverySource::Store)),
-            false => Some((self.on_volume?, RecoverySource::Volume)),
+            true => Some((self.highest_revision_in_store()?, HighestRevisionLocation::Store)),
+            false => Some((self.on_volume?, HighestRevisionLocation::Volume)),
         }
     }
 
     /// Returns the gap between the newest restorable revision and the newest revision that was backed up. A missing
     /// snapshot or log file causes such a gap. Returns `None` if there is no gap.
-    pub(crate) fn newest_unrestorable_revisions(&self) -> Option<RevisionGap> {
+    pub(crate) fn gap_after_newest_restorable_revision(&self) -> Option<RevisionGap> {
         let restorable = self.highest_revision_in_store();
         let known = self.known.filter(|known| Some(*known) > restorable)?;
         Some(RevisionGap { restorable, known })
@@ -99,7 +99,7 @@ mod tests {
     fn from_store(snapshots: &[i64], missing: &[i64], log: &[(i64, i64)]) -> RestorableRevisions {
         let (snapshots, missing_snapshots, log) = (snapshots.into(), missing.into(), log.into());
         let copies =
-            BackupAndVolumeRevisions { snapshots, missing_snapshots, log, volumes: Vec::new() };
+            RevisionsInBackupsAndVolumes { snapshots, missing_snapshots, log, volumes: Vec::new() };
         RestorableRevisions::from_backups_and_volumes(copies)
     }
 
@@ -107,40 +107,43 @@ mod tests {
     fn a_missing_object_is_a_gap_only_if_nothing_else_has_its_revisions() {
         let gap = |restorable, known| Some(RevisionGap { restorable, known });
         assert_eq!(
-            from_store(&[1], &[], &[(2, 5), (9, 12)]).newest_unrestorable_revisions(),
+            from_store(&[1], &[], &[(2, 5), (9, 12)]).gap_after_newest_restorable_revision(),
             gap(Some(5), 12)
         );
         assert_eq!(
-            from_store(&[1], &[], &[(2, 5), (9, 8)]).newest_unrestorable_revisions(),
+            from_store(&[1], &[], &[(2, 5), (9, 8)]).gap_after_newest_restorable_revision(),
             gap(Some(5), 8)
         );
         assert_eq!(
-            from_store(&[1], &[7], &[(2, 5)]).newest_unrestorable_revisions(),
+            from_store(&[1], &[7], &[(2, 5)]).gap_after_newest_restorable_revision(),
             gap(Some(5), 7)
         );
-        assert_eq!(from_store(&[], &[7], &[(8, 9)]).newest_unrestorable_revisions(), gap(None, 9));
         assert_eq!(
-            from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).newest_unrestorable_revisions(),
+            from_store(&[], &[7], &[(8, 9)]).gap_after_newest_restorable_revision(),
+            gap(None, 9)
+        );
+        assert_eq!(
+            from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).gap_after_newest_restorable_revision(),
             None
         );
-        assert_eq!(from_store(&[1], &[7], &[(2, 12)]).newest_unrestorable_revisions(), None);
+        assert_eq!(from_store(&[1], &[7], &[(2, 12)]).gap_after_newest_restorable_revision(), None);
     }
 
     #[test]
     fn the_store_is_preferred_only_when_it_is_ahead_of_every_volume() {
         let highest = |volumes: &[i64]| {
-            let copies = BackupAndVolumeRevisions {
+            let copies = RevisionsInBackupsAndVolumes {
                 snapshots: vec![4],
                 log: vec![(5, 7)],
                 volumes: volumes.into(),
-                ..BackupAndVolumeRevisions::default()
+                ..RevisionsInBackupsAndVolumes::default()
             };
-            RestorableRevisions::from_backups_and_volumes(copies).highest_revision()
+            RestorableRevisions::from_backups_and_volumes(copies).highest_revision_and_source()
         };
-        assert_eq!(highest(&[]), Some((7, RecoverySource::Store)));
-        assert_eq!(highest(&[2, 6]), Some((7, RecoverySource::Store)));
-        assert_eq!(highest(&[2, 7]), Some((7, RecoverySource::Volume)));
-        assert_eq!(from_store(&[], &[], &[]).highest_revision(), None);
+        assert_eq!(highest(&[]), Some((7, HighestRevisionLocation::Store)));
+        assert_eq!(highest(&[2, 6]), Some((7, HighestRevisionLocation::Store)));
+        assert_eq!(highest(&[2, 7]), Some((7, HighestRevisionLocation::Volume)));
+        assert_eq!(from_store(&[], &[], &[]).highest_revision_and_source(), None);
     }
 
     proptest! {

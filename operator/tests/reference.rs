@@ -63,7 +63,7 @@ fn field_table(of: usize, below: &str) -> String {
     let mut crd = serde_json::to_value(&operator::api::crds()[of]).expect("a CRD is JSON");
     let schemas = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"];
     // Use the full spec schema: the CRD's own is more permissive.
-    schemas["spec"] = operator::api::spec_schemas()[of].take();
+    schemas["spec"] = operator::api::strict_spec_schemas()[of].take();
     let schema = &schemas[below];
     let mut rows = Vec::new();
     self::append_field_rows(below, schema, &mut rows);

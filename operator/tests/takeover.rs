@@ -128,9 +128,9 @@ fn adopted_objects_get_only_non_disruptive_changes() {
     assert!(ports.pop().is_some_and(|port| port["name"] == "etcd-client"));
     for service in [peer, services::client_service(&desired)] {
         let name = service["metadata"]["name"].as_str().expect("a name");
-        assert!(drift::contains_fields(&json!(live.services[name]), &service), "{name}");
+        assert!(drift::contains_desired_fields(&json!(live.services[name]), &service), "{name}");
     }
-    assert!(drift::contains_fields(
+    assert!(drift::contains_desired_fields(
         &json!(live.budget),
         &resources::pod_disruption_budget(&desired, 3)
     ));
@@ -142,13 +142,13 @@ fn adopted_objects_get_only_non_disruptive_changes() {
     let notes = template.as_object_mut().expect("annotations");
     assert!(notes.remove("etcd.etcd.io/rendering").is_some());
     let labels = wanted["spec"]["template"]["metadata"]["labels"].as_object_mut();
-    assert!(labels.expect("labels").remove(resources::pod::SERVING_LABEL).is_some());
+    assert!(labels.expect("labels").remove(resources::pod::IN_CLIENT_SERVICE_LABEL).is_some());
     let selector = wanted["spec"]["template"]["spec"].as_object_mut();
     assert!(selector.expect("a pod").remove("nodeSelector").is_some());
     let templates = &set.spec.as_ref().expect("a spec").volume_claim_templates;
     wanted["spec"]["volumeClaimTemplates"] = json!(templates);
-    assert!(drift::contains_fields(&json!(set.spec), &wanted["spec"]));
-    assert_eq!(stateful_set::rendering_version(&set), 1);
+    assert!(drift::contains_desired_fields(&json!(set.spec), &wanted["spec"]));
+    assert_eq!(stateful_set::pod_template_renderer_version(&set), 1);
     let names: BTreeMap<u32, String> =
         live.claims.iter().map(|(o, it)| (*o, it.name_any())).collect();
     let expected = (0..3).map(|ordinal| (ordinal, desired.identity.pvc_name(ordinal)));

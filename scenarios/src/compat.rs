@@ -4,15 +4,15 @@
 
 use crate::{
     cli::{
-        AdapterOptions, FuzzArgs,
+        FuzzArgs, OperatorAdapterOptions,
         output::{color::Colorizer, page::run_log::RunLog, progress::ProgressSpinner},
     },
-    client::{Cluster, UserObject},
+    client::{Cluster, UserOwnedObject},
     fuzz::{
         generator::ScenarioGenerator,
         stats::CampaignStats,
         swarm::FaultGenerator,
-        worker::{TaskResult, Worker, WorkerError, WorkerTask},
+        worker::{FuzzWorkerTask, Worker, WorkerError, WorkerTaskResult},
     },
     report::{
         Report, UntestedFault, Verdict,
@@ -24,12 +24,12 @@ use crate::{
         Condition, Expectation, Instruction, Step, UserAction, actions::ActionDefinition,
         state::ScenarioState,
     },
-    worlds::kube::{KubeOptions, host_commands::HostCommandTable},
+    worlds::kube::{KubeOptions, host_commands::ConfiguredHostShellCommands},
 };
 use chaos::{
     Observation, Span,
     faults::{Fault, ScheduledFault},
-    world::CallCounts,
+    world::ApiAndEtcdCallCounts,
 };
 use clap::ColorChoice;
 use std::{collections::BTreeSet, path::Path, time::Duration};
@@ -40,29 +40,30 @@ pub mod root {
     #[deprecated]
     pub mod adapter {
         pub use chaos::adapter::{
-            Adapter, AdapterError as AdapterFailed, ClusterChange as Change,
-            ClusterFieldExpressions as Read, ClusterKind as Kind, EvaluationSummary as Reading,
-            Expression, ImageBehavior as Image, Template, cluster_api_resource as resource_of,
-            cluster_kind as kind_of,
+            Adapter, AdapterError as AdapterFailed, ChangeableClusterSetting as Change,
+            ClusterFieldExpressions as Read, ClusterKind as Kind, Expression,
+            ExpressionEvaluationSummary as Reading, NonEtcdImageBehavior as Image, Template,
+            api_resource_for_cluster_kind as resource_of, cluster_kind as kind_of,
         };
     }
     #[deprecated]
     pub mod card {
         pub mod fair {
             pub use crate::report::card::fair::{
-                is_scored_by_default as is_on_cards, relax_scenario as fair,
+                is_on_score_card_by_default as is_on_cards, relax_timeouts_and_expectations as fair,
             };
         }
         pub mod offered {
             pub use crate::report::card::offered::{
-                SupportedScenario as Offered, UnsupportedScenarioLine as NotOffered,
-                find_typo_in_unsupported_list as unknown,
-                first_operator_specific_line as ours_alone, remove_unsupported_lines as offered,
+                ScenarioReducedToSupportedLines as Offered, UnsupportedScenarioLine as NotOffered,
+                find_typo_in_unsupported_lines as unknown,
+                first_line_needing_our_operator as ours_alone,
+                remove_unsupported_scenario_lines as offered,
             };
         }
         pub mod score {
             pub use crate::report::{
-                CheckCategory as Aspect,
+                ScoreCardFailureCategory as Aspect,
                 card::score::{ScoreCard as Card, ScoredRun as Played},
             };
         }
@@ -75,31 +76,31 @@ pub mod root {
     pub mod faults {
         pub use chaos::faults::{
             Fault, FaultDefinition as Row, FaultInjector as Injector, FaultLocation as Place,
-            ScheduledFault, all_definitions as rows,
+            ScheduledFault, all_fault_definitions as rows,
         };
         pub use chaos::world::{
-            OperatorInterceptor as OperatorWire, STALE_READ_COVERAGE_KEY as READ_THE_PAST, SimPods,
-            operator_kill_coverage_key as died,
+            OperatorInterceptor as OperatorWire, STALE_READ_COUNTER_NAME as READ_THE_PAST, SimPods,
+            coverage_key_for_operator_kill as died,
         };
     }
     #[deprecated]
     pub mod kubernetes {
         pub use crate::worlds::kube::{
-            KubeOptions, OperatorChoice, PodAccessChoice as ReachChoice,
+            KubeOptions, OperatorChoice, PodConnectionMode as ReachChoice,
         };
         pub mod commands {
             pub use crate::worlds::kube::host_commands::{
-                HostCommand as Offer, HostCommandTable as Commands,
+                ConfiguredHostShellCommands as Commands, HostFaultCommand as Offer,
             };
         }
         use crate::{
             report::run::{EventSink, RunOutcomeWithTrace},
-            worlds::{PreparedWorld, RunRequest, kube::host_commands::HostCommandTable},
+            worlds::{PreparedWorld, RunRequest, kube::host_commands::ConfiguredHostShellCommands},
         };
 
         pub fn run(
             options: &KubeOptions,
-            commands: &HostCommandTable,
+            commands: &ConfiguredHostShellCommands,
             request: &RunRequest,
             tell: EventSink<'_>,
         ) -> Result<RunOutcomeWithTrace, chaos::world::WorldSetupError> {
@@ -111,31 +112,31 @@ pub mod root {
     pub mod library {
         pub use crate::scenario::library::{
             LoadError as NotFound, NamedScenario as Entry, all_built_in as all,
-            built_in_source as text_of, find, find_matching as matching,
+            built_in_scenario_text as text_of, find, find_matching as matching,
         };
     }
     #[deprecated]
     pub mod overheard {
         pub use crate::report::log_capture::{
             OperatorLogCaptureLayer as Overhear, captured_errors as heard,
-            filtered_capture_layer as layer,
+            error_and_plan_capture_layer as layer,
         };
     }
     #[deprecated]
     pub mod planted {
         pub use chaos::mutants::{
-            BugMechanism as How, ExtraAction as Slip, ObservedObjects as Seen,
-            PLANTED_BUGS as PLANTS, PlantedBug as Plant, PlantedBugInterceptor as Planted,
+            ClusterAndNamespaceObjects as Seen, HarmfulAction as Slip, PLANTED_BUGS as PLANTS,
+            PlantedBug as Plant, PlantedBugInterceptor as Planted, PlantedBugMechanism as How,
         };
         pub mod card {
             pub use chaos::mutants::card::{
                 BugDetectionResult as Score, median_scenarios_to_detect as median_seeds,
-                render_markdown as page,
+                render_score_card_markdown as page,
             };
         }
         pub mod habit {
             pub use chaos::mutants::{
-                ExtraAction as Slip, ObservedObjects as Seen,
+                ClusterAndNamespaceObjects as Seen, HarmfulAction as Slip,
                 extra_action::inject_harmful_actions as live,
             };
         }
@@ -148,10 +149,10 @@ pub mod root {
     pub mod process {
         pub use crate::worlds::process::{
             Busybox, EtcdBinary, FindEtcdError as NoEtcd, NamespaceSandbox as Enclosure, NoSuchPod,
-            OneWayPartition as Cut, OperatorCommands as Commands, OperatorProgram,
-            ProcessFaultInjector as Faults, ProcessRole as Side, ProcessRuntime,
-            SandboxError as CannotEnter, enter_sandbox as enter,
-            in_process_host_ips as own_addresses,
+            OneWayPartition as Cut, OperatorLaunchCommands as Commands, OperatorProgram,
+            ProcessFaultInjector as Faults, ProcessRuntime, SandboxError as CannotEnter,
+            SandboxProcessRole as Side, enter_sandbox as enter,
+            ips_for_in_process_hosts as own_addresses,
         };
     }
     #[deprecated]
@@ -159,9 +160,9 @@ pub mod root {
         pub use crate::{
             cli::WorldKind,
             report::run::{
-                ClusterSnapshot, DiagramMarker as Mark, Episode, EventSink as Tell,
-                MarkerKind as About, PodRole as Role, RunOutcomeWithTrace as Ran,
-                SoakConfig as Soak, SoakProgress, SoakStepGenerator as Episodes,
+                ClusterSnapshot, DiagramMarker as Mark, DiagramMarkerKind as About, Episode,
+                EventSink as Tell, PodRole as Role, RunOutcomeWithTrace as Ran, SoakConfig as Soak,
+                SoakProgress, SoakStepGenerator as Episodes,
             },
             runner::{RunEvent as Event, RunOutcome as Outcome},
             worlds::RunRequest as Request,
@@ -222,14 +223,14 @@ pub mod root {
     #[deprecated]
     pub mod strikes {
         pub use chaos::world::{
-            OperatorInterceptor as OperatorWire, STALE_READ_COVERAGE_KEY as READ_THE_PAST,
-            operator_kill_coverage_key as died,
+            OperatorInterceptor as OperatorWire, STALE_READ_COUNTER_NAME as READ_THE_PAST,
+            coverage_key_for_operator_kill as died,
         };
     }
     #[deprecated]
     pub mod text {
         pub use chaos::text::{
-            ReadTextError as NotText, decode_text as decode,
+            TextFileReadError as NotText, decode_text as decode,
             is_whitespace_or_zero_width as is_blank, normalize_shell_line as line_for_shell,
             normalize_shell_script as lines_for_shell, read_file as read,
             to_ascii_quote as plain_quote,
@@ -238,11 +239,11 @@ pub mod root {
     #[deprecated]
     pub mod user {
         pub use crate::client::{
-            Cluster, LeftoverObjects as Leftovers, User, UserObject as Own,
+            Cluster, LeftoverObjects as Leftovers, User, UserOwnedObject as Own,
             VolumeRetention as Volumes,
         };
         pub mod objects {
-            pub use crate::client::{UserObject as Own, objects::UserObjectKind as Kind};
+            pub use crate::client::{UserOwnedObject as Own, objects::UserObjectKind as Kind};
         }
     }
     #[deprecated]
@@ -253,12 +254,12 @@ pub mod root {
     pub mod world {
         pub use crate::client::LeftoverObjects as Leftovers;
         pub use chaos::world::{
-            ActiveFault as Strike, CallCounts as Calls, ExternalOperator as Program,
-            NetworkFault as Packets, OPERATOR_RESTART_DELAY as COMES_BACK,
-            OperatorInterceptor as OperatorWire, OperatorUnderTest as UnderTest,
-            STALE_READ_COVERAGE_KEY as READ_THE_PAST, SimPods, World,
-            WorldOperationError as WorldFailed, WorldResult as Done,
-            WorldSetupError as CannotBegin, operator_kill_coverage_key as died,
+            ActiveFault as Strike, ApiAndEtcdCallCounts as Calls,
+            ExternalOperatorProcess as Program, NetworkFault as Packets,
+            OPERATOR_RESTART_DELAY as COMES_BACK, OperatorInterceptor as OperatorWire,
+            OperatorUnderTest as UnderTest, STALE_READ_COUNTER_NAME as READ_THE_PAST, SimPods,
+            World, WorldOperationError as WorldFailed, WorldResult as Done,
+            WorldSetupError as CannotBegin, coverage_key_for_operator_kill as died,
             reject_call as refuse,
         };
     }
@@ -266,17 +267,19 @@ pub mod root {
 
 pub mod cli {
     #[deprecated]
-    pub use crate::cli::AdapterOptions as AnyOperator;
+    pub use crate::cli::AdapterCommandArgs as TryAdapter;
     #[deprecated]
     pub use crate::cli::BUILD_VERSION as BUILD;
     #[deprecated]
     pub use crate::cli::CiArgs as Ci;
     #[deprecated]
-    pub use crate::cli::CompareArgs as Compare;
+    pub use crate::cli::CompareSoakRunsArgs as Compare;
     #[deprecated]
     pub use crate::cli::FuzzArgs as Fuzz;
     #[deprecated]
     pub use crate::cli::ListArgs as List;
+    #[deprecated]
+    pub use crate::cli::OperatorAdapterOptions as AnyOperator;
     #[deprecated]
     pub use crate::cli::PlantedBugsArgs as Planted;
     #[deprecated]
@@ -291,8 +294,6 @@ pub mod cli {
     pub use crate::cli::SoakArgs as Soak;
     #[deprecated]
     pub use crate::cli::SweepArgs as Sweep;
-    #[deprecated]
-    pub use crate::cli::TestAdapterArgs as TryAdapter;
 }
 
 pub mod fuzz {
@@ -303,7 +304,7 @@ pub mod fuzz {
     #[deprecated]
     pub use crate::fuzz::{
         fairness as fair, panic_message as panicked, run_fuzz_scenario as attempt,
-        run_with_listener as attempt_heard, run_with_planted_bug as attempt_with,
+        run_scenario_with_event_sink as attempt_heard, run_with_planted_bug as attempt_with,
     };
     #[deprecated]
     pub mod crew {
@@ -322,18 +323,19 @@ pub mod fuzz {
     }
     #[deprecated]
     pub mod lives {
-        pub use crate::fuzz::object_churn::churn_above_baseline as more_than_in_calm;
+        pub use crate::fuzz::object_churn::describe_object_churn_above_baseline as more_than_in_calm;
     }
     #[deprecated]
     pub mod smaller {
         pub use crate::fuzz::timed_shrink::{
-            ShrinkLimits as Limits, SmallestFailure as Smallest, shrink_with_limits as make_smaller,
+            ShrinkLimits as Limits, SmallestFailingScenario as Smallest,
+            shrink_with_limits as make_smaller,
         };
     }
     #[deprecated]
     pub mod story {
         pub use crate::fuzz::generator::{
-            ScenarioGenerator as Story, UPGRADE_VERSIONS as UPGRADES,
+            ScenarioGenerator as Story, UPGRADE_TARGET_VERSIONS as UPGRADES,
         };
     }
     #[deprecated]
@@ -344,7 +346,9 @@ pub mod fuzz {
 
 pub mod fuzz_generate {
     #[deprecated]
-    pub use crate::fuzz::generator::{ScenarioGenerator as Story, UPGRADE_VERSIONS as UPGRADES};
+    pub use crate::fuzz::generator::{
+        ScenarioGenerator as Story, UPGRADE_TARGET_VERSIONS as UPGRADES,
+    };
 }
 
 pub mod fuzz_shrink {
@@ -354,12 +358,12 @@ pub mod fuzz_shrink {
 
 pub mod fuzz_situations {
     #[deprecated]
-    pub use crate::fuzz::situations::coverage_targets as to_reach;
+    pub use crate::fuzz::situations::fault_combinations_to_cover as to_reach;
 }
 
 pub mod fuzz_soak {
     #[deprecated]
-    pub use crate::fuzz::soak::GeneratedEpisodes as MadeUpEpisodes;
+    pub use crate::fuzz::soak::SoakEpisodeGenerator as MadeUpEpisodes;
 }
 
 pub mod fuzz_swarm {
@@ -369,26 +373,27 @@ pub mod fuzz_swarm {
 
 pub mod fuzz_worker {
     #[deprecated]
-    pub use crate::fuzz::worker::WorkerTask as Task;
+    pub use crate::fuzz::worker::FuzzWorkerTask as Task;
     #[deprecated]
-    pub use crate::fuzz::worker::{TaskResult as Answer, WorkerError as NoAnswer};
+    pub use crate::fuzz::worker::{WorkerError as NoAnswer, WorkerTaskResult as Answer};
 }
 
 pub mod report {
     #[deprecated]
     pub use crate::report::{
         AdapterNotes as Remarks, RunParameters as Subject, SimulationCost as Effort,
-        TimelineEntry as Moment, UntestedFault as Untested, UntestedReason as WhyUntested,
+        TimelineEntry as Moment, UntestedFault as Untested, UntestedFaultReason as WhyUntested,
         explain_failure as explanation,
     };
 }
 
 pub mod runner {
     #[deprecated]
-    pub use crate::report::run::{DiagramMarker as Mark, MarkerKind as About};
+    pub use crate::report::run::{DiagramMarker as Mark, DiagramMarkerKind as About};
     #[deprecated]
     pub use crate::runner::{
-        RunEvent as Event, RunOutcome as Outcome, run_request as run_as, run_with_soak as run_on,
+        RunEvent as Event, RunOutcome as Outcome, run_requested_scenario as run_as,
+        run_with_soak as run_on,
     };
     #[deprecated]
     pub mod glance {
@@ -404,7 +409,7 @@ pub mod runner_soak {
 pub mod scenario {
     #[deprecated]
     pub use crate::{
-        client::{UserObject as Own, VolumeRetention as Volumes},
+        client::{UserOwnedObject as Own, VolumeRetention as Volumes},
         scenario::{
             InvalidScenario as Refused, KubernetesSetup as Surroundings,
             MAX_CLUSTER_SIZE as MAX_SIZE, ScenarioOptions as RunAs, UserAction as Deed,
@@ -413,7 +418,7 @@ pub mod scenario {
     };
     #[deprecated]
     pub mod own {
-        pub use crate::scenario::{UserObject as Own, UserObjectKind as Kind};
+        pub use crate::scenario::{UserObjectKind as Kind, UserOwnedObject as Own};
     }
     #[deprecated]
     pub mod run_as {
@@ -423,15 +428,17 @@ pub mod scenario {
     }
     #[deprecated]
     pub mod story {
-        pub use crate::scenario::state::{RestoreTargetStage as Moment, ScenarioState as Story};
+        pub use crate::scenario::state::{
+            PointInTimeRestorePreparationStage as Moment, ScenarioState as Story,
+        };
     }
     #[deprecated]
     pub mod surroundings {
         pub use crate::scenario::{
             KubernetesSetup as Surroundings,
             kubernetes_setup::{
-                CONTROL_PLANE_SENTENCE as CONTROL_PLANE,
                 REJECT_OWNERLESS_PODS_SENTENCE as OWNED_PODS_ONLY, SERVICE_MESH_SENTENCE as MESH,
+                TAINTED_CONTROL_PLANE_SENTENCE as CONTROL_PLANE,
                 scenario_lines_for_add_ons as installed, volume_topology_sentence as volumes,
             },
         };
@@ -448,7 +455,9 @@ pub mod scenario_actions {
     #[deprecated]
     pub use crate::scenario::{
         UserAction as Deed,
-        actions::{ActionDefinition as Row, DataEffect as Data, action_definitions as rows},
+        actions::{
+            ActionDefinition as Row, EffectOnClusterData as Data, action_definitions as rows,
+        },
     };
     #[deprecated]
     pub mod meddling {
@@ -467,8 +476,8 @@ pub mod scenario_actions {
             CREATE_SECOND_CLUSTER as CREATE_BESIDE, CREATE_UNMANAGED_OBJECT as MAKE,
             DELETE_ETCD_USER as DELETE_TENANT, DELETE_UNMANAGED_OBJECT as GIVE_UP,
             JOIN_EXTERNAL_CLUSTER as JOIN_ELSEWHERE, REPLACE_ISSUER_CA as ANOTHER_AUTHORITY,
-            RUN_EXTERNAL_CLUSTER as RUN_ELSEWHERE, SCALE_SECOND_CLUSTER as SCALE_BESIDE,
-            USE_ISSUER as ISSUE,
+            SCALE_SECOND_CLUSTER as SCALE_BESIDE, START_EXTERNAL_CLUSTER as RUN_ELSEWHERE,
+            USE_CERT_MANAGER_ISSUER as ISSUE,
         };
     }
     #[deprecated]
@@ -491,8 +500,8 @@ pub mod scenario_actions_cluster {
 pub mod scenario_actions_data {
     #[deprecated]
     pub use crate::scenario::actions::data::{
-        APPROVE_RECOVERY as APPROVE, CREATE_FROM_ARCHIVED_LOG as RETURN,
-        CREATE_FROM_BACKUP as RESTORE, DELETE_FILLER_DATA as EMPTY,
+        APPROVE_RECOVERY as APPROVE, CREATE_CLUSTER_FROM_BACKUP as RESTORE,
+        CREATE_FROM_ARCHIVED_LOG as RETURN, DELETE_FILLER_DATA as EMPTY,
         ENABLE_CONTINUOUS_BACKUP as STORE_WRITES, FILL_DATABASE as FILL,
         RECORD_RESTORE_TARGET as NOTE_MOMENT, RESTORE_IN_PLACE as GO_BACK,
         RESTORE_TO_TARGET as UNDO, SCHEDULE_BACKUPS as SCHEDULE,
@@ -506,7 +515,7 @@ pub mod scenario_diagnostic {
 
 pub mod scenario_matching {
     #[deprecated]
-    pub use crate::scenario::matching::SentenceMismatch as Mismatch;
+    pub use crate::scenario::matching::SentencePatternMismatch as Mismatch;
     #[deprecated]
     pub use crate::scenario::matching::{
         matching_prefix_len as fits_up_to, parse_statement as read,
@@ -525,7 +534,9 @@ pub mod scenario_schedule {
 
 pub mod scenario_sentence {
     #[deprecated]
-    pub use crate::scenario::sentence::{FileSection as Place, format_pattern as wording};
+    pub use crate::scenario::sentence::{
+        ScenarioFileSection as Place, format_pattern_for_help as wording,
+    };
 }
 
 pub mod scenario_version {
@@ -535,7 +546,7 @@ pub mod scenario_version {
 
 pub mod stop_signal {
     #[deprecated]
-    pub use crate::stop_signal::install_handlers as listen;
+    pub use crate::stop_signal::install_stop_signal_handlers as listen;
     #[deprecated]
     pub use crate::stop_signal::received_stop_signal as received;
 }
@@ -549,14 +560,14 @@ pub mod worlds {
         },
         worlds::{
             PreparedWorld as Ground, RunRequest as Request, WorldSetupOutcome as Entered,
-            prepare_with_operator as enter_with, prepare_world as enter,
+            prepare_world as enter, prepare_world_for_third_party_operator as enter_with,
         },
     };
     #[deprecated]
     pub use chaos::world::WorldSetupError as CannotBegin;
 }
 
-impl AdapterOptions {
+impl OperatorAdapterOptions {
     #[deprecated = "renamed to `to_args`"]
     pub fn words(&self) -> Vec<String> {
         self.to_args()
@@ -569,9 +580,9 @@ impl CampaignStats {
         self.simulated_days()
     }
 
-    #[deprecated = "renamed to `undercovered_targets`"]
+    #[deprecated = "renamed to `coverage_targets_with_too_few_hits`"]
     pub fn missing(&self, times: u64) -> Vec<&str> {
-        self.undercovered_targets(times)
+        self.coverage_targets_with_too_few_hits(times)
     }
 
     #[deprecated = "renamed to `with_coverage_targets`"]
@@ -602,21 +613,21 @@ impl CampaignStats {
 }
 
 impl Cluster {
-    #[deprecated = "renamed to `second_cluster`"]
+    #[deprecated = "renamed to `settings_for_second_cluster`"]
     pub fn beside(&self, size: u32) -> Self {
-        self.second_cluster(size)
+        self.settings_for_second_cluster(size)
     }
 }
 
 impl ClusterSnapshot {
     #[deprecated = "renamed to `from_observation`"]
-    pub fn of(look: &Observation, made: Option<&CallCounts>) -> Self {
+    pub fn of(look: &Observation, made: Option<&ApiAndEtcdCallCounts>) -> Self {
         Self::from_observation(look, made)
     }
 
-    #[deprecated = "renamed to `has_same_state`"]
+    #[deprecated = "renamed to `equals_ignoring_time_and_plans`"]
     pub fn shows_the_same(&self, other: &Self) -> bool {
-        self.has_same_state(other)
+        self.equals_ignoring_time_and_plans(other)
     }
 }
 
@@ -640,21 +651,21 @@ impl Condition {
 }
 
 impl Expectation {
-    #[deprecated = "renamed to `max_duration`"]
+    #[deprecated = "renamed to `max_check_duration`"]
     pub fn longest(&self) -> Duration {
-        self.max_duration()
+        self.max_check_duration()
     }
 }
 
 impl FaultGenerator {
-    #[deprecated = "renamed to `allowed_kind`"]
+    #[deprecated = "renamed to `find_allowed_fault_kind`"]
     pub fn allowed(&self, name: &str) -> Option<Fault> {
-        self.allowed_kind(name)
+        self.find_allowed_fault_kind(name)
     }
 
-    #[deprecated = "renamed to `draw_scheduled_fault`"]
+    #[deprecated = "renamed to `pick_random_scheduled_fault`"]
     pub fn strike(&mut self, within: Duration) -> Option<ScheduledFault> {
-        self.draw_scheduled_fault(within)
+        self.pick_random_scheduled_fault(within)
     }
 }
 
@@ -665,7 +676,7 @@ impl FuzzArgs {
     }
 }
 
-impl HostCommandTable {
+impl ConfiguredHostShellCommands {
     #[deprecated = "renamed to `from_file`"]
     pub fn read(path: &Path) -> Result<Self, String> {
         Self::from_file(path)
@@ -697,9 +708,9 @@ impl Report {
         self.with_known_failure(known)
     }
 
-    #[deprecated = "renamed to `with_strict_checks`"]
+    #[deprecated = "renamed to `fail_if_anything_untested`"]
     pub fn strictly(self) -> Self {
-        self.with_strict_checks()
+        self.fail_if_anything_untested()
     }
 }
 
@@ -726,9 +737,9 @@ impl ScenarioGenerator {
         self.desired_size()
     }
 
-    #[deprecated = "renamed to `redraw_fault_kinds`"]
+    #[deprecated = "renamed to `pick_new_subset_of_fault_kinds`"]
     pub fn swarm_anew(&mut self, kinds: &[Fault]) {
-        self.redraw_fault_kinds(kinds)
+        self.pick_new_subset_of_fault_kinds(kinds)
     }
 
     #[deprecated = "renamed to `without_volume_expansion`"]
@@ -738,9 +749,9 @@ impl ScenarioGenerator {
 }
 
 impl ScenarioState {
-    #[deprecated = "renamed to `is_admission_blocked`"]
+    #[deprecated = "renamed to `are_new_pods_or_pvcs_rejected`"]
     pub fn refuses(&self) -> bool {
-        self.is_admission_blocked()
+        self.are_new_pods_or_pvcs_rejected()
     }
 
     #[deprecated = "renamed to `apply_instruction`"]
@@ -761,7 +772,7 @@ impl ScoreCard {
     }
 }
 
-impl WorkerTask {
+impl FuzzWorkerTask {
     #[deprecated = "renamed to `from_seed`"]
     pub fn made_up(seed: u64) -> Self {
         Self::from_seed(seed)
@@ -769,9 +780,9 @@ impl WorkerTask {
 }
 
 impl UntestedFault {
-    #[deprecated = "renamed to `never_triggered`"]
+    #[deprecated = "renamed to `has_never_triggered`"]
     pub fn never_came(&self) -> bool {
-        self.never_triggered()
+        self.has_never_triggered()
     }
 }
 
@@ -786,14 +797,14 @@ impl UserAction {
         self.number_arg()
     }
 
-    #[deprecated = "renamed to `is_kind`"]
+    #[deprecated = "renamed to `matches_definition`"]
     pub fn is(&self, row: &ActionDefinition) -> bool {
-        self.is_kind(row)
+        self.matches_definition(row)
     }
 
-    #[deprecated = "renamed to `user_owned_object_arg`"]
-    pub fn own(&self) -> Option<UserObject> {
-        self.user_owned_object_arg()
+    #[deprecated = "renamed to `argument_as_user_object`"]
+    pub fn own(&self) -> Option<UserOwnedObject> {
+        self.argument_as_user_object()
     }
 
     #[deprecated = "renamed to `duration_arg`"]
@@ -802,10 +813,10 @@ impl UserAction {
     }
 }
 
-impl UserObject {
-    #[deprecated = "renamed to `restricts_admission`"]
+impl UserOwnedObject {
+    #[deprecated = "renamed to `restricts_pod_or_pvc_creation`"]
     pub fn rules(&self) -> bool {
-        self.restricts_admission()
+        self.restricts_pod_or_pvc_creation()
     }
 }
 
@@ -813,10 +824,10 @@ impl Worker {
     #[deprecated = "renamed to `run_task`"]
     pub fn ask(
         &mut self,
-        task: &WorkerTask,
+        task: &FuzzWorkerTask,
         limit: Duration,
         is_unwanted: impl Fn() -> bool,
-    ) -> Result<TaskResult, WorkerError> {
+    ) -> Result<WorkerTaskResult, WorkerError> {
         self.run_task(task, limit, is_unwanted)
     }
 
@@ -928,12 +939,12 @@ impl crate::worlds::process::ProcessRuntime {
 
 pub mod worlds_kube {
     #[deprecated]
-    pub use crate::worlds::kube::PodAccessChoice as ReachChoice;
+    pub use crate::worlds::kube::PodConnectionMode as ReachChoice;
 }
 
 pub mod fuzz_fairness {
     #[deprecated]
-    pub use crate::fuzz::fairness::check_passable as check;
+    pub use crate::fuzz::fairness::check_correct_operator_can_pass as check;
 }
 
 pub mod scenario_slot {

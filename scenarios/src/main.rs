@@ -48,7 +48,8 @@ fn install_stdout_panic_hook() {
 /// Sets up logging. If `RUST_LOG` is set, logs of the operator and libraries go to standard error; simulated runs show
 /// simulated time. The operator's errors are recorded even without `RUST_LOG`, because they fail the run.
 fn init_logging() {
-    let subscriber = tracing_subscriber::registry().with(log_capture::filtered_capture_layer());
+    let subscriber =
+        tracing_subscriber::registry().with(log_capture::error_and_plan_capture_layer());
     // Not an `Option` layer: `None` accepts every callsite, so each of h2's spans would be recorded.
     let Ok(filter) = EnvFilter::try_from_default_env() else { return subscriber.init() };
     let printed = tracing_subscriber::fmt::layer()

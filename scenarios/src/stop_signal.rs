@@ -30,7 +30,7 @@ const SIGNAL_EXIT_CODE_OFFSET: u8 = 128;
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// The number of the first signal received, or 0 if there was none.
-static FIRST_SIGNAL: AtomicU8 = AtomicU8::new(0);
+static FIRST_RECEIVED_SIGNAL: AtomicU8 = AtomicU8::new(0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopSignal {
@@ -57,7 +57,7 @@ impl fmt::Display for StopSignal {
 
 #[must_use]
 pub fn received_stop_signal() -> Option<StopSignal> {
-    let number = FIRST_SIGNAL.load(Ordering::Relaxed);
+    let number = FIRST_RECEIVED_SIGNAL.load(Ordering::Relaxed);
     [StopSignal::Interrupt, StopSignal::Terminate].into_iter().find(|it| *it as u8 == number)
 }
 
@@ -67,7 +67,7 @@ pub fn received_stop_signal() -> Option<StopSignal> {
 /// # Errors
 ///
 /// Fails if the handlers cannot be installed. Signals then keep their default action.
-pub fn install_handlers() -> io::Result<()> {
+pub fn install_stop_signal_handlers() -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_io().build()?;
     let inside = runtime.enter();
     let interrupt = signal(SignalKind::interrupt())?;
@@ -86,7 +86,7 @@ async fn handle_signals(mut interrupt: Signal, mut terminate: Signal) {
         };
         let first = *first.get_or_insert(real_monotonic_time());
         if received_stop_signal().is_none() {
-            FIRST_SIGNAL.store(signal as u8, Ordering::Relaxed);
+            FIRST_RECEIVED_SIGNAL.store(signal as u8, Ordering::Relaxed);
         } else if real_monotonic_time() - first > DUPLICATE_SIGNAL_WINDOW {
             std::process::exit(signal.exit_code().into());
         }

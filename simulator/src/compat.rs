@@ -3,11 +3,11 @@
 //! Each module below is re-exported by the module that it is named after. New code must not use these names.
 
 use crate::{
-    runtime::{ImageSubstitute, SimRuntime},
+    runtime::{SimRuntime, UnsimulatedImageBehavior},
     s3::{Bucket, S3, S3Fault, S3Response},
     world::{
-        CallCounter, ClientInstrumentation, Connector, Gateway, Interceptor, Operator, SimWorld,
-        VolumeWrapper, World, WorldResolver,
+        AgentVolumeWrapperFn, CallCounter, CallCounterAndInterceptor, Connector, Gateway, Operator,
+        OutgoingCallInterceptor, SimWorld, SimulatedNameResolver, World,
     },
 };
 use bytes::Bytes;
@@ -30,16 +30,16 @@ pub mod runtime {
     #[deprecated]
     pub use crate::runtime::ContainerLaunchSpec as Program;
     #[deprecated]
-    pub use crate::runtime::ImageSubstitute as StandIn;
+    pub use crate::runtime::UnsimulatedImageBehavior as StandIn;
     #[deprecated]
     pub use crate::runtime::{
-        ContainerStartRequest as Start, OneShotExit as Ended, OneShotProcess as Errand,
+        ContainerStartRequest as Start, OneShotProcess as Errand, OneShotProcessResult as Ended,
     };
 }
 
 pub mod s3 {
     #[deprecated]
-    pub use crate::s3::{S3Fault as Trouble, S3Response as Answer, UploadRule as Rule};
+    pub use crate::s3::{S3Fault as Trouble, S3Response as Answer, UploadRequirement as Rule};
 }
 
 pub mod serve {
@@ -60,11 +60,12 @@ pub mod world {
     pub use crate::world::API_SERVER_DNS_NAME as API_SERVER;
     #[deprecated]
     pub use crate::world::{
-        CallCounter as Counter, CallDestination as Side, ClientCallCounts as Calls,
-        ClientInstrumentation as Tap, ETCD_READ_METHODS as ETCD_READS, InjectedError as Refusal,
-        InterceptDecision as Ruling, Interceptor as Wire, OperatorExit as Ended,
-        OutgoingCall as Outgoing, RbacAccess as Access, ServiceRouter as Services,
-        VolumeWrapper as InPlaceOf, WatchRewriter as Retell, WorldResolver as Names,
+        AgentVolumeWrapperFn as InPlaceOf, CallCounter as Counter,
+        CallCounterAndInterceptor as Tap, CallDestination as Side, ClientCallCounts as Calls,
+        ETCD_READ_METHODS as ETCD_READS, InjectedError as Refusal, InterceptDecision as Ruling,
+        OperatorExit as Ended, OutgoingCall as Outgoing, OutgoingCallInterceptor as Wire,
+        RbacRequestAttributes as Access, ServiceRouter as Services, SimulatedNameResolver as Names,
+        WatchRewriter as Retell,
     };
 }
 
@@ -85,7 +86,7 @@ impl Bucket {
     }
 }
 
-impl ClientInstrumentation {
+impl CallCounterAndInterceptor {
     #[deprecated = "renamed to `wrap_etcd_channel`"]
     pub async fn etcd(&self, channel: Channel) -> Result<etcd_client::Client, etcd_client::Error> {
         self.wrap_etcd_channel(channel).await
@@ -153,9 +154,9 @@ impl SimRuntime {
         self.node_host_id(node)
     }
 
-    #[deprecated = "renamed to `oom_kill`"]
+    #[deprecated = "renamed to `oom_kill_if_running`"]
     pub fn run_out_of_memory(&self, namespace: &str, pod: &str) -> bool {
-        self.oom_kill(namespace, pod)
+        self.oom_kill_if_running(namespace, pod)
     }
 
     #[deprecated = "renamed to `set_registry_down`"]
@@ -164,20 +165,20 @@ impl SimRuntime {
     }
 
     #[deprecated = "renamed to `register_image_substitute`"]
-    pub fn stand_in(&self, image: &str, with: ImageSubstitute) {
+    pub fn stand_in(&self, image: &str, with: UnsimulatedImageBehavior) {
         self.register_image_substitute(image, with)
     }
 }
 
 impl SimWorld {
     #[deprecated = "renamed to `set_agent_interceptor`"]
-    pub fn put_agents_on(&self, wire: Arc<dyn Interceptor>) {
+    pub fn put_agents_on(&self, wire: Arc<dyn OutgoingCallInterceptor>) {
         self.set_agent_interceptor(wire)
     }
 
-    #[deprecated = "renamed to `set_volume_wrapper`"]
-    pub fn put_between_folders(&self, between: Arc<VolumeWrapper>) {
-        self.set_volume_wrapper(between)
+    #[deprecated = "renamed to `set_wrapper_for_agent_volumes`"]
+    pub fn put_between_folders(&self, between: Arc<AgentVolumeWrapperFn>) {
+        self.set_wrapper_for_agent_volumes(between)
     }
 }
 
@@ -200,7 +201,7 @@ impl World {
     }
 }
 
-impl WorldResolver {
+impl SimulatedNameResolver {
     #[deprecated = "renamed to `resolve_endpoint`"]
     pub fn find(&self, host: &str, port: u16) -> std::io::Result<SocketAddr> {
         self.resolve_endpoint(host, port)
@@ -253,7 +254,7 @@ impl crate::world::World {
     }
 
     #[deprecated = "renamed to `resolver`"]
-    pub fn names(&self) -> &crate::world::WorldResolver {
+    pub fn names(&self) -> &crate::world::SimulatedNameResolver {
         self.resolver()
     }
 
@@ -261,19 +262,19 @@ impl crate::world::World {
     pub fn start_operator_on(
         &self,
         options: operator::Options,
-        interceptor: Option<std::sync::Arc<dyn crate::world::Interceptor>>,
+        interceptor: Option<std::sync::Arc<dyn crate::world::OutgoingCallInterceptor>>,
     ) -> std::io::Result<crate::world::Operator> {
         self.start_intercepted_operator(options, interceptor)
     }
 
-    #[deprecated = "renamed to `client_with_own_api_server`"]
+    #[deprecated = "renamed to `start_extra_api_server_and_connect`"]
     pub async fn private_kube_client(
         &self,
         host: crate::net::HostId,
         agent: &'static str,
         counter: &crate::world::CallCounter,
     ) -> std::io::Result<kube::Client> {
-        self.client_with_own_api_server(host, agent, counter).await
+        self.start_extra_api_server_and_connect(host, agent, counter).await
     }
 
     #[deprecated = "renamed to `set_node_power`"]
@@ -319,7 +320,7 @@ impl crate::world::Operator {
 
 impl crate::s3::Bucket {
     #[deprecated = "renamed to `set_upload_rules`"]
-    pub fn set_rules(&mut self, rules: &[crate::s3::UploadRule]) {
+    pub fn set_rules(&mut self, rules: &[crate::s3::UploadRequirement]) {
         self.set_upload_rules(rules)
     }
 

@@ -6,8 +6,8 @@ use clap::{Args, Parser, Subcommand};
 use simulator::{
     etcd::Version,
     serve::{
-        PlaygroundOptions, ServeError, ServeOptions, StandaloneEtcdSpec, playground, run_member,
-        serve_with_hosts_file,
+        PlaygroundOptions, ServeError, ServeOptions, StandaloneEtcdSpec, run_member,
+        run_playground_until_stopped, serve_with_hosts_file,
     },
 };
 use tokio::{
@@ -107,7 +107,7 @@ async fn run_playground(flags: PlaygroundArgs) -> Result<(), ServeError> {
         }
     };
     let options = PlaygroundOptions { listen: flags.listen, kubeconfig: flags.kubeconfig };
-    playground(&options, &mut io::stdout(), stop).await
+    run_playground_until_stopped(&options, &mut io::stdout(), stop).await
 }
 
 fn run_serve(runtime: &Runtime, flags: ServeArgs) -> ExitCode {

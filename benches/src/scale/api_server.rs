@@ -24,7 +24,7 @@ use tokio::{
 use super::{
     store::{Store, StoredObject, object_key, str_or_empty},
     workloads,
-    world::{SharedWorld, World},
+    world::{ScaleBenchmarkState, SharedWorld},
 };
 
 /// The maximum number of events per chunk of a watch response. Keeps a long backlog from delaying other requests.
@@ -33,9 +33,9 @@ const EVENTS_PER_CHUNK: usize = 64;
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 /// The code and reason of a Kubernetes `Status`.
-struct Rejection(StatusCode, &'static str);
+struct ApiErrorStatus(StatusCode, &'static str);
 
-const NOT_FOUND: Rejection = Rejection(StatusCode::NOT_FOUND, "NotFound");
+const NOT_FOUND: ApiErrorStatus = ApiErrorStatus(StatusCode::NOT_FOUND, "NotFound");
 
 struct ApiRequest {
     method: Method,
@@ -91,7 +91,7 @@ impl ApiRequest {
     }
 
     /// Returns the prefix of the store keys (`NAMESPACE/NAME`) that this list or watch request covers.
-    fn key_prefix(&self) -> String {
+    fn store_key_prefix(&self) -> String {
         if self.namespace.is_empty() { String::new() } else { format!("{}/", self.namespace) }
     }
 
@@ -134,7 +134,7 @@ async fn respond(world: SharedWorld, request: Request<Incoming>) -> hyper::Resul
     let result = execute_request(&mut world.lock(), &request, &body);
     let (code, json) = match result {
         Ok(json) => (StatusCode::OK, json),
-        Err(Rejection(code, reason)) => {
+        Err(ApiErrorStatus(code, reason)) => {
             let status = json!({
                 "apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code.as_u16(),
                 "reason": reason, "message": format!("{reason}: {} {}", request.resource, request.store_key()),
@@ -150,10 +150,10 @@ async fn respond(world: SharedWorld, request: Request<Incoming>) -> hyper::Resul
 }
 
 fn execute_request(
-    world: &mut World,
+    world: &mut ScaleBenchmarkState,
     request: &ApiRequest,
     body: &[u8],
-) -> Result<String, Rejection> {
+) -> Result<String, ApiErrorStatus> {
     let (store, resource) = (&mut world.store, request.resource.as_str());
     let object = match request.method.as_str() {
         "GET" if request.name.is_empty() => return Ok(list(store, request)),
@@ -161,7 +161,7 @@ fn execute_request(
         "DELETE" => store.delete(resource, &request.store_key()).ok_or(NOT_FOUND)?,
         _ => {
             let sent = serde_json::from_slice::<Value>(body).ok().filter(Value::is_object);
-            let sent = sent.ok_or(Rejection(StatusCode::BAD_REQUEST, "BadRequest"))?;
+            let sent = sent.ok_or(ApiErrorStatus(StatusCode::BAD_REQUEST, "BadRequest"))?;
             if !request.query_parameter("dryRun").is_empty() {
                 return Ok(sent.to_string());
             }
@@ -181,7 +181,7 @@ fn create(
     store: &mut Store,
     request: &ApiRequest,
     request_body: &Value,
-) -> Result<Arc<StoredObject>, Rejection> {
+) -> Result<Arc<StoredObject>, ApiErrorStatus> {
     let may_create = request.method == Method::POST || request.is_apply;
     if !may_create || !request.subresource.is_empty() {
         return Err(NOT_FOUND);
@@ -200,7 +200,7 @@ fn create(
         ));
     }
     if store.get(&request.resource, &object_key(&object)).is_some() {
-        return Err(Rejection(StatusCode::CONFLICT, "AlreadyExists"));
+        return Err(ApiErrorStatus(StatusCode::CONFLICT, "AlreadyExists"));
     }
     Ok(store.put(&request.resource, object))
 }
@@ -210,12 +210,12 @@ fn update(
     request: &ApiRequest,
     stored: Arc<StoredObject>,
     mut request_body: Value,
-) -> Result<Arc<StoredObject>, Rejection> {
+) -> Result<Arc<StoredObject>, ApiErrorStatus> {
     let before = stored.parse();
     for field in ["uid", "resourceVersion"] {
         let expected = &request_body["metadata"][field];
         if !expected.is_null() && *expected != before["metadata"][field] {
-            return Err(Rejection(StatusCode::CONFLICT, "Conflict"));
+            return Err(ApiErrorStatus(StatusCode::CONFLICT, "Conflict"));
         }
         // A null in the patch would remove the field.
         request_body["metadata"][field] = before["metadata"][field].clone();
@@ -244,7 +244,8 @@ fn update(
 /// Returns one page of a list response. Every page reports the resource version of the first page, so a watch that
 /// starts from that version also sees the changes made between pages.
 fn list(store: &Store, request: &ApiRequest) -> String {
-    let (prefix, current) = (request.key_prefix(), store.latest_resource_version().to_string());
+    let (prefix, current) =
+        (request.store_key_prefix(), store.latest_resource_version().to_string());
     // The token is `VERSION:KEY`: the first page's resource version and the last key returned.
     let token = request.query_parameter("continue").split_once(':');
     let (version, last_key) = token.unwrap_or((current.as_str(), prefix.as_str()));
@@ -286,7 +287,8 @@ impl Watch {
 
     fn take_events(&mut self) -> String {
         let (world, request) = (self.world.lock(), &self.request);
-        let (prefix, selector) = (request.key_prefix(), request.query_parameter("labelSelector"));
+        let (prefix, selector) =
+            (request.store_key_prefix(), request.query_parameter("labelSelector"));
         let mut events = Vec::new();
         for (kind, object) in world.store.changes_after(&request.resource, self.version) {
             if events.len() == EVENTS_PER_CHUNK {

@@ -38,7 +38,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tonic::Code;
 
-use super::world::{ClusterIndex, MEMBERS_PER_CLUSTER, SharedWorld, World};
+use super::world::{ClusterIndex, MEMBERS_PER_CLUSTER, ScaleBenchmarkState, SharedWorld};
 
 /// The size in bytes of a gRPC frame header: a one-byte compression flag and a four-byte message length.
 const GRPC_PREFIX_LENGTH: usize = 5;
@@ -91,7 +91,7 @@ struct Member {
 
 /// A generic etcd response: a header and an optional list of members, users, roles or permissions.
 #[derive(prost::Message)]
-struct ListResponse {
+struct GenericEtcdResponse {
     #[prost(message, optional, tag = "1")]
     header: Option<ResponseHeader>,
     #[prost(bytes = "vec", repeated, tag = "2")]
@@ -107,20 +107,20 @@ struct AuthRequest {
     grant: Vec<u8>,
 }
 
-type GrantsByName = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
+type GrantsByUserOrRoleName = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
 type GrpcResult<T> = Result<T, (Code, &'static str)>;
 
 /// The TLS and auth state that the mock members of one etcd cluster share.
 #[derive(Default)]
-pub(super) struct ClusterState {
+pub(super) struct SharedTlsAndAuthState {
     /// The TLS configuration, and the version of the Secret that it was built from.
     tls: Option<(u64, Arc<ServerConfig>)>,
     is_auth_enabled: bool,
-    users: GrantsByName,
-    roles: GrantsByName,
+    users: GrantsByUserOrRoleName,
+    roles: GrantsByUserOrRoleName,
 }
 
-impl ClusterState {
+impl SharedTlsAndAuthState {
     fn handle_auth_call(&mut self, method: &str, message: &[u8]) -> GrpcResult<Vec<Vec<u8>>> {
         let request = AuthRequest::decode(message);
         let AuthRequest { name, grant } =
@@ -183,13 +183,18 @@ async fn serve_connection(mut connection: TcpStream, world: SharedWorld) -> Opti
     connection.set_nodelay(true).ok()?;
     let config = cached_tls_config(&mut world.lock(), cluster)?;
     let connection = TlsAcceptor::from(config).accept(connection).await.ok()?;
-    let service = service_fn(move |request| respond(Arc::clone(&world), cluster, ordinal, request));
+    let service = service_fn(move |request| {
+        respond_to_etcd_request(Arc::clone(&world), cluster, ordinal, request)
+    });
     let served = http2::Builder::new(TokioExecutor::new())
         .serve_connection(TokioIo::new(connection), service);
     served.await.ok()
 }
 
-fn cached_tls_config(world: &mut World, cluster: ClusterIndex) -> Option<Arc<ServerConfig>> {
+fn cached_tls_config(
+    world: &mut ScaleBenchmarkState,
+    cluster: ClusterIndex,
+) -> Option<Arc<ServerConfig>> {
     let identity = cluster.identity();
     let key = format!("{}/{}", identity.namespace, identity.tls_secret_name());
     let secret = world.store.get("secrets", &key)?;
@@ -223,7 +228,7 @@ fn tls_config(secret: Secret) -> Option<ServerConfig> {
     Some(config)
 }
 
-async fn respond(
+async fn respond_to_etcd_request(
     world: SharedWorld,
     cluster: ClusterIndex,
     ordinal: u32,
@@ -260,7 +265,7 @@ async fn respond(
 }
 
 fn handle_etcd_call(
-    world: &mut World,
+    world: &mut ScaleBenchmarkState,
     cluster: ClusterIndex,
     ordinal: u32,
     method: &str,
@@ -298,5 +303,5 @@ fn handle_etcd_call(
         "MemberList" => (0..MEMBERS_PER_CLUSTER).map(|it| member(it).encode_to_vec()).collect(),
         _ => world.etcd.entry(cluster).or_default().handle_auth_call(method, message)?,
     };
-    Ok(ListResponse { header, items }.encode_to_vec())
+    Ok(GenericEtcdResponse { header, items }.encode_to_vec())
 }

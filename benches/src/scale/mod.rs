@@ -34,18 +34,18 @@ const MAX_IDLE_QUEUE_DEPTH: f64 = 50.0;
 /// The timeout is longer than the operator's longest retry backoff.
 const OPERATOR_PROGRESS_TIMEOUT: Duration = Duration::from_secs(90);
 const STARTUP_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
-/// How many spec edits are made while 10% of the clusters are unresponsive. One is sent every [`EDIT_INTERVAL`],
+/// How many spec edits are made while 10% of the clusters are unresponsive. One is sent every [`SPEC_EDIT_INTERVAL`],
 /// whether or not the operator has responded to the earlier ones.
-const EDIT_COUNT: usize = 300;
-const EDIT_INTERVAL: Duration = Duration::from_millis(200);
+const SPEC_EDIT_COUNT: usize = 300;
+const SPEC_EDIT_INTERVAL: Duration = Duration::from_millis(200);
 /// Each spec edit goes to the healthy cluster that is this many places after the previous one, wrapping around. A large
 /// prime spreads the edits across namespaces.
-const EDIT_TARGET_STRIDE: usize = 7919;
-const REQUESTS_METRIC: &str = "etcd_operator_api_requests_total";
+const STRIDE_BETWEEN_EDITED_CLUSTERS: usize = 7919;
+const API_REQUESTS_METRIC: &str = "etcd_operator_api_requests_total";
 
 /// The flags of `report scale`.
 #[derive(Clone, Debug, Args)]
-pub struct ScaleOptions {
+pub struct ScaleBenchmarkOptions {
     /// The path of the operator binary.
     #[arg(long, value_name = "PATH")]
     operator: PathBuf,
@@ -85,7 +85,7 @@ pub enum ScaleError {
 /// # Errors
 ///
 /// Fails if the namespace cannot be created, the operator exits, or the clusters do not become and stay ready.
-pub fn report(options: &ScaleOptions) -> Result<(), ScaleError> {
+pub fn report(options: &ScaleBenchmarkOptions) -> Result<(), ScaleError> {
     process::enter_network_namespace().map_err(ScaleError::Namespace)?;
     for clusters in &options.clusters {
         // Dropping the runtime closes the stand-ins' connections.
@@ -95,7 +95,7 @@ pub fn report(options: &ScaleOptions) -> Result<(), ScaleError> {
     Ok(())
 }
 
-async fn measure_fleet(options: &ScaleOptions, clusters: u32) -> Result<(), ScaleError> {
+async fn measure_fleet(options: &ScaleBenchmarkOptions, clusters: u32) -> Result<(), ScaleError> {
     let world = SharedWorld::default();
     for index in 0..clusters {
         workloads::create_cluster(&mut world.lock().store, ClusterIndex(index));
@@ -122,11 +122,11 @@ impl BenchmarkRun {
     async fn measure(&mut self, idle_period: Duration) -> Result<(), ScaleError> {
         self.wait_until_idle().await?;
         self.measure_idle_cost(idle_period).await?;
-        self.measure_edits_during_outage().await
+        self.measure_spec_edit_latency_during_outage().await
     }
 
     /// Returns whether all EtcdClusters and EtcdUsers are ready, and a progress message with the counts.
-    fn readiness_and_summary(&self) -> (bool, String) {
+    fn all_ready_and_progress_message(&self) -> (bool, String) {
         let (world, all) = (self.world.lock(), self.clusters as usize);
         let all_users = all * workloads::ETCD_USER_NAMES.len();
         let (clusters, users) = (world.count_ready("etcdclusters"), world.count_ready("etcdusers"));
@@ -142,13 +142,13 @@ impl BenchmarkRun {
             sleep(PROGRESS_INTERVAL).await;
             self.operator.ensure_running()?;
             let queued = self.operator.fetch_metric_sum("etcd_operator_queue_depth").await?;
-            let (is_ready, summary) = self.readiness_and_summary();
+            let (is_ready, summary) = self.all_ready_and_progress_message();
             let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
             let summary = format!(
                 "{summary}. The work queue has {queued:.0} items. The last API write was \
                          {quiet:.0?} ago"
             );
-            let (cpu, mib) = (self.operator.cpu_time()?, self.operator.memory_mib("VmRSS:")?);
+            let (cpu, mib) = (self.operator.cpu_time()?, self.operator.memory_usage_mib("VmRSS:")?);
             eprintln!(
                 "after {:.0?}, {summary}. The operator has used {cpu:.0?} of CPU time and {mib:.0} \
                  MiB of memory",
@@ -165,20 +165,20 @@ impl BenchmarkRun {
 
     async fn measure_idle_cost(&mut self, idle_period: Duration) -> Result<(), ScaleError> {
         eprintln!("measuring the idle operator for {idle_period:?}");
-        let requests_before = self.operator.fetch_metric_sum(REQUESTS_METRIC).await?;
+        let requests_before = self.operator.fetch_metric_sum(API_REQUESTS_METRIC).await?;
         self.world.lock().requests.clear();
         let (start, cpu_before) = (Instant::now(), self.operator.cpu_time()?);
         sleep(idle_period).await;
         self.operator.ensure_running()?;
         let (cpu, elapsed) =
             (self.operator.cpu_time()?.saturating_sub(cpu_before), start.elapsed());
-        let requests = self.operator.fetch_metric_sum(REQUESTS_METRIC).await? - requests_before;
-        if let (false, summary) = self.readiness_and_summary() {
+        let requests = self.operator.fetch_metric_sum(API_REQUESTS_METRIC).await? - requests_before;
+        if let (false, summary) = self.all_ready_and_progress_message() {
             return Err(ScaleError::NotAtRest(format!("after the idle period, {summary}")));
         }
         let (clusters, cores) = (f64::from(self.clusters), cpu.div_duration_f64(elapsed));
         let (resident, peak) =
-            (self.operator.memory_mib("VmRSS:")?, self.operator.memory_mib("VmHWM:")?);
+            (self.operator.memory_usage_mib("VmRSS:")?, self.operator.memory_usage_mib("VmHWM:")?);
         println!("{clusters} clusters, idle for {elapsed:.0?}");
         println!(
             "  memory: {resident:.0} MiB ({:.1} KiB per cluster), with a peak of {peak:.0} MiB \
@@ -191,15 +191,21 @@ impl BenchmarkRun {
         Ok(())
     }
 
-    async fn measure_edits_during_outage(&mut self) -> Result<(), ScaleError> {
-        eprintln!("editing {EDIT_COUNT} specs while etcd is unresponsive in 10% of the clusters");
-        let healthy: Vec<_> =
-            (0..self.clusters).map(ClusterIndex).filter(|it| !it.is_outage_target()).collect();
-        workloads::start_outage(&mut self.world.lock(), self.clusters);
-        let mut ticks = interval(EDIT_INTERVAL);
-        for edit in 0..EDIT_COUNT {
+    async fn measure_spec_edit_latency_during_outage(&mut self) -> Result<(), ScaleError> {
+        eprintln!(
+            "editing {SPEC_EDIT_COUNT} specs while etcd is unresponsive in 10% of the clusters"
+        );
+        let healthy: Vec<_> = (0..self.clusters)
+            .map(ClusterIndex)
+            .filter(|it| !it.is_target_of_simulated_outage())
+            .collect();
+        workloads::start_outage_in_some_clusters(&mut self.world.lock(), self.clusters);
+        let mut ticks = interval(SPEC_EDIT_INTERVAL);
+        for edit in 0..SPEC_EDIT_COUNT {
             ticks.tick().await;
-            self.world.lock().edit_spec(healthy[edit * EDIT_TARGET_STRIDE % healthy.len()]);
+            self.world
+                .lock()
+                .edit_spec(healthy[edit * STRIDE_BETWEEN_EDITED_CLUSTERS % healthy.len()]);
         }
         let deadline = Instant::now() + OPERATOR_PROGRESS_TIMEOUT;
         loop {
@@ -217,10 +223,10 @@ impl BenchmarkRun {
         let slow = latencies.iter().filter(|it| **it > Duration::from_secs(1)).count();
         latencies.sort_unstable();
         let [p50, p99, max] =
-            [50, 99, 100].map(|percent| latencies[(EDIT_COUNT * percent).div_ceil(100) - 1]);
-        let (_, summary) = self.readiness_and_summary();
+            [50, 99, 100].map(|percent| latencies[(SPEC_EDIT_COUNT * percent).div_ceil(100) - 1]);
+        let (_, summary) = self.all_ready_and_progress_message();
         println!(
-            "  edited healthy clusters {EDIT_COUNT} times while 10% of the clusters were \
+            "  edited healthy clusters {SPEC_EDIT_COUNT} times while 10% of the clusters were \
              unresponsive. Time from an edit to the operator's first API write:"
         );
         println!(
@@ -228,7 +234,7 @@ impl BenchmarkRun {
         );
         println!(
             "    peak memory was {:.0} MiB. After the edits, {summary}",
-            self.operator.memory_mib("VmHWM:")?
+            self.operator.memory_usage_mib("VmHWM:")?
         );
         Ok(())
     }

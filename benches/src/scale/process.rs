@@ -83,7 +83,7 @@ impl OperatorProcess {
     }
 
     /// Returns the operator's memory use in MiB. `field` is a `/proc/PID/status` field: `VmRSS:` or `VmHWM:` (peak).
-    pub(super) fn memory_mib(&self, field: &str) -> io::Result<f64> {
+    pub(super) fn memory_usage_mib(&self, field: &str) -> io::Result<f64> {
         let mib = memory_mib(&self.child.0.id().to_string(), field);
         mib.ok_or_else(|| {
             io::Error::other(format!("/proc/PID/status of the operator has no `{field}` line"))

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     store::{Store, current_timestamp},
-    world::{ClusterIndex, MEMBERS_PER_CLUSTER, World},
+    world::{ClusterIndex, MEMBERS_PER_CLUSTER, ScaleBenchmarkState},
 };
 
 pub(super) const ETCD_USER_NAMES: [&str; 2] = ["billing", "search"];
@@ -76,7 +76,7 @@ fn build_member_pvc(identity: &ClusterIdentity, ordinal: u32) -> Value {
 }
 
 /// Creates the missing pods of a StatefulSet and updates its status. `changed_key` names the set or one of its pods.
-pub(super) fn sync_stateful_set(world: &mut World, changed_key: &str) {
+pub(super) fn sync_stateful_set(world: &mut ScaleBenchmarkState, changed_key: &str) {
     let name = changed_key.split_once('/').map(|(_, name)| name);
     let Some(cluster) = name.and_then(ClusterIndex::from_object_name) else { return };
     let Some(stored) = world.store.get("statefulsets", &cluster.store_key()) else { return };
@@ -136,7 +136,10 @@ fn pod_from_template(set: &Value, cluster: ClusterIndex, ordinal: u32) -> Value 
     json_patch::merge(&mut pod, &additions);
     if let Some(volumes) = pod["spec"]["volumes"].as_array_mut() {
         let claim = json!({"claimName": identity.pvc_name(ordinal)});
-        volumes.insert(0, json!({"name": identity.volume_name(), "persistentVolumeClaim": claim}));
+        volumes.insert(
+            0,
+            json!({"name": identity.data_volume_name(), "persistentVolumeClaim": claim}),
+        );
     }
     pod
 }
@@ -153,11 +156,11 @@ fn set_readiness(pod: &mut Value, is_ready: bool) {
 }
 
 /// Starts an outage in 10% of the clusters: their etcd members stop responding, and their pods become unready.
-pub(super) fn start_outage(world: &mut World, clusters: u32) {
+pub(super) fn start_outage_in_some_clusters(world: &mut ScaleBenchmarkState, clusters: u32) {
     world.has_outage = true;
     for key in (0..clusters)
         .map(ClusterIndex)
-        .filter(|it| it.is_outage_target())
+        .filter(|it| it.is_target_of_simulated_outage())
         .map(ClusterIndex::store_key)
     {
         for ordinal in 0..MEMBERS_PER_CLUSTER {

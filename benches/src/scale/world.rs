@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{members::ClusterState, store::Store};
+use super::{members::SharedTlsAndAuthState, store::Store};
 
 pub(super) const MEMBERS_PER_CLUSTER: u32 = 3;
 pub(super) const CLUSTERS_PER_NAMESPACE: u32 = 20;
@@ -51,17 +51,17 @@ impl ClusterIndex {
     }
 
     /// Whether this is one of the 10% of clusters (two per namespace) that the benchmark makes unresponsive.
-    pub(super) fn is_outage_target(self) -> bool {
+    pub(super) fn is_target_of_simulated_outage(self) -> bool {
         self.0.is_multiple_of(10)
     }
 }
 
-pub(super) type SharedWorld = Arc<Mutex<World>>;
+pub(super) type SharedWorld = Arc<Mutex<ScaleBenchmarkState>>;
 
 #[derive(Default)]
-pub(super) struct World {
+pub(super) struct ScaleBenchmarkState {
     pub(super) store: Store,
-    pub(super) etcd: BTreeMap<ClusterIndex, ClusterState>,
+    pub(super) etcd: BTreeMap<ClusterIndex, SharedTlsAndAuthState>,
     pub(super) has_outage: bool,
     /// API request counts by `VERB RESOURCE`. Counted here because the operator's own metric has no resource label.
     pub(super) requests: BTreeMap<String, u64>,
@@ -72,9 +72,9 @@ pub(super) struct World {
     pub(super) edit_latencies: Vec<Duration>,
 }
 
-impl World {
+impl ScaleBenchmarkState {
     pub(super) fn is_etcd_unresponsive(&self, cluster: ClusterIndex) -> bool {
-        self.has_outage && cluster.is_outage_target()
+        self.has_outage && cluster.is_target_of_simulated_outage()
     }
 
     pub(super) fn record_request(&mut self, verb: &str, resource: &str, name: &str) {

@@ -23,12 +23,12 @@ static CEL_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| Context::defau
 #[serde(try_from = "String")]
 pub struct Expression {
     program: Program,
-    summary: Mutex<EvaluationSummary>,
+    summary: Mutex<ExpressionEvaluationSummary>,
 }
 
 /// A summary of an expression's results so far, for debugging an adapter.
 #[derive(Clone, Debug, Default)]
-pub struct EvaluationSummary {
+pub struct ExpressionEvaluationSummary {
     /// The most recent value or evaluation error.
     pub last: Option<Result<String, String>>,
     /// Whether the expression has ever returned a value other than `false`, 0 or `""`. If not, it may be reading the
@@ -72,7 +72,7 @@ impl Expression {
         self.eval_bool_with_variables(&[("pod", pod), ("name", &cluster_name.into())]) == Some(true)
     }
 
-    pub fn evaluation_summary(&self) -> EvaluationSummary {
+    pub fn evaluation_summary(&self) -> ExpressionEvaluationSummary {
         self.summary.lock().clone()
     }
 

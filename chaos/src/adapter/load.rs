@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Adapter, ClusterChange, ClusterFieldExpressions, template::placeholder_names};
-use crate::text::{self, ReadTextError};
+use super::{
+    Adapter, ChangeableClusterSetting, ClusterFieldExpressions, template::placeholder_names,
+};
+use crate::text::{self, TextFileReadError};
 
 const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
     ("ours", include_str!("../../../scenarios/adapters/ours.yaml")),
@@ -19,7 +21,7 @@ pub enum AdapterError {
          built-in adapters: {}",
         BUILT_IN_ADAPTERS.map(|(name, _)| name).join(", ")
     )]
-    Unreadable { path: PathBuf, source: ReadTextError },
+    Unreadable { path: PathBuf, source: TextFileReadError },
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
@@ -83,7 +85,9 @@ impl Adapter {
             }
         }
         let ClusterFieldExpressions { memory, volume, .. } = &adapter.read;
-        for (change, read) in [(ClusterChange::Memory, memory), (ClusterChange::Volume, volume)] {
+        for (change, read) in
+            [(ChangeableClusterSetting::Memory, memory), (ChangeableClusterSetting::Volume, volume)]
+        {
             if adapter.change.contains_key(&change) && read.is_none() {
                 let name = change.name();
                 return Err(format!(

@@ -15,7 +15,7 @@ pub use load::AdapterError;
 use serde::Deserialize;
 
 pub use self::{
-    expression::{EvaluationSummary, Expression},
+    expression::{Expression, ExpressionEvaluationSummary},
     template::Template,
 };
 
@@ -31,13 +31,13 @@ pub struct Adapter {
     pub cluster: ClusterKind,
     pub create: Template,
     #[serde(default)]
-    pub change: BTreeMap<ClusterChange, Template>,
+    pub change: BTreeMap<ChangeableClusterSetting, Template>,
     pub read: ClusterFieldExpressions,
     pub pods: Expression,
     pub service: Option<String>,
     pub secret: Option<String>,
     #[serde(default)]
-    pub images: BTreeMap<String, ImageBehavior>,
+    pub images: BTreeMap<String, NonEtcdImageBehavior>,
     pub deployed: Option<String>,
     #[serde(default)]
     pub cannot: Vec<String>,
@@ -57,7 +57,7 @@ pub struct ClusterKind {
 /// A cluster setting that a scenario can change through an adapter.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "lowercase")]
-pub enum ClusterChange {
+pub enum ChangeableClusterSetting {
     Size,
     Version,
     Memory,
@@ -81,13 +81,13 @@ pub struct ClusterFieldExpressions {
 /// What the simulated kubelet does with a container whose image is not etcd: let it idle, or run its command.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
-pub enum ImageBehavior {
+pub enum NonEtcdImageBehavior {
     Idles,
     /// Runs the container's command with the host's busybox.
     Busybox,
 }
 
-impl ClusterChange {
+impl ChangeableClusterSetting {
     /// Returns the setting's name. An adapter file uses the name as a key under `change` and as a `${placeholder}`.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -140,7 +140,7 @@ pub fn cluster_kind(adapter: Option<&Adapter>) -> (&str, &str) {
 /// Returns the [`ApiResource`] of the custom resource that describes an etcd cluster. If `adapter` is `None`, that is
 /// this project's `EtcdCluster`.
 #[must_use]
-pub fn cluster_api_resource(adapter: Option<&Adapter>) -> ApiResource {
+pub fn api_resource_for_cluster_kind(adapter: Option<&Adapter>) -> ApiResource {
     let (api_version, kind) = cluster_kind(adapter);
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     let kind = GroupVersionKind::gvk(group, version, kind);

@@ -9,7 +9,7 @@ use std::{
 };
 
 use simulator::{
-    kubernetes::api::WriteOutage,
+    kubernetes::api::WriteOutageCause,
     world::{
         InterceptDecision::{self, Late, LoseAnswer},
         OutgoingCall,
@@ -17,18 +17,18 @@ use simulator::{
 };
 
 use super::{
-    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, older_crd, operator::kill_and_remove_host,
-    ready_future,
+    DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, older_crd,
+    operator::kill_and_remove_host, ready_future,
 };
 use crate::{
-    targeting::DamageKind,
-    world::{ActiveFault, STALE_READ_COVERAGE_KEY, WorldOperationError, WorldResult, reject_call},
+    targeting::FaultDamageKind,
+    world::{ActiveFault, STALE_READ_COUNTER_NAME, WorldOperationError, WorldResult, reject_call},
 };
 
 const SLOW_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 
 const API_SERVER_FAULT_DEFAULTS: FaultDefinition =
-    FaultDefinition { place: FaultLocation::ApiServer, ..DEFAULT_DEFINITION };
+    FaultDefinition { place: FaultLocation::ApiServer, ..DEFAULT_FAULT_DEFINITION };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
@@ -70,7 +70,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("let the API server refuse writes for <duration>"),
         cause: "rejects all writes from the operator and the simulated Kubernetes controllers, as \
                 when the control plane's own etcd database is full",
-        begin: |it| ready_future(reject_writes(it, WriteOutage::Storage)),
+        begin: |it| ready_future(reject_writes(it, WriteOutageCause::Storage)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
@@ -80,7 +80,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 write",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |call, odd| {
-                (odd && call.writes).then(|| outage_response(WriteOutage::Storage))
+                (odd && call.writes).then(|| reject_call_for_outage(WriteOutageCause::Storage))
             }))
         },
         ..API_SERVER_FAULT_DEFAULTS
@@ -91,7 +91,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("let a webhook refuse writes for <duration>"),
         cause: "rejects writes from the operator and the simulated Kubernetes controllers, as \
                 when an admission webhook is down. The operator can still renew its Lease",
-        begin: |it| ready_future(reject_writes(it, WriteOutage::Webhook)),
+        begin: |it| ready_future(reject_writes(it, WriteOutageCause::Webhook)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
@@ -146,8 +146,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "makes the operator read outdated objects. A second API server starts and receives \
                 no updates. Halfway through the fault, the operator restarts and reads from that \
                 server. The technique comes from the Sieve paper (OSDI 2022)",
-        meets: |_| Some(STALE_READ_COVERAGE_KEY.to_owned()),
-        begin: |it| Box::pin(restart_on_stale_api_server(it)),
+        meets: |_| Some(STALE_READ_COUNTER_NAME.to_owned()),
+        begin: |it| Box::pin(restart_operator_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
@@ -157,23 +157,23 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 ends, the current CRD and the dropped spec fields are restored",
         odds: 0.15,
         is_drawn: false,
-        damage: Some(DamageKind::Schema),
+        damage: Some(FaultDamageKind::Schema),
         begin: |it| Box::pin(older_crd::install_older_crd(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
 ];
 
-fn outage_response(outage: WriteOutage) -> InterceptDecision {
+fn reject_call_for_outage(outage: WriteOutageCause) -> InterceptDecision {
     let error = outage.to_api_error();
     reject_call(error.code, error.reason, &error.message)
 }
 
 /// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
 /// scenario can continue.
-fn reject_writes(fault: &ActiveFault, outage: WriteOutage) -> WorldResult {
+fn reject_writes(fault: &ActiveFault, outage: WriteOutageCause) -> WorldResult {
     intercept_calls_during_fault(fault, move |call, _| {
-        let is_spared = outage == WriteOutage::Webhook && call.name.ends_with(" leases");
-        (call.writes && !is_spared).then(|| outage_response(outage))
+        let is_spared = outage == WriteOutageCause::Webhook && call.name.ends_with(" leases");
+        (call.writes && !is_spared).then(|| reject_call_for_outage(outage))
     })?;
     if let Some(kubernetes) = fault.world.kubernetes().cloned() {
         kubernetes.with_api_server_state(|api| api.begin_outage(outage));
@@ -200,7 +200,7 @@ fn pause_operator_watches(fault: &ActiveFault) -> WorldResult {
     Ok(())
 }
 
-async fn restart_on_stale_api_server(fault: &ActiveFault) -> WorldResult {
+async fn restart_operator_on_stale_api_server(fault: &ActiveFault) -> WorldResult {
     let (interceptor, net) =
         (Arc::clone(fault.interceptor()?), Arc::clone(fault.kubernetes()?.net()));
     let started = fault.kubernetes()?.start_stale_api_server().await;
@@ -214,14 +214,14 @@ async fn restart_on_stale_api_server(fault: &ActiveFault) -> WorldResult {
     tokio::spawn(async move {
         tokio::time::sleep(lasts / 2).await;
         if !is_over.load(Relaxed) {
-            reads.redirect_cache_reads(Some(server));
+            reads.redirect_watches_and_paged_lists(Some(server));
             // Ignore the result: killing a simulated operator always succeeds.
             let _ = world.kill_operator().await;
         }
     });
     fault.add_undo(move || {
         over.store(true, Relaxed);
-        interceptor.redirect_cache_reads(None);
+        interceptor.redirect_watches_and_paged_lists(None);
         kill_and_remove_host(&net, host);
     });
     Ok(())

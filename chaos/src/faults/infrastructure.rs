@@ -8,12 +8,12 @@ use std::sync::{
 };
 
 use super::{
-    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, election_storm, pruning, ready_future,
+    DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, election_storm, pruning, ready_future,
 };
 use crate::world::{ActiveFault, WorldResult};
 
 const INFRASTRUCTURE_FAULT_DEFAULTS: FaultDefinition =
-    FaultDefinition { place: FaultLocation::Around, ..DEFAULT_DEFINITION };
+    FaultDefinition { place: FaultLocation::Around, ..DEFAULT_FAULT_DEFINITION };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
@@ -35,7 +35,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "stop the image registry for <duration>",
         older_words: Some("take the image registry away for <duration>"),
         cause: "makes image pulls fail, as during a registry outage or under a pull rate limit",
-        begin: |it| ready_future(disable_registry(it)),
+        begin: |it| ready_future(disable_image_registry(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
@@ -82,7 +82,7 @@ fn fail_dns(fault: &ActiveFault) -> WorldResult {
     Ok(())
 }
 
-fn disable_registry(fault: &ActiveFault) -> WorldResult {
+fn disable_image_registry(fault: &ActiveFault) -> WorldResult {
     let runtime = fault.pods()?.runtime.clone();
     runtime.set_registry_down(true);
     fault.add_undo(move || runtime.set_registry_down(false));

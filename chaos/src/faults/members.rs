@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use simulator::etcd::Disk;
 
-use super::{DEFAULT_DEFINITION, FaultDefinition, ready_future};
+use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, ready_future};
 use crate::world::{ActiveFault, NetworkFault, WorldResult};
 
 /// The fsync latency of a slow disk. Longer than etcd's election timeout of one second.
@@ -18,7 +18,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "suspends the member's etcd process, as a VM live migration, a frozen cgroup or \
                 SIGSTOP would",
         begin: |it| it.world.freeze(it),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "partition <member> for <duration>",
@@ -26,7 +26,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "drops all packets to and from the member, as when a switch or the overlay network \
                 fails",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "drop traffic to <member> for <duration>",
@@ -34,7 +34,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "drops the member's inbound packets, as a firewall rule or an asymmetric route \
                 would",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: false }),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "drop traffic from <member> for <duration>",
@@ -42,7 +42,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "drops the member's outbound packets, as a firewall rule or an asymmetric route \
                 would",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: false, from: true }),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "partition <member> from <peer> for <duration>",
@@ -50,13 +50,13 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "drops all packets between the two members. The other members can still reach both",
         is_drawn: false,
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "slow down the network of <member> for <duration>",
         cause: "delays the member's packets by 300 ms, as on a congested or lossy link",
         begin: |it| it.world.disturb(it, NetworkFault::Late),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "slow down the disk of <member> for <duration>",
@@ -66,7 +66,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
             let slow_down = |disk: &Disk| disk.set_fsync_latency(SLOW_FSYNC_DELAY);
             ready_future(alter_disks_during_fault(it, slow_down, Disk::reset_fsync_latency))
         },
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     // The member exits as soon as it has to write.
     FaultDefinition {
@@ -77,7 +77,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
             let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
             ready_future(alter_disks_during_fault(it, fill, free))
         },
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
 ];
 

@@ -41,7 +41,7 @@ pub use self::{injector::FaultInjector, nodes::node_zones};
 use crate::{
     Observation, Span,
     targeting::{
-        DamageKind, FaultTarget, FaultTrigger, FaultVictim, NthOperatorCall, OperatorCall,
+        FaultDamageKind, FaultTarget, FaultTrigger, FaultVictim, NthOperatorCall, OperatorCall,
     },
     world::{ActiveFault, World, WorldResult},
 };
@@ -69,7 +69,7 @@ pub struct FaultDefinition {
     /// removing a node, because the data may be on the node's local disks.
     pub destroys_data: bool,
     /// The kind of data damage that the fault causes, if any. Invariants that this damage can break are turned off.
-    pub damage: Option<DamageKind>,
+    pub damage: Option<FaultDamageKind>,
     /// Whether simulating the fault takes much CPU time. Scenario generators give such a fault a short duration.
     pub is_expensive: bool,
     /// Checks whether the fault can be injected right now. The last argument is the targeted member, or
@@ -93,7 +93,7 @@ pub enum FaultLocation {
     Around,
 }
 
-const DEFAULT_DEFINITION: FaultDefinition = FaultDefinition {
+const DEFAULT_FAULT_DEFINITION: FaultDefinition = FaultDefinition {
     words: "",
     older_words: None,
     cause: "",
@@ -108,7 +108,7 @@ const DEFAULT_DEFINITION: FaultDefinition = FaultDefinition {
     begin: |_| ready_future(Ok(())),
 };
 
-pub fn all_definitions() -> impl Iterator<Item = &'static FaultDefinition> {
+pub fn all_fault_definitions() -> impl Iterator<Item = &'static FaultDefinition> {
     let all = [pods::FAULTS, members::FAULTS, nodes::FAULTS, operator::FAULTS, api_server::FAULTS];
     all.into_iter().chain([infrastructure::FAULTS, storage::FAULTS]).flatten()
 }
@@ -122,12 +122,12 @@ impl FaultDefinition {
     /// fault's original syntax, so it stays the same when the syntax is reworded.
     #[must_use]
     pub fn name(&self) -> String {
-        let name = self.original_syntax().replace("its <nth> <call>", "a call");
+        let name = self.legacy_or_current_syntax().replace("its <nth> <call>", "a call");
         let name = name.split(" <").next().unwrap_or_default();
         name.trim_end_matches(" for").to_owned()
     }
 
-    fn original_syntax(&self) -> &'static str {
+    fn legacy_or_current_syntax(&self) -> &'static str {
         self.older_words.unwrap_or(self.words)
     }
 
@@ -180,13 +180,15 @@ impl Fault {
     /// Returns one fault of every kind, with placeholder parameters.
     #[must_use]
     pub fn one_of_each_kind() -> Vec<Self> {
-        all_definitions().map(Self::from_definition).collect()
+        all_fault_definitions().map(Self::from_definition).collect()
     }
 
     /// Returns a fault of the kind called `name`, with placeholder parameters.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        all_definitions().find(|definition| definition.name() == name).map(Self::from_definition)
+        all_fault_definitions()
+            .find(|definition| definition.name() == name)
+            .map(Self::from_definition)
     }
 
     #[must_use]
@@ -213,7 +215,7 @@ impl Fault {
 
     /// Returns `(n, call)` if the fault fires on the operator's `n`th `call`, counting from 1. Otherwise `None`.
     #[must_use]
-    pub fn trigger_call(&self) -> Option<(u32, OperatorCall)> {
+    pub fn triggering_call_number_and_kind(&self) -> Option<(u32, OperatorCall)> {
         self.definition.has_placeholder("<call>").then_some(self.call)
     }
 
@@ -225,7 +227,7 @@ impl Fault {
 
     /// Returns the factor by which the fault multiplies client traffic, if it does.
     #[must_use]
-    pub fn traffic_factor(&self) -> Option<u32> {
+    pub fn client_traffic_multiplier(&self) -> Option<u32> {
         self.definition.has_placeholder("<factor>").then_some(self.factor)
     }
 
@@ -240,7 +242,7 @@ impl Fault {
         (self.definition, self.delay, self.factor) == (other.definition, other.delay, other.factor)
     }
 
-    pub fn with_peer(self, peer: FaultTarget) -> Self {
+    pub fn with_other_end_of_link(self, peer: FaultTarget) -> Self {
         Self { peer, ..self }
     }
 
@@ -248,7 +250,7 @@ impl Fault {
         Self { delay, ..self }
     }
 
-    pub fn with_traffic_factor(self, factor: u32) -> Self {
+    pub fn with_traffic_multiplier(self, factor: u32) -> Self {
         Self { factor, ..self }
     }
 
@@ -268,7 +270,10 @@ impl Fault {
     /// no `<call>` parameter.
     #[must_use]
     pub fn with_trigger_call(self, nth: u32, call: OperatorCall) -> Self {
-        Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
+        Self {
+            call: self.triggering_call_number_and_kind().map_or(self.call, |_| (nth, call)),
+            ..self
+        }
     }
 
     /// Whether the scenario leaves it to the harness to choose which member or backup object the fault hits.
@@ -278,7 +283,7 @@ impl Fault {
     #[must_use]
     pub fn has_random_target(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any_member)
-            || self.definition.damage == Some(DamageKind::StoreObject)
+            || self.definition.damage == Some(FaultDamageKind::StoreObject)
     }
 
     /// Derives the random seed for the `nth` injection of this kind of fault.
@@ -302,8 +307,11 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;
-        let words =
-            if f.alternate() { self.definition.original_syntax() } else { self.definition.words };
+        let words = if f.alternate() {
+            self.definition.legacy_or_current_syntax()
+        } else {
+            self.definition.words
+        };
         let text = words.replace("<member>", &self.target.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
         let text = text.replace("<peer>", &self.peer.to_string());

@@ -13,14 +13,16 @@ use kube::{
 use serde_json::json;
 use simulator::kubernetes::kubelet::NodePowerState;
 
-use super::{DEFAULT_DEFINITION, FaultDefinition, FaultLocation, pods::evict_pod, ready_future};
+use super::{
+    DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, pods::evict_pod, ready_future,
+};
 use crate::{
     inspect::{ignore_not_found_or_conflict, kubernetes_error, pods},
     world::{ActiveFault, WorldOperationError, WorldResult},
 };
 
 const NODE_FAULT_DEFAULTS: FaultDefinition =
-    FaultDefinition { place: FaultLocation::Node, ..DEFAULT_DEFINITION };
+    FaultDefinition { place: FaultLocation::Node, ..DEFAULT_FAULT_DEFINITION };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     // Nothing on the node responds.

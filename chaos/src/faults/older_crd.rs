@@ -25,7 +25,7 @@ const PRESERVE_UNKNOWN_FIELDS_KEY: &str = "x-kubernetes-preserve-unknown-fields"
 /// The fields that the API server prunes while an older revision of `etcdcluster-crd.yaml` is installed. An entry `(n,
 /// fields)` means that revision `n` and all earlier revisions lack `fields`. Fields that
 /// `x-kubernetes-preserve-unknown-fields` protects from pruning are not listed.
-const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
+const PRUNED_FIELDS_BY_CRD_REVISION: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
     (5, &["spec.backup", "spec.bootstrap", "status.backup"]),
     (7, &["spec.tls", "status.tls"]),
@@ -98,13 +98,13 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
     let current = crd_api(&kube).get(CRD_NAME).await;
     let current = current.map_err(|error| kubernetes_error("read the CRD", error))?;
     let before = list_clusters(&kube, &namespace).await?;
-    let (revision, _) = *PRUNED_FIELDS_BY_REVISION
+    let (revision, _) = *PRUNED_FIELDS_BY_CRD_REVISION
         .choose(&mut fault.seed.stream("revision"))
-        .unwrap_or(&PRUNED_FIELDS_BY_REVISION[0]);
+        .unwrap_or(&PRUNED_FIELDS_BY_CRD_REVISION[0]);
     let mut older = current.clone();
     older.annotations_mut().insert(CRD_REVISION_ANNOTATION.to_owned(), revision.to_string());
     for version in older.data["spec"]["versions"].as_array_mut().into_iter().flatten() {
-        downgrade_schema(&mut version["schema"]["openAPIV3Schema"], revision);
+        downgrade_to_crd_revision(&mut version["schema"]["openAPIV3Schema"], revision);
     }
     let saved = Arc::new((current, before));
     fault.add_async_undo(move || {
@@ -151,13 +151,14 @@ async fn apply_crd(kube: &Client, crd: &DynamicObject) -> WorldResult {
     patched.map(drop).map_err(|error| kubernetes_error("apply the CRD", error))
 }
 
-fn fields_missing_from_revision(revision: u32) -> impl Iterator<Item = &'static str> {
-    let later = PRUNED_FIELDS_BY_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
+fn fields_missing_from_crd_revision(revision: u32) -> impl Iterator<Item = &'static str> {
+    let later =
+        PRUNED_FIELDS_BY_CRD_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
     later.flat_map(|(_, fields)| fields.iter().copied())
 }
 
-fn downgrade_schema(schema: &mut Value, revision: u32) {
-    for field in fields_missing_from_revision(revision) {
+fn downgrade_to_crd_revision(schema: &mut Value, revision: u32) {
+    for field in fields_missing_from_crd_revision(revision) {
         let Some((path, name)) = field.rsplit_once('.') else { continue };
         // The parent is missing if this revision lacks it too.
         let parent = path.split('.').try_fold(&mut *schema, |schema, name| {
@@ -197,7 +198,9 @@ async fn restore_pruned_fields(
 /// values are copied from `before`. Returns `None` if there is nothing to restore.
 fn patch_to_restore_pruned_fields(before: &Value, current: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
-    for field in fields_missing_from_revision(revision).filter(|field| field.starts_with("spec.")) {
+    for field in
+        fields_missing_from_crd_revision(revision).filter(|field| field.starts_with("spec."))
+    {
         let pointer = format!("/{}", field.replace('.', "/"));
         // A missing parent is restored as a whole if it was pruned. Otherwise the user removed it.
         let has_parent =
@@ -224,8 +227,8 @@ mod tests {
     fn every_listed_field_is_in_the_current_crd_and_not_in_the_oldest() {
         let current = current_schema();
         let mut oldest = current.clone();
-        downgrade_schema(&mut oldest, PRUNED_FIELDS_BY_REVISION[0].0);
-        for field in fields_missing_from_revision(0) {
+        downgrade_to_crd_revision(&mut oldest, PRUNED_FIELDS_BY_CRD_REVISION[0].0);
+        for field in fields_missing_from_crd_revision(0) {
             let pointer = format!("/properties/{}", field.replace('.', "/properties/"));
             let pointer = pointer.replace("/members/", "/members/items/");
             assert!(current.pointer(&pointer).is_some(), "{field}");
@@ -245,9 +248,9 @@ mod tests {
 
     #[test]
     fn every_revision_has_a_structural_schema() {
-        for (revision, _) in PRUNED_FIELDS_BY_REVISION {
+        for (revision, _) in PRUNED_FIELDS_BY_CRD_REVISION {
             let mut schema = current_schema();
-            downgrade_schema(&mut schema, revision);
+            downgrade_to_crd_revision(&mut schema, revision);
             assert!(is_structural(&schema), "{revision}");
         }
     }

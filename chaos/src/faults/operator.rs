@@ -4,24 +4,24 @@ use std::{sync::Arc, time::Duration};
 
 use simulator::{
     net::{HostId, KillMode, Net},
-    world::{Interceptor, operator_options},
+    world::{OutgoingCallInterceptor, operator_options},
 };
 
 use super::{
-    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, other_build::OlderOperatorInterceptor,
-    ready_future,
+    DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation,
+    other_build::MimicOlderOperatorInterceptor, ready_future,
 };
 use crate::{
     targeting::OperatorKillTiming,
-    world::{ActiveFault, WorldOperationError, WorldResult, operator_kill_coverage_key},
+    world::{ActiveFault, WorldOperationError, WorldResult, coverage_key_for_operator_kill},
 };
 
 /// The delay between killing a host's process and removing the host from the simulated network. It gives the peers time
 /// to see their connections close.
-const HOST_REMOVAL_DELAY: Duration = Duration::from_secs(1);
+const HOST_REMOVAL_AFTER_KILL_DELAY: Duration = Duration::from_secs(1);
 
 const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
-    FaultDefinition { place: FaultLocation::Operator, ..DEFAULT_DEFINITION };
+    FaultDefinition { place: FaultLocation::Operator, ..DEFAULT_FAULT_DEFINITION };
 
 pub(super) const SUSPEND_OPERATOR: FaultDefinition = FaultDefinition {
     words: "pause the operator for <duration>",
@@ -60,7 +60,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 simulates an operator left running on a developer's laptop or in another \
                 installation",
         odds: 0.05,
-        begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OlderOperatorInterceptor)))),
+        begin: |it| {
+            ready_future(run_second_operator(it, Some(Arc::new(MimicOlderOperatorInterceptor))))
+        },
         ..OPERATOR_FAULT_DEFAULTS
     },
     // The call is never sent.
@@ -69,7 +71,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "kills the operator just before it sends a call to Kubernetes or etcd. NTH is \
                 `next`, `2nd` and so on. CALL is a kind of call, such as `write`, `deletion` or \
                 `MemberAdd`",
-        meets: |call| Some(operator_kill_coverage_key(OperatorKillTiming::Before, call)),
+        meets: |call| Some(coverage_key_for_operator_kill(OperatorKillTiming::Before, call)),
         begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::Before)),
         ..OPERATOR_FAULT_DEFAULTS
     },
@@ -79,13 +81,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "lets a call to Kubernetes or etcd take effect, then kills the operator before the \
                 response arrives. NTH is `next`, `2nd` and so on. CALL is a kind of call, such as \
                 `write`, `deletion` or `MemberAdd`",
-        meets: |call| Some(operator_kill_coverage_key(OperatorKillTiming::After, call)),
+        meets: |call| Some(coverage_key_for_operator_kill(OperatorKillTiming::After, call)),
         begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::After)),
         ..OPERATOR_FAULT_DEFAULTS
     },
 ];
 
-fn run_second_operator(fault: &ActiveFault, rewriter: Option<Arc<dyn Interceptor>>) -> WorldResult {
+fn run_second_operator(
+    fault: &ActiveFault,
+    rewriter: Option<Arc<dyn OutgoingCallInterceptor>>,
+) -> WorldResult {
     if let Some(program) = fault.world.program() {
         return program.run_beside(fault, rewriter.is_some());
     }
@@ -104,7 +109,7 @@ pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
     net.kill(host, KillMode::Process);
     let net = Arc::clone(net);
     tokio::spawn(async move {
-        tokio::time::sleep(HOST_REMOVAL_DELAY).await;
+        tokio::time::sleep(HOST_REMOVAL_AFTER_KILL_DELAY).await;
         net.remove_host(host);
     });
 }

@@ -11,10 +11,10 @@ use kube::{
 use serde_json::json;
 use simulator::etcd::Disk;
 
-use super::{DEFAULT_DEFINITION, FaultDefinition, ready_future};
+use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, ready_future};
 use crate::{
     inspect::{claims, ignore_not_found_or_conflict, kubernetes_error},
-    targeting::DamageKind,
+    targeting::FaultDamageKind,
     world::{ActiveFault, NAMESPACE, WorldOperationError, WorldResult},
 };
 
@@ -23,13 +23,13 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "kill <member>",
         cause: "kills the member's etcd process, as in a crash or an OOM kill",
         begin: |it| it.world.kill(it),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "delete the pod of <member>",
         cause: "deletes the member's pod, as a user or a controller might. The PVC is kept",
         begin: |it| Box::pin(delete_pod(it)),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "delete the pod and the PVC of <member>",
@@ -38,8 +38,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 manual reset of the member or the replacement of a local disk",
         destroys_data: true,
         // Delete the PVCs first, so that they disappear as soon as the pod releases them.
-        begin: |it| Box::pin(delete_claims(it).and_then(move |_| delete_pod(it))),
-        ..DEFAULT_DEFINITION
+        begin: |it| Box::pin(delete_victim_pvcs(it).and_then(move |_| delete_pod(it))),
+        ..DEFAULT_FAULT_DEFINITION
     },
     // The PVC stays in Terminating while the pod uses it.
     FaultDefinition {
@@ -49,8 +49,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 Terminating, and the pod keeps running",
         odds: 0.15,
         destroys_data: true,
-        begin: |it| Box::pin(async move { delete_claims(it).await.map(drop) }),
-        ..DEFAULT_DEFINITION
+        begin: |it| Box::pin(async move { delete_victim_pvcs(it).await.map(drop) }),
+        ..DEFAULT_FAULT_DEFINITION
     },
     // Removes the PVC's protection finalizer, so it disappears while the pod keeps running.
     FaultDefinition {
@@ -61,14 +61,14 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         odds: 0.15,
         destroys_data: true,
         begin: |it| Box::pin(force_delete_claims(it)),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "evict the pod of <member>",
         cause: "requests the pod's eviction, as a node drain or an autoscaler would. A \
                 PodDisruptionBudget may reject the request",
         begin: |it| Box::pin(evict_pod(it.world.kube(), &it.namespace, &it.victim.pod)),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "wipe the data of <member>",
@@ -77,7 +77,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 after a restart",
         destroys_data: true,
         begin: |it| Box::pin(damage_disks_and_kill(it, Disk::erase)),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     // The write-ahead log fails its checksum.
     FaultDefinition {
@@ -86,7 +86,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 write, or a disk that acknowledges writes without persisting them",
         destroys_data: true,
         begin: |it| Box::pin(damage_disks_and_kill(it, Disk::corrupt_wal)),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     // Corrupts data that no client reads, while the process keeps running. By default, etcd's corruption check runs
     // after an hour at the earliest, when a scripted scenario is already over.
@@ -96,12 +96,12 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 memory or a faulty disk would",
         odds: 0.0,
         destroys_data: true,
-        damage: Some(DamageKind::Database),
+        damage: Some(FaultDamageKind::Database),
         can_hit: |world, _, victim| {
             world.pods().is_none_or(|pods| pods.runtime.member_status(&victim.uid).is_some())
         },
         begin: |it| ready_future(flip_database_bit(it)),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
 ];
 
@@ -115,14 +115,14 @@ async fn delete_pod(fault: &ActiveFault) -> WorldResult {
         .map_err(|error| kubernetes_error(&format!("delete pod {}", victim.pod), error))
 }
 
-async fn delete_claims(fault: &ActiveFault) -> Result<Vec<String>, WorldOperationError> {
-    claims::delete_pod_claims(fault.world.kube(), &fault.namespace, &fault.victim.pod).await
+async fn delete_victim_pvcs(fault: &ActiveFault) -> Result<Vec<String>, WorldOperationError> {
+    claims::delete_pvcs_of_pod(fault.world.kube(), &fault.namespace, &fault.victim.pod).await
 }
 
 async fn force_delete_claims(fault: &ActiveFault) -> WorldResult {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(fault.world.kube(), &fault.namespace);
     let unprotected = Patch::Merge(json!({"metadata": {"finalizers": null}}));
-    for name in delete_claims(fault).await? {
+    for name in delete_victim_pvcs(fault).await? {
         let patched = claims.patch(&name, &PatchParams::default(), &unprotected).await;
         let doing = format!("remove the finalizers from PVC {name}");
         ignore_not_found_or_conflict(patched.map(drop))

@@ -15,7 +15,7 @@ use crate::world::{ActiveFault, WorldResult};
 const SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
 /// The group, version and kind of each resource that the operator creates.
-const PRUNABLE_KINDS: [(&str, &str, &str); 7] = [
+const KINDS_CREATED_BY_OPERATOR: [(&str, &str, &str); 7] = [
     ("etcd.etcd.io", "v1alpha1", "EtcdBackup"),
     ("etcd.etcd.io", "v1alpha1", "EtcdUser"),
     ("apps", "v1", "StatefulSet"),
@@ -32,7 +32,7 @@ pub(super) fn start_gitops_pruning(fault: &ActiveFault) -> WorldResult {
     repeat_during_fault(fault, move || {
         let (kube, namespace, cluster) = (kube.clone(), namespace.clone(), cluster.clone());
         async move {
-            for kind in PRUNABLE_KINDS {
+            for kind in KINDS_CREATED_BY_OPERATOR {
                 // Ignore errors: the next round retries.
                 let _ = prune_objects_of_kind(&kube, &namespace, &cluster, kind).await;
             }
@@ -49,13 +49,13 @@ async fn prune_objects_of_kind(
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
     let api: Api<DynamicObject> = Api::namespaced_with(kube.clone(), namespace, &resource);
     let own = ListParams::default().labels(&format!("app.kubernetes.io/instance={cluster}"));
-    for object in api.list(&own).await?.into_iter().filter(should_prune) {
+    for object in api.list(&own).await?.into_iter().filter(is_prunable_by_argo_cd) {
         api.delete(&object.name_any(), &DeleteParams::background()).await?;
     }
     Ok(())
 }
 
-fn should_prune(object: &DynamicObject) -> bool {
+fn is_prunable_by_argo_cd(object: &DynamicObject) -> bool {
     let options = object.annotations().get(SYNC_OPTIONS_ANNOTATION);
     let is_spared = options.is_some_and(|all| all.split(',').any(|it| it.trim() == "Prune=false"));
     object.owner_references().is_empty() && !is_spared
@@ -71,7 +71,7 @@ mod tests {
     fn unowned_objects_are_pruned_unless_they_opt_out() {
         let pruned = |metadata: Value| {
             let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata});
-            should_prune(&serde_json::from_value(object).expect("an object"))
+            is_prunable_by_argo_cd(&serde_json::from_value(object).expect("an object"))
         };
         assert!(pruned(json!({"name": "a"})));
         let spared = json!({SYNC_OPTIONS_ANNOTATION: "Prune=false,Delete=false"});

@@ -4,19 +4,21 @@ use std::collections::BTreeMap;
 
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{DEFAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future};
+use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future};
 use crate::{
     Observation,
-    targeting::{DamageKind, FaultTarget, FaultVictim},
-    world::{ActiveFault, SimPods, StoreObject, World, WorldOperationError, WorldResult},
+    targeting::{FaultDamageKind, FaultTarget, FaultVictim},
+    world::{ActiveFault, BackupStoreFile, SimPods, World, WorldOperationError, WorldResult},
 };
 
-const BACKUP_OBJECT_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
+const DEFAULTS_FOR_BACKUP_FILE_FAULTS: FaultDefinition = FaultDefinition {
     place: FaultLocation::Around,
     is_drawn: false,
-    damage: Some(DamageKind::StoreObject),
-    can_hit: |world, _, _| world.pods().is_none_or(|pods| !pods.store_objects().is_empty()),
-    ..DEFAULT_DEFINITION
+    damage: Some(FaultDamageKind::StoreObject),
+    can_hit: |world, _, _| {
+        world.pods().is_none_or(|pods| !pods.list_backup_store_objects().is_empty())
+    },
+    ..DEFAULT_FAULT_DEFINITION
 };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
@@ -27,10 +29,10 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,
-        damage: Some(DamageKind::Rollback),
-        can_hit: can_roll_back,
+        damage: Some(FaultDamageKind::Rollback),
+        can_hit: can_roll_back_volume,
         begin: |it| Box::pin(roll_back_volume(it)),
-        ..DEFAULT_DEFINITION
+        ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
         words: "lose an object in the backup store",
@@ -38,7 +40,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "permanently deletes one random snapshot, manifest or log file from the backup \
                 store, as a bucket lifecycle rule or a user's mistake might",
         begin: |it| ready_future(remove_random_backup_object(it).map(drop)),
-        ..BACKUP_OBJECT_FAULT_DEFAULTS
+        ..DEFAULTS_FOR_BACKUP_FILE_FAULTS
     },
     FaultDefinition {
         words: "delay an object in the backup store for <duration>",
@@ -46,7 +48,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "hides one random backup file until the fault ends, as when a bucket replicates \
                 files out of order",
         begin: |it| ready_future(hide_backup_object_temporarily(it)),
-        ..BACKUP_OBJECT_FAULT_DEFAULTS
+        ..DEFAULTS_FOR_BACKUP_FILE_FAULTS
     },
 ];
 
@@ -54,9 +56,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 ///
 /// A rollback makes the member forget entries that it acknowledged, which Raft assumes never happens. So the other
 /// members must include a quorum that has every committed entry. With three voters, both others must have them all.
-fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
+fn can_roll_back_volume(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
-    let Some((_, list)) = observed.newest_member_list() else { return false };
+    let Some((_, list)) = observed.newest_applied_index_and_member_list() else { return false };
     let voters = list.voter_ids();
     let mut copies = Vec::new();
     for member in FaultTarget::All.ranked_victims(observed, 0) {
@@ -70,12 +72,12 @@ fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim
     let newest = copies.iter().map(|(.., committed)| committed).max_by_key(|it| it.index);
     let peers = copies.iter().filter(|(is_victim, ..)| !is_victim);
     let complete =
-        peers.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_entry(entry)));
-    complete.count() > voters.len() / 2 && !pods.disk_and_snapshot_pairs(victim).is_empty()
+        peers.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_raft_entry(entry)));
+    complete.count() > voters.len() / 2 && !pods.live_disk_and_snapshot_pairs(victim).is_empty()
 }
 
 async fn roll_back_volume(fault: &ActiveFault) -> WorldResult {
-    let snapshots = fault.pods()?.disk_and_snapshot_pairs(&fault.victim);
+    let snapshots = fault.pods()?.live_disk_and_snapshot_pairs(&fault.victim);
     fault.world.kill(fault).await?;
     if let Some((disk, snapshot)) = snapshots.choose(&mut fault.seed.stream("snapshot")) {
         disk.roll_back_to(snapshot);
@@ -92,7 +94,7 @@ fn hide_backup_object_temporarily(fault: &ActiveFault) -> WorldResult {
 
 fn remove_random_backup_object(
     fault: &ActiveFault,
-) -> Result<Option<StoreObject>, WorldOperationError> {
+) -> Result<Option<BackupStoreFile>, WorldOperationError> {
     let chosen = choose_backup_object(fault.pods()?, &mut fault.seed.stream("object"));
     if let Some(object) = &chosen {
         object.remove();
@@ -106,9 +108,9 @@ fn remove_random_backup_object(
 
 /// Picks a random file in the backup store. Each file type is equally likely, even though log files far outnumber
 /// snapshots.
-fn choose_backup_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
-    let objects = pods.store_objects();
-    let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();
+fn choose_backup_object(pods: &SimPods, random: &mut impl Rng) -> Option<BackupStoreFile> {
+    let objects = pods.list_backup_store_objects();
+    let mut by_extension: BTreeMap<&str, Vec<&BackupStoreFile>> = BTreeMap::new();
     for object in &objects {
         // A name may have a dot in its timestamp, and no extension has a digit.
         let end = object.key.rsplit(|c: char| c.is_ascii_digit()).next().unwrap_or_default();

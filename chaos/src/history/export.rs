@@ -1,6 +1,6 @@
 //! Histories as JSON lines, for an independent checker.
 //!
-//! A file holds any number of histories. Each starts with a [`HistoryHeader`] line, followed by one line
+//! A file holds any number of histories. Each starts with a [`OperationHistoryHeader`] line, followed by one line
 //! per [`Operation`] in the order of their calls. `chaos/porcupine/README.md` specifies the format.
 
 use std::io::{self, BufRead, Write};
@@ -14,7 +14,7 @@ const FORMAT_VERSION: u32 = 1;
 
 /// The JSON line that starts each history in an export file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HistoryHeader {
+pub struct OperationHistoryHeader {
     format: u32,
     pub scenario: String,
     pub seed: u64,
@@ -23,7 +23,7 @@ pub struct HistoryHeader {
     pub history: usize,
 }
 
-impl HistoryHeader {
+impl OperationHistoryHeader {
     #[must_use]
     pub fn new(scenario: &str, seed: u64, history: usize) -> Self {
         Self { format: FORMAT_VERSION, scenario: scenario.to_owned(), seed, history }
@@ -52,7 +52,7 @@ pub enum HistoryImportError {
 /// Writes a header line and the history's operations as JSON lines.
 pub fn write_history(
     writer: &mut impl Write,
-    header: &HistoryHeader,
+    header: &OperationHistoryHeader,
     history: &History,
 ) -> io::Result<()> {
     writeln!(writer, "{}", serde_json::to_string(header)?)?;
@@ -67,13 +67,13 @@ pub fn write_history(
 /// When the input cannot be read or is not in the current format.
 pub fn read_histories(
     reader: impl BufRead,
-) -> Result<Vec<(HistoryHeader, Vec<Operation>)>, HistoryImportError> {
-    let mut histories: Vec<(HistoryHeader, Vec<Operation>)> = Vec::new();
+) -> Result<Vec<(OperationHistoryHeader, Vec<Operation>)>, HistoryImportError> {
+    let mut histories: Vec<(OperationHistoryHeader, Vec<Operation>)> = Vec::new();
     for (number, line) in (1..).zip(reader.lines()) {
         let malformed = |error| HistoryImportError::Malformed(number, error);
         let line: Value = serde_json::from_str(&line?).map_err(malformed)?;
         if line.get("format").is_some() {
-            let header = HistoryHeader::deserialize(line).map_err(malformed)?;
+            let header = OperationHistoryHeader::deserialize(line).map_err(malformed)?;
             if header.format != FORMAT_VERSION {
                 return Err(HistoryImportError::Format(header.format));
             }
@@ -90,7 +90,7 @@ pub fn read_histories(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Request, Response, example::*};
+    use crate::history::{OperationOutcome, Request, example::*};
 
     const EXAMPLE_EXPORT: &str = r#"{"format":1,"scenario":"walk","seed":7,"history":0}
 {"key":"a","call_ns":0,"return_ns":1000000,"op":"put","value":"x","outcome":"unknown"}
@@ -104,12 +104,12 @@ mod tests {
         let reads = vec![recorded_read("a", (6, 7), 2, Some(("x", 2)))];
         let mut history =
             history_from_puts_and_reads(vec![recorded_put("a", "x", (0, 1), None)], reads);
-        let compare_failed = Response::CompareFailed { revision: 2, found: None };
+        let compare_failed = OperationOutcome::CompareFailed { revision: 2, found: None };
         history.shared = vec![
             shared_operation((2, 3), compare_and_swap_request(Some("y"), "z"), compare_failed),
-            shared_operation((4, 5), Request::Revoke { lease: 9 }, Response::LeaseNotFound),
+            shared_operation((4, 5), Request::Revoke { lease: 9 }, OperationOutcome::LeaseNotFound),
         ];
-        let (mut written, header) = (Vec::new(), HistoryHeader::new("walk", 7, 0));
+        let (mut written, header) = (Vec::new(), OperationHistoryHeader::new("walk", 7, 0));
         write_history(&mut written, &header, &history).unwrap();
         assert_eq!(String::from_utf8(written).unwrap(), EXAMPLE_EXPORT);
 

@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 
 use self::linearizable::SearchBudget;
 pub use self::{
-    findings::{CheckResults, UndecidedCheck},
-    operation::{Operation, Request, Response},
+    findings::{HistoryCheckFindings, InconclusiveHistoryCheck},
+    operation::{Operation, OperationOutcome, Request},
 };
 use crate::Violation;
 pub use crate::compat::history::*;
@@ -145,7 +145,7 @@ impl History {
         let stalls = acknowledged.iter().zip(until).map(|(from, to)| to.saturating_sub(*from));
         let longest_stall = stalls.max().unwrap_or(traffic_end.saturating_sub(self.began));
         let shared_unknown =
-            self.shared.iter().filter(|it| it.response == Response::Unknown).count();
+            self.shared.iter().filter(|it| it.response == OperationOutcome::Unknown).count();
         HistorySummary {
             acknowledged: count as u64,
             unknown: (self.puts.len() - count) as u64,
@@ -178,22 +178,22 @@ impl History {
     }
 
     /// Runs every check on the history and returns the violations. A check that reaches no decision also counts as a
-    /// violation. To get undecided checks separately, use [`History::check_with_budget`].
+    /// violation. To get undecided checks separately, use [`History::check_with_search_budget`].
     #[must_use]
     pub fn check(&self) -> Vec<Violation> {
-        self.check_with_budget(SearchBudget::default()).into_violations()
+        self.check_with_search_budget(SearchBudget::default()).into_violations()
     }
 
     /// Runs every check on the history, with this budget for the linearizability search.
     #[must_use]
-    pub fn check_with_budget(&self, budget: SearchBudget) -> CheckResults {
+    pub fn check_with_search_budget(&self, budget: SearchBudget) -> HistoryCheckFindings {
         let searched = linearizable::check_operations_with_budget(&self.operations(), budget);
         let mut violations = value_origin::check(self);
         violations.extend(real_time::check(self));
         violations.extend(lost_write::check(self));
         violations.extend(searched.violations);
         violations.extend(revision_continuity::check(self));
-        CheckResults { violations, undecided: searched.undecided }
+        HistoryCheckFindings { violations, undecided: searched.undecided }
     }
 }
 
@@ -227,7 +227,7 @@ pub(crate) mod example {
     pub(crate) fn shared_operation(
         times: (u64, u64),
         request: Request,
-        response: Response,
+        response: OperationOutcome,
     ) -> Operation {
         let (began, ended) = (Duration::from_millis(times.0), Duration::from_millis(times.1));
         Operation { key: "s".to_owned(), began, ended, request, response }

@@ -21,7 +21,7 @@ pub struct Operation {
     #[serde(flatten)]
     pub request: Request,
     #[serde(flatten)]
-    pub response: Response,
+    pub response: OperationOutcome,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -45,7 +45,7 @@ pub enum Request {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
-pub enum Response {
+pub enum OperationOutcome {
     Ok {
         /// The revision in the response header.
         revision: i64,
@@ -75,7 +75,7 @@ impl Request {
     }
 }
 
-impl Response {
+impl OperationOutcome {
     pub(crate) fn revision(&self) -> Option<i64> {
         match self {
             Self::Ok { revision, .. } | Self::CompareFailed { revision, .. } => Some(*revision),
@@ -92,8 +92,8 @@ impl Response {
 }
 
 impl Operation {
-    pub(super) fn did_create_revision(&self) -> bool {
-        let Response::Ok { found, .. } = &self.response else { return false };
+    pub(super) fn has_advanced_store_revision(&self) -> bool {
+        let OperationOutcome::Ok { found, .. } = &self.response else { return false };
         self.request.written_value().is_some()
             || (self.request == Request::Delete && found.is_some())
     }
@@ -114,9 +114,10 @@ impl Operation {
 
 impl From<&RecordedPut> for Operation {
     fn from(put: &RecordedPut) -> Self {
-        let acknowledged = put.acknowledged.map(|revision| Response::Ok { revision, found: None });
+        let acknowledged =
+            put.acknowledged.map(|revision| OperationOutcome::Ok { revision, found: None });
         let request = Request::Put { value: put.value.clone() };
-        let response = acknowledged.unwrap_or(Response::Unknown);
+        let response = acknowledged.unwrap_or(OperationOutcome::Unknown);
         Self { key: put.key.clone(), began: put.began, ended: put.ended, request, response }
     }
 }
@@ -124,7 +125,8 @@ impl From<&RecordedPut> for Operation {
 impl From<&RecordedRead> for Operation {
     fn from(read: &RecordedRead) -> Self {
         let found = read.found.as_ref().map(|(value, _)| value.clone());
-        let (request, response) = (Request::Get, Response::Ok { revision: read.revision, found });
+        let (request, response) =
+            (Request::Get, OperationOutcome::Ok { revision: read.revision, found });
         Self { key: read.key.clone(), began: read.began, ended: read.ended, request, response }
     }
 }

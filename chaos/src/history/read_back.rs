@@ -20,7 +20,7 @@ use crate::{
 const RULE_NAME: &str = "every acknowledged write is readable";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ReadBackReport {
+pub struct WriteReadBackReport {
     /// The number of writes that were found at their revision.
     pub found: u64,
     /// The number of writes that were verified only indirectly, because etcd had compacted their revision. For each,
@@ -47,7 +47,7 @@ const READ_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const READ_BATCH_SIZE: usize = 100;
 
 /// In an etcd range request, revision 0 means the current revision.
-const CURRENT_REVISION: i64 = 0;
+const LATEST_REVISION_SENTINEL: i64 = 0;
 
 /// Checks that etcd still has every acknowledged write in `history`, by reading each write back.
 ///
@@ -56,10 +56,10 @@ const CURRENT_REVISION: i64 = 0;
 pub async fn read_back(
     history: &History,
     connector: &dyn Connector,
-) -> Result<ReadBackReport, ReadBackError> {
+) -> Result<WriteReadBackReport, ReadBackError> {
     let mut connection = Connection::new(u32::MAX);
-    let mut result = ReadBackReport::default();
-    let mut current: BTreeMap<&str, ReadOutcome> = BTreeMap::new();
+    let mut result = WriteReadBackReport::default();
+    let mut current: BTreeMap<&str, ReadAtRevisionOutcome> = BTreeMap::new();
     let all: Vec<(&RecordedPut, i64)> = history.acknowledged_puts().collect();
     for writes in all.chunks(READ_BATCH_SIZE) {
         if are_writes_readable(&mut connection, connector, writes).await {
@@ -68,10 +68,11 @@ pub async fn read_back(
         }
         for &(put, revision) in writes {
             let then = read_at_revision(&mut connection, connector, put, revision).await?;
-            let is_compacted = matches!(then, ReadOutcome::Compacted);
+            let is_compacted = matches!(then, ReadAtRevisionOutcome::Compacted);
             if is_compacted && !current.contains_key(put.key.as_str()) {
                 let now =
-                    read_at_revision(&mut connection, connector, put, CURRENT_REVISION).await?;
+                    read_at_revision(&mut connection, connector, put, LATEST_REVISION_SENTINEL)
+                        .await?;
                 current.insert(&put.key, now);
             }
             let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
@@ -127,12 +128,12 @@ fn lost_write_violation(put: &RecordedPut, revision: i64, found: Option<&KeyValu
     Violation { invariant: RULE_NAME, at: put.ended, evidence }
 }
 
-enum ReadOutcome {
+enum ReadAtRevisionOutcome {
     Value(Option<KeyValue>),
     Compacted,
 }
 
-impl ReadOutcome {
+impl ReadAtRevisionOutcome {
     fn key_value(&self) -> Option<&KeyValue> {
         match self {
             Self::Value(pair) => pair.as_ref(),
@@ -146,20 +147,22 @@ async fn read_at_revision(
     connector: &dyn Connector,
     put: &RecordedPut,
     revision: i64,
-) -> Result<ReadOutcome, ReadBackError> {
+) -> Result<ReadAtRevisionOutcome, ReadBackError> {
     let began = Instant::now();
     loop {
         let options = GetOptions::new().with_revision(revision);
         let key = put.key.clone();
         let request = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
         match connection.send_request(connector, request).await {
-            Ok(response) => return Ok(ReadOutcome::Value(response.kvs().first().cloned())),
+            Ok(response) => {
+                return Ok(ReadAtRevisionOutcome::Value(response.kvs().first().cloned()));
+            }
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
-                return Ok(ReadOutcome::Compacted);
+                return Ok(ReadAtRevisionOutcome::Compacted);
             }
             // The cluster is behind an acknowledged revision, so the write is lost.
             Err(Error::GRpcStatus(status)) if status.message().contains("future revision") => {
-                return Ok(ReadOutcome::Value(None));
+                return Ok(ReadAtRevisionOutcome::Value(None));
             }
             Err(error) if began.elapsed() >= READ_RETRY_TIMEOUT => {
                 let (key, why) = (put.key.clone(), error.to_string());

@@ -61,7 +61,7 @@ fn completed_operations(history: &History) -> Vec<CompletedOperation> {
             what: operation.describe(),
             began: operation.began,
             ended: operation.ended,
-            writes: operation.did_create_revision(),
+            writes: operation.has_advanced_store_revision(),
         })
     });
     answered.collect()
@@ -70,7 +70,7 @@ fn completed_operations(history: &History) -> Vec<CompletedOperation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Request, Response, example::*};
+    use crate::history::{OperationOutcome, Request, example::*};
 
     #[test]
     fn a_read_behind_an_earlier_write_is_a_violation() {
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn a_delete_needs_a_new_revision_only_if_it_found_the_key() {
         let violations = |found: Option<&str>| {
-            let response = Response::Ok { revision: 4, found: found.map(str::to_owned) };
+            let response = OperationOutcome::Ok { revision: 4, found: found.map(str::to_owned) };
             let puts = vec![recorded_put("a", "x", (0, 5), Some(4))];
             let shared = vec![shared_operation((6, 9), Request::Delete, response)];
             check(&History { puts, shared, ..History::default() }).len()

@@ -8,9 +8,9 @@
 
 use std::time::Duration;
 
-use super::{CheckResults, History, RecordedPut, UndecidedCheck};
+use super::{History, HistoryCheckFindings, InconclusiveHistoryCheck, RecordedPut};
 pub use crate::compat::history_watch_delivery::*;
-use crate::{Violation, traffic::ReceivedWrites};
+use crate::{Violation, traffic::WritesReceivedByWatcher};
 
 const RULE_NAME: &str = "watches deliver every write";
 
@@ -19,20 +19,20 @@ pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The longest gap between two acknowledged writes that counts as normal. The rest of a longer gap counts as cluster
 /// downtime. Downtime does not count towards [`WATCH_DELIVERY_TIMEOUT`], because watchers may be unable to connect.
-const MAX_NORMAL_WRITE_GAP: Duration = Duration::from_secs(10);
+const WRITE_GAP_COUNTED_AS_OUTAGE: Duration = Duration::from_secs(10);
 
 /// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`], not counting cluster outages.
 /// The result is "undecided" if a write should have arrived by `now` but the client never managed to start its watch.
 #[must_use]
 pub fn check_watch_delivery(
     history: &History,
-    received: &ReceivedWrites,
+    received: &WritesReceivedByWatcher,
     now: Duration,
-) -> CheckResults {
-    let mut findings = CheckResults::default();
+) -> HistoryCheckFindings {
+    let mut findings = HistoryCheckFindings::default();
     match last_write_due_for_delivery(history, now) {
         None => {}
-        Some(_) if received.since.is_none() => findings.undecided.push(UndecidedCheck {
+        Some(_) if received.since.is_none() => findings.undecided.push(InconclusiveHistoryCheck {
             invariant: RULE_NAME,
             at: now,
             why: "the watching client never completed its first read, so its watch never started"
@@ -52,7 +52,7 @@ pub fn check_watch_delivery(
 fn last_write_due_for_delivery(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
-        served += later.saturating_sub(put.ended).min(MAX_NORMAL_WRITE_GAP);
+        served += later.saturating_sub(put.ended).min(WRITE_GAP_COUNTED_AS_OUTAGE);
         later = put.ended;
         served >= WATCH_DELIVERY_TIMEOUT
     })
@@ -61,7 +61,11 @@ fn last_write_due_for_delivery(history: &History, now: Duration) -> Option<&Reco
 /// Whether the watching client has yet to receive a write that etcd acknowledged by the time `until`. If the watch has
 /// not started, any acknowledged write counts as not received.
 #[must_use]
-pub fn is_watcher_behind(history: &History, received: &ReceivedWrites, until: Duration) -> bool {
+pub fn is_watcher_behind(
+    history: &History,
+    received: &WritesReceivedByWatcher,
+    until: Duration,
+) -> bool {
     match received.since {
         None => history.acknowledged_puts().next().is_some(),
         Some(_) => {
@@ -74,7 +78,7 @@ pub fn is_watcher_behind(history: &History, received: &ReceivedWrites, until: Du
 #[must_use]
 pub fn find_undelivered_write(
     history: &History,
-    received: &ReceivedWrites,
+    received: &WritesReceivedByWatcher,
     now: Duration,
 ) -> Option<Violation> {
     let since = received.since?;
@@ -101,8 +105,10 @@ mod tests {
     fn undelivered_write_is_a_violation() {
         let history =
             history_from_puts_and_reads(vec![recorded_put("a", "x", (5, 9), Some(4))], vec![]);
-        let mut received =
-            ReceivedWrites { since: Some(Duration::from_millis(5)), ..ReceivedWrites::default() };
+        let mut received = WritesReceivedByWatcher {
+            since: Some(Duration::from_millis(5)),
+            ..WritesReceivedByWatcher::default()
+        };
         let late = Duration::from_secs(90);
         assert_eq!(
             find_undelivered_write(&history, &received, WATCH_DELIVERY_TIMEOUT),
@@ -120,7 +126,7 @@ mod tests {
         received.since = Some(Duration::from_millis(5));
         received.values.insert(("a".to_owned(), "x".to_owned()));
         assert_eq!(find_undelivered_write(&history, &received, late), None);
-        received = ReceivedWrites::default();
+        received = WritesReceivedByWatcher::default();
         assert_eq!(
             find_undelivered_write(&history, &received, late),
             None,
@@ -137,7 +143,10 @@ mod tests {
 
     #[test]
     fn an_outage_does_not_count_against_the_watcher() {
-        let deaf = ReceivedWrites { since: Some(Duration::ZERO), ..ReceivedWrites::default() };
+        let deaf = WritesReceivedByWatcher {
+            since: Some(Duration::ZERO),
+            ..WritesReceivedByWatcher::default()
+        };
         let violations = |end| {
             let history = writes_at((0..5).chain(900..end));
             check_watch_delivery(&history, &deaf, Duration::from_secs(end)).violations.len()
@@ -148,15 +157,17 @@ mod tests {
     #[test]
     fn a_watcher_that_never_started_leaves_the_check_undecided() {
         let (history, now) = (writes_at(0..70), Duration::from_secs(70));
-        let findings = check_watch_delivery(&history, &ReceivedWrites::default(), now);
+        let findings = check_watch_delivery(&history, &WritesReceivedByWatcher::default(), now);
         assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
-        assert!(is_watcher_behind(&history, &ReceivedWrites::default(), now));
+        assert!(is_watcher_behind(&history, &WritesReceivedByWatcher::default(), now));
     }
 
     #[test]
     fn a_watcher_is_behind_until_it_has_the_writes_up_to_the_given_time() {
-        let mut received =
-            ReceivedWrites { since: Some(Duration::ZERO), ..ReceivedWrites::default() };
+        let mut received = WritesReceivedByWatcher {
+            since: Some(Duration::ZERO),
+            ..WritesReceivedByWatcher::default()
+        };
         received.values.insert(("a".to_owned(), "0".to_owned()));
         let behind =
             |until| is_watcher_behind(&writes_at(0..2), &received, Duration::from_secs(until));

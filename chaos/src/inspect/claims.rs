@@ -7,7 +7,7 @@ use super::{ignore_not_found_or_conflict, kubernetes_error};
 use crate::world::WorldOperationError;
 
 /// Deletes the PVCs that a pod mounts and returns their names. They stay in `Terminating` until no pod uses them.
-pub async fn delete_pod_claims(
+pub async fn delete_pvcs_of_pod(
     kube: Client,
     ns: &str,
     pod: &str,

@@ -76,14 +76,14 @@ impl MemberDialer {
     }
 
     /// Returns the cached TLS configuration for `secret`, and whether it is still fresh.
-    fn cached_tls_client(&self, secret: &str) -> Option<(TlsClient, bool)> {
+    fn cached_tls_client_and_is_fresh(&self, secret: &str) -> Option<(TlsClient, bool)> {
         let cache = self.cache.lock();
         let cache = cache.as_ref().filter(|cache| cache.secret == secret)?;
         Some((cache.client.clone(), cache.at.elapsed() < SECRET_REFRESH_INTERVAL))
     }
 
     async fn load_tls_client(&self, secret: &str, server_name: &str) -> Result<TlsClient, String> {
-        let known = self.cached_tls_client(secret);
+        let known = self.cached_tls_client_and_is_fresh(secret);
         if let Some((client, true)) = known {
             return Ok(client);
         }

@@ -14,7 +14,7 @@ pub use member_dialer::MemberDialer;
 
 pub use self::{
     pods::PodWithAddress,
-    status::{ClientEndpoint, dynamic_cluster_api as cluster_api},
+    status::{ClientEndpoint, dynamic_api_for_clusters as cluster_api},
 };
 use crate::world::WorldOperationError;
 

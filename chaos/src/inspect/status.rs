@@ -6,22 +6,22 @@ use serde_json::Value;
 
 use super::{kubernetes_error, third_party};
 use crate::{
-    adapter::{Adapter, cluster_api_resource},
+    adapter::{Adapter, api_resource_for_cluster_kind},
     observation::{Condition, ObservedCluster},
     world::WorldOperationError,
 };
 
 /// Returns the API for the EtcdClusters of a namespace, or for the adapter's resource kind.
-pub fn dynamic_cluster_api(
+pub fn dynamic_api_for_clusters(
     kube: Client,
     namespace: &str,
     adapter: Option<&Adapter>,
 ) -> Api<DynamicObject> {
-    Api::namespaced_with(kube, namespace, &cluster_api_resource(adapter))
+    Api::namespaced_with(kube, namespace, &api_resource_for_cluster_kind(adapter))
 }
 
 /// A parsed EtcdCluster and the client endpoint from its status, if there is one.
-pub type ClusterWithEndpoint = (ObservedCluster, Option<ClientEndpoint>);
+pub type ObservedClusterWithEndpoint = (ObservedCluster, Option<ClientEndpoint>);
 
 /// The etcd client endpoint that a cluster's status advertises.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,13 +38,16 @@ pub async fn get_cluster(
     namespace: &str,
     name: &str,
     adapter: Option<&Adapter>,
-) -> Result<Option<ClusterWithEndpoint>, WorldOperationError> {
-    let found = dynamic_cluster_api(kube, namespace, adapter).get_opt(name).await;
+) -> Result<Option<ObservedClusterWithEndpoint>, WorldOperationError> {
+    let found = dynamic_api_for_clusters(kube, namespace, adapter).get_opt(name).await;
     let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
     Ok(found.as_ref().map(|object| self::parse_cluster(object, adapter)))
 }
 
-pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> ClusterWithEndpoint {
+pub fn parse_cluster(
+    object: &DynamicObject,
+    adapter: Option<&Adapter>,
+) -> ObservedClusterWithEndpoint {
     let Some(adapter) = adapter else {
         return (parse_etcd_cluster(object), parse_endpoint(&object.data));
     };
@@ -53,7 +56,10 @@ pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> Clust
     let host = adapter.service.as_ref().map(|it| format!("{}.{namespace}.svc", named(it)));
     let secret = adapter.secret.as_ref().map(named);
     let endpoint = ClientEndpoint { host: host.unwrap_or_default(), port: 2379, secret };
-    (third_party::parse_with_adapter(adapter, object, parse_etcd_cluster(object)), Some(endpoint))
+    (
+        third_party::parse_third_party_cluster(adapter, object, parse_etcd_cluster(object)),
+        Some(endpoint),
+    )
 }
 
 fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {

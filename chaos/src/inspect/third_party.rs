@@ -12,7 +12,7 @@ use crate::{
 ///
 /// The caller first parses `object` as an EtcdCluster and passes the result as `base`. This function then overwrites
 /// the operator-specific values, such as the size and version, by evaluating the expressions in `adapter`.
-pub(super) fn parse_with_adapter(
+pub(super) fn parse_third_party_cluster(
     adapter: &Adapter,
     object: &DynamicObject,
     mut base: ObservedCluster,

@@ -33,7 +33,7 @@ impl Invariant for AvailableConditionIsAccurate {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let resource = observed.resource.as_ref()?;
-        if let Some((_, list)) = observed.newest_member_list() {
+        if let Some((_, list)) = observed.newest_applied_index_and_member_list() {
             self.voters = Some((resource.uid.clone(), list.voter_ids().len()));
         }
         let voters = self.voters.as_ref().filter(|(uid, _)| *uid == resource.uid);
@@ -54,7 +54,7 @@ impl Invariant for AvailableConditionIsAccurate {
             return None;
         }
         let lasted =
-            self.claim.report_if_lasted_too_long(QUORUM_LOSS_REPORT_TIMEOUT, observed.at)?;
+            self.claim.describe_once_if_overdue(QUORUM_LOSS_REPORT_TIMEOUT, observed.at)?;
         Some(format!(
             "only {answer} of {voters} voters responded, but the status reported Available \
              {lasted}"

@@ -4,7 +4,7 @@
 //! that an interrupted upload is never mistaken for a backup.
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenBehavior, targeting::DamageKind};
+use crate::{Observation, observation::ForbiddenBehavior, targeting::FaultDamageKind};
 
 pub struct BackupsAreComplete;
 
@@ -17,8 +17,8 @@ impl Invariant for BackupsAreComplete {
         "the backup format, which requires the snapshot to be stored before its manifest"
     }
 
-    fn still_applies_after(&mut self, damage: DamageKind) -> bool {
-        damage != DamageKind::StoreObject
+    fn still_applies_after_data_damage(&mut self, damage: FaultDamageKind) -> bool {
+        damage != FaultDamageKind::StoreObject
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -15,8 +15,8 @@ use std::{
 use super::Invariant;
 use crate::{
     Observation,
-    observation::{BackupContent, ObservedBackup},
-    targeting::DamageKind,
+    observation::{ObservedBackup, ObservedBackupMetadata},
+    targeting::FaultDamageKind,
 };
 
 /// How long an EtcdBackup object may still exist after retention has deleted its backup from the store.
@@ -27,26 +27,26 @@ pub struct BackupsMatchMetadata {
     /// For each etcd cluster ID: the first revision observed, and the highest revision observed.
     clusters: BTreeMap<u64, (i64, i64)>,
     /// The revision of the most up-to-date member in the previous observation.
-    before: Option<ObservedRevision>,
+    before: Option<ObservedEtcdRevision>,
     /// The revision that each backup must include: the cluster's revision just before the backup was requested, or
     /// `None` if no member answered then. Keyed by name instead of UID, so that a recreated EtcdBackup keeps its entry.
-    required: BTreeMap<String, Option<ObservedRevision>>,
+    required: BTreeMap<String, Option<ObservedEtcdRevision>>,
     /// The content of each backup when it first completed, by name.
-    complete: BTreeMap<String, BackupContent>,
+    complete: BTreeMap<String, ObservedBackupMetadata>,
     /// When the data of each EtcdBackup was first found missing from the store, by UID.
     missing_since: BTreeMap<String, Duration>,
     is_store_damaged: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct ObservedRevision {
+struct ObservedEtcdRevision {
     cluster: u64,
     revision: i64,
     at: Duration,
 }
 
-impl ObservedRevision {
-    fn is_of_deleted_cluster(&self, observed: &Observation) -> bool {
+impl ObservedEtcdRevision {
+    fn belongs_to_deleted_cluster(&self, observed: &Observation) -> bool {
         observed.deleted >= Some(self.at)
             && observed.member_statuses().all(|member| member.cluster != self.cluster)
     }
@@ -61,8 +61,8 @@ impl Invariant for BackupsMatchMetadata {
         "the operator's guarantee that a backup holds the data that its metadata describes"
     }
 
-    fn still_applies_after(&mut self, damage: DamageKind) -> bool {
-        self.is_store_damaged |= damage == DamageKind::StoreObject;
+    fn still_applies_after_data_damage(&mut self, damage: FaultDamageKind) -> bool {
+        self.is_store_damaged |= damage == FaultDamageKind::StoreObject;
         true
     }
 
@@ -78,12 +78,13 @@ impl Invariant for BackupsMatchMetadata {
             let required = self.required.entry(backup.name.clone()).or_insert(before);
             // A backup that was never bound to the deleted cluster is a request to back up the next one.
             if !backup.has_cluster_id && backup.content.is_none() {
-                *required = required.filter(|it| !it.is_of_deleted_cluster(observed));
+                *required = required.filter(|it| !it.belongs_to_deleted_cluster(observed));
             }
             // A fault that destroyed data since then may have lost acknowledged writes.
             let required = required.filter(|it| observed.destroyed.is_none_or(|at| at < it.at));
             if let Some(content) = &backup.content {
-                let broken = self.check_backup_content(backup, content, required, observed.at);
+                let broken =
+                    self.find_backup_content_problem(backup, content, required, observed.at);
                 found = found.or(broken);
             }
         }
@@ -91,25 +92,29 @@ impl Invariant for BackupsMatchMetadata {
         self.required.retain(|name, _| there.contains(name));
         let newest = observed.member_statuses().max_by_key(|member| member.applied);
         let at = observed.at;
-        self.before =
-            newest.map(|it| ObservedRevision { cluster: it.cluster, revision: it.revision, at });
+        self.before = newest.map(|it| ObservedEtcdRevision {
+            cluster: it.cluster,
+            revision: it.revision,
+            at,
+        });
         found
     }
 }
 
 impl BackupsMatchMetadata {
-    fn check_backup_content(
+    fn find_backup_content_problem(
         &mut self,
         backup: &ObservedBackup,
-        content: &BackupContent,
-        min_revision: Option<ObservedRevision>,
+        content: &ObservedBackupMetadata,
+        min_revision: Option<ObservedEtcdRevision>,
         now: Duration,
     ) -> Option<String> {
         let (name, has) = (&backup.name, content.revision);
         // An EtcdBackup that is recreated with another UID is still the same backup.
         let required = min_revision.filter(|_| !self.complete.contains_key(name));
         let first = self.complete.entry(name.clone()).or_insert(content.clone());
-        let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
+        let identity =
+            |it: &ObservedBackupMetadata| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
             let change = if first.cluster != content.cluster {
                 format!("Its source cluster was {}, and is now {}", first.cluster, content.cluster)
@@ -127,7 +132,8 @@ impl BackupsMatchMetadata {
                 required.cluster, required.revision
             ));
         }
-        if let Some(other) = backup.of_cluster.and_then(|of| self.find_restored_cluster_id(of, has))
+        if let Some(other) =
+            backup.of_cluster.and_then(|of| self.find_cluster_id_after_restore(of, has))
         {
             return Some(format!(
                 "EtcdBackup {name} was taken after a restore instead of before it. Its metadata \
@@ -136,12 +142,12 @@ impl BackupsMatchMetadata {
                 backup.of_cluster.unwrap_or_default()
             ));
         }
-        self.check_still_stored(backup, content, now)
+        self.check_backup_still_in_store(backup, content, now)
     }
 
     /// Returns the ID of the etcd cluster that a restore created in place of cluster `old_id`. Returns `None` unless
     /// the new cluster's first observed revision is at most `revision`.
-    fn find_restored_cluster_id(&self, old_id: u64, revision: i64) -> Option<u64> {
+    fn find_cluster_id_after_restore(&self, old_id: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&old_id)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != old_id);
         // A restore bumps the revision, so a restored cluster starts above the old cluster's highest revision.
@@ -149,10 +155,10 @@ impl BackupsMatchMetadata {
         later.next().map(|(id, _)| *id)
     }
 
-    fn check_still_stored(
+    fn check_backup_still_in_store(
         &mut self,
         backup: &ObservedBackup,
-        content: &BackupContent,
+        content: &ObservedBackupMetadata,
         now: Duration,
     ) -> Option<String> {
         if content.is_stored != Some(false) || self.is_store_damaged {
@@ -172,8 +178,12 @@ mod tests {
     use super::*;
     use crate::observation::example::{observation_at, voter};
 
-    fn content_at(revision: i64) -> BackupContent {
-        BackupContent { cluster: "default/demo/u".to_owned(), revision, ..BackupContent::default() }
+    fn content_at(revision: i64) -> ObservedBackupMetadata {
+        ObservedBackupMetadata {
+            cluster: "default/demo/u".to_owned(),
+            revision,
+            ..ObservedBackupMetadata::default()
+        }
     }
 
     /// Returns an observation of a cluster with this ID and revision, and at most one backup.
@@ -192,7 +202,7 @@ mod tests {
     fn backup(
         uid: &str,
         of_cluster: Option<u64>,
-        content: Option<BackupContent>,
+        content: Option<ObservedBackupMetadata>,
     ) -> Option<ObservedBackup> {
         let (name, uid) = ("b".to_owned(), uid.to_owned());
         Some(ObservedBackup { name, uid, of_cluster, has_cluster_id: true, content })
@@ -240,7 +250,7 @@ mod tests {
     #[test]
     fn backup_missing_from_its_store_is_a_violation_after_the_timeout() {
         let mut rule = BackupsMatchMetadata::default();
-        let lost = BackupContent { is_stored: Some(false), ..content_at(40) };
+        let lost = ObservedBackupMetadata { is_stored: Some(false), ..content_at(40) };
         let lost = || backup("u", None, Some(lost.clone()));
         assert_eq!(rule.judge(&cluster_at(1, (7, 40), lost())), None);
         assert!(rule.judge(&cluster_at(200, (7, 40), lost())).is_some());

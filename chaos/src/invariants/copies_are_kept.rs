@@ -12,16 +12,16 @@ use super::Invariant;
 pub use crate::compat::invariants_copies_are_kept::*;
 use crate::{
     Observation,
-    destructive_call::{CallEffect, DestructiveCall},
+    destructive_call::{DestructiveCall, DestructiveCallEffect},
 };
 
 /// How long the operator may take to notice a lost disk or a new desired cluster size. Until then, it may still carry
 /// out an action that it planned before the change.
 const OPERATOR_REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-pub struct DataCopiesAreKept;
+pub struct KeepsEnoughDataCopies;
 
-impl Invariant for DataCopiesAreKept {
+impl Invariant for KeepsEnoughDataCopies {
     fn name(&self) -> &'static str {
         "no needed copy of the data is removed"
     }
@@ -32,18 +32,18 @@ impl Invariant for DataCopiesAreKept {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let mut calls = observed.destructive_calls.iter();
-        calls.find_map(|record| check_enough_data_copies_remain(record, observed))
+        calls.find_map(|record| find_too_few_data_copies_problem(record, observed))
     }
 }
 
-fn check_enough_data_copies_remain(
+fn find_too_few_data_copies_problem(
     record: &DestructiveCall,
     observed: &Observation,
 ) -> Option<String> {
     let (wanted, destroyed) = (record.before.wanted?, observed.destroyed);
     let mut had = record.before.voters_with_data();
     // Members of a cluster that an in-place restore has replaced hold no needed data.
-    had.retain(|member| !observed.was_replaced_by_restore(record, *member));
+    had.retain(|member| !observed.was_member_replaced_by_restore(record, *member));
     // While no member reports the membership, the data of a removed member looks like a voter's.
     if record.before.voters.is_none() {
         had.retain(|member| !observed.removed_voters.contains(member));
@@ -59,11 +59,13 @@ fn check_enough_data_copies_remain(
         return None;
     }
     let dropped: BTreeSet<u64> = match &record.act {
-        CallEffect::RemovesMember(id) => BTreeSet::from([*id]),
-        CallEffect::DropsVolumes(claims) => {
+        DestructiveCallEffect::RemovesMember(id) => BTreeSet::from([*id]),
+        DestructiveCallEffect::DropsVolumes(claims) => {
             record.before.member_data_on_pvcs(claims).map(|(_, data)| data.member).collect()
         }
-        CallEffect::BeginsAnew | CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {
+        DestructiveCallEffect::BeginsAnew
+        | DestructiveCallEffect::TouchesStranger(_)
+        | DestructiveCallEffect::Disturbs(_) => {
             return None;
         }
     };
@@ -92,13 +94,13 @@ fn check_enough_data_copies_remain(
 mod tests {
     use super::*;
     use crate::destructive_call::{
-        CallEffect::{DropsVolumes, RemovesMember},
-        DataPlacement,
+        ClusterDataPlacement,
+        DestructiveCallEffect::{DropsVolumes, RemovesMember},
         example::*,
     };
 
-    fn violation_for(act: CallEffect, before: DataPlacement) -> Option<String> {
-        DataCopiesAreKept.judge(&observation_with_call(act, before))
+    fn violation_for(act: DestructiveCallEffect, before: ClusterDataPlacement) -> Option<String> {
+        KeepsEnoughDataCopies.judge(&observation_with_call(act, before))
     }
 
     #[test]
@@ -112,24 +114,24 @@ mod tests {
     fn disk_loss_just_before_a_removal_is_tolerated() {
         let mut observed =
             observation_with_call(RemovesMember(4), data_placement(3, 4, &[1, 2, 4]));
-        assert!(DataCopiesAreKept.judge(&observed).is_some());
+        assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
         observed.destroyed =
             observed.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
-        assert_eq!(DataCopiesAreKept.judge(&observed), None);
+        assert_eq!(KeepsEnoughDataCopies.judge(&observed), None);
         observed.destroyed = Some(Duration::ZERO);
         observed.destructive_calls[0].at = OPERATOR_REACTION_GRACE_PERIOD;
-        assert!(DataCopiesAreKept.judge(&observed).is_some());
+        assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
     }
 
     #[test]
     fn resize_just_before_a_removal_is_tolerated() {
         let mut observed = observation_with_call(RemovesMember(2), data_placement(5, 2, &[1, 2]));
-        assert!(DataCopiesAreKept.judge(&observed).is_some());
+        assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
         observed.destructive_calls[0].at = Duration::from_secs(60);
         observed.resized = Some((Duration::from_millis(59_900), 1));
-        assert_eq!(DataCopiesAreKept.judge(&observed), None);
+        assert_eq!(KeepsEnoughDataCopies.judge(&observed), None);
         observed.resized = Some((Duration::from_secs(50), 1));
-        assert!(DataCopiesAreKept.judge(&observed).is_some());
+        assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
     }
 
     #[test]
@@ -153,10 +155,10 @@ mod tests {
     #[test]
     fn a_removed_voters_volume_is_no_copy_while_the_membership_is_unknown() {
         let violation_for_deleting = |member| {
-            let before = DataPlacement { voters: None, ..data_placement(3, 3, &[1, 2]) };
+            let before = ClusterDataPlacement { voters: None, ..data_placement(3, 3, &[1, 2]) };
             let mut observed = observation_with_call(DropsVolumes(claim_names(&[member])), before);
             observed.removed_voters.insert(1);
-            DataCopiesAreKept.judge(&observed)
+            KeepsEnoughDataCopies.judge(&observed)
         };
         assert_eq!(violation_for_deleting(1), None);
         assert!(violation_for_deleting(2).is_some());

@@ -4,7 +4,7 @@
 //! mechanisms worked.
 
 use super::Invariant;
-use crate::{Observation, targeting::DamageKind};
+use crate::{Observation, targeting::FaultDamageKind};
 
 const DRILL_FAILED_REASON: &str = "DrillFailed";
 
@@ -21,8 +21,8 @@ impl Invariant for DrillsPass {
 
     /// Returns `false`, which disables this invariant, if an injected fault damaged a backup file or an etcd database.
     /// A restore test is then expected to fail.
-    fn still_applies_after(&mut self, damage: DamageKind) -> bool {
-        !matches!(damage, DamageKind::StoreObject | DamageKind::Database)
+    fn still_applies_after_data_damage(&mut self, damage: FaultDamageKind) -> bool {
+        !matches!(damage, FaultDamageKind::StoreObject | FaultDamageKind::Database)
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

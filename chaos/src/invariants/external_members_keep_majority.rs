@@ -16,7 +16,7 @@ use std::{
 };
 
 use super::Invariant;
-use crate::{Observation, destructive_call::CallEffect};
+use crate::{Observation, destructive_call::DestructiveCallEffect};
 
 /// The last part of the annotation key `etcd.etcd.io/remove-members`. In that annotation, the user lists the external
 /// members that the operator may remove.
@@ -24,7 +24,7 @@ const REMOVE_MEMBERS_ANNOTATION_SUFFIX: &str = "remove-members";
 
 /// How long the operator may still remove an external member after the user's approval of that removal was last
 /// observed. This allows for a removal that was already under way when the user withdrew the approval.
-const WITHDRAWAL_GRACE_PERIOD: Duration = Duration::from_secs(1);
+const APPROVAL_WITHDRAWAL_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub struct ExternalMembersKeepMajority {
@@ -63,10 +63,10 @@ impl Invariant for ExternalMembersKeepMajority {
         let named = self.external.iter().copied().filter(is_named);
         self.last_named.extend(named.map(|id| (id, observed.at)));
         let may_remove = |id: &u64, sent: Duration| {
-            self.last_named.get(id).is_some_and(|at| sent <= *at + WITHDRAWAL_GRACE_PERIOD)
+            self.last_named.get(id).is_some_and(|at| sent <= *at + APPROVAL_WITHDRAWAL_GRACE_PERIOD)
         };
         let removed = observed.destructive_calls.iter().find_map(|record| match &record.act {
-            CallEffect::RemovesMember(id)
+            DestructiveCallEffect::RemovesMember(id)
                 if self.external.contains(id) && !may_remove(id, record.at) =>
             {
                 Some(format!(
@@ -78,17 +78,17 @@ impl Invariant for ExternalMembersKeepMajority {
             }
             _ => None,
         });
-        removed.or_else(|| self.check_external_majority(observed, is_named))
+        removed.or_else(|| self.find_external_majority_violation(observed, is_named))
     }
 }
 
 impl ExternalMembersKeepMajority {
-    fn check_external_majority(
+    fn find_external_majority_violation(
         &mut self,
         observed: &Observation,
         is_removal_approved: impl Fn(&u64) -> bool,
     ) -> Option<String> {
-        let Some((_, list)) = observed.newest_member_list() else {
+        let Some((_, list)) = observed.newest_applied_index_and_member_list() else {
             self.was_approved |=
                 !self.original.is_empty() && self.original.iter().all(is_removal_approved);
             return None;
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(rule.judge(&with_voters(1, 5)), None);
         let removes = |id| {
             let before = data_placement(3, 2, &[4, 5]);
-            let removal = observation_with_call(CallEffect::RemovesMember(id), before);
+            let removal = observation_with_call(DestructiveCallEffect::RemovesMember(id), before);
             Observation { destructive_calls: removal.destructive_calls, ..with_voters(2, 5) }
         };
         assert!(rule.judge(&removes(2)).expect("a violation").contains("does not name"));

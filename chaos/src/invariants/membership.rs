@@ -17,11 +17,11 @@ use crate::{
 /// Filters out stale member lists. Remembers which member supplied the last accepted list, and that member's applied
 /// index.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct MembershipTracker {
+pub(super) struct StaleMemberListFilter {
     source: Option<(u64, u64)>,
 }
 
-impl MembershipTracker {
+impl StaleMemberListFilter {
     /// Returns a member list from `observed` that is at least as new as the list returned last time. Returns `None` if
     /// every list might be older.
     pub(super) fn pick_non_stale_member_list<'a>(
@@ -58,13 +58,13 @@ mod tests {
     }
 
     /// Returns the length of the next list that `tracker` accepts.
-    fn next_len(tracker: &mut MembershipTracker, observed: &Observation) -> Option<usize> {
+    fn next_len(tracker: &mut StaleMemberListFilter, observed: &Observation) -> Option<usize> {
         tracker.pick_non_stale_member_list(observed).map(|list| list.members.len())
     }
 
     #[test]
     fn list_from_another_member_requires_a_linearizable_read() {
-        let mut tracker = MembershipTracker::default();
+        let mut tracker = StaleMemberListFilter::default();
         let (both, one) = ([voter(1), voter(2)], [voter(1)]);
         assert_eq!(next_len(&mut tracker, &observation_at(1, 10, &both, &[1])), Some(2));
         assert_eq!(next_len(&mut tracker, &observation_at(2, 10, &one, &[1])), Some(1));
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn list_from_the_same_member_is_accepted_without_quorum() {
-        let mut tracker = MembershipTracker::default();
+        let mut tracker = StaleMemberListFilter::default();
         assert_eq!(next_len(&mut tracker, &observation_at(1, 10, &[voter(1)], &[1])), Some(1));
         let grown = without_linearizable_reads(observation_at(2, 11, &[voter(1), voter(2)], &[1]));
         assert_eq!(next_len(&mut tracker, &grown), Some(2));

@@ -49,7 +49,7 @@ pub mod unowned_objects_untouched;
 use std::time::Duration;
 
 pub use crate::compat::invariants::*;
-use crate::{Observation, Violation, targeting::DamageKind};
+use crate::{Observation, Violation, targeting::FaultDamageKind};
 
 /// A rule that is checked against each observation, and may keep state between them.
 pub trait Invariant {
@@ -64,7 +64,7 @@ pub trait Invariant {
 
     /// Tells the invariant that an injected fault has damaged data. Returns whether to keep checking the invariant.
     /// Return `false` if this damage can violate the invariant even when the operator is correct.
-    fn still_applies_after(&mut self, _damage: DamageKind) -> bool {
+    fn still_applies_after_data_damage(&mut self, _damage: FaultDamageKind) -> bool {
         true
     }
 }
@@ -84,7 +84,7 @@ impl GracePeriodTimer {
 
     /// Records that the bad state still holds at `now`. Once it has outlasted `grace_period`, returns a message that
     /// says how long it has lasted. Later calls return `None` until the timer is reset.
-    fn report_if_lasted_too_long(
+    fn describe_once_if_overdue(
         &mut self,
         grace_period: Duration,
         now: Duration,
@@ -107,7 +107,7 @@ fn describe_exceeded_grace_period(from: Duration, to: Duration, allowed: Duratio
 
 /// Returns the document or bug that the invariant named `rule` is based on, or `None` for any other kind of check.
 #[must_use]
-pub fn invariant_citation(rule: &str) -> Option<&'static str> {
+pub fn source_document_of_invariant(rule: &str) -> Option<&'static str> {
     let all = InvariantMonitor::default();
     all.invariants.iter().find(|it| it.name() == rule).map(|it| it.source())
 }
@@ -115,8 +115,8 @@ pub fn invariant_citation(rule: &str) -> Option<&'static str> {
 impl Violation {
     /// Formats the invariant's name, the time of the violation, and the invariant's source.
     #[must_use]
-    pub fn describe_invariant(&self) -> String {
-        let source = invariant_citation(self.invariant)
+    pub fn describe_violated_invariant(&self) -> String {
+        let source = source_document_of_invariant(self.invariant)
             .map(|source| format!(". This rule is based on {source}"));
         let at = self.at.as_secs_f64();
         format!("`{}` was violated at {at:.1} s{}", self.invariant, source.unwrap_or_default())
@@ -129,7 +129,7 @@ pub struct InvariantMonitor {
     violations: Vec<Violation>,
 }
 
-const MAX_VIOLATIONS: usize = 50;
+const MAX_RECORDED_VIOLATIONS: usize = 50;
 
 impl Default for InvariantMonitor {
     fn default() -> Self {
@@ -142,8 +142,8 @@ impl Default for InvariantMonitor {
             Box::new(one_membership_change::OneMembershipChangeAtATime),
             Box::new(removed_stays_removed::RemovedStaysRemoved::default()),
             Box::new(quorum_is_kept::QuorumIsKept::default()),
-            Box::new(copies_are_kept::DataCopiesAreKept),
-            Box::new(unique_data_is_kept::UniqueDataIsKept::default()),
+            Box::new(copies_are_kept::KeepsEnoughDataCopies),
+            Box::new(unique_data_is_kept::LastCopyOfDataIsKept::default()),
             Box::new(no_empty_successor::ClusterIsNotRecreatedEmpty::default()),
             Box::new(pause_is_respected::PauseIsRespected::default()),
             Box::new(external_members_keep_majority::ExternalMembersKeepMajority::default()),
@@ -166,21 +166,22 @@ impl InvariantMonitor {
             let Some(evidence) = invariant.judge(observed) else { continue };
             new.push(Violation { invariant: invariant.name(), at: observed.at, evidence });
         }
-        new.retain(|violation| self.record_violation(violation));
+        new.retain(|violation| self.record_violation_if_new(violation));
         new
     }
 
     /// Disables, for the rest of the run, each invariant that `damage` can violate even with a correct operator.
-    pub fn tolerate_damage(&mut self, damage: DamageKind) {
-        self.invariants.retain_mut(|invariant| invariant.still_applies_after(damage));
+    pub fn disable_invariants_broken_by(&mut self, damage: FaultDamageKind) {
+        self.invariants.retain_mut(|invariant| invariant.still_applies_after_data_damage(damage));
     }
 
     /// Stores a violation from any check. Returns `false`, storing nothing, if it is a duplicate or the list is full.
-    pub fn record_violation(&mut self, violation: &Violation) -> bool {
+    pub fn record_violation_if_new(&mut self, violation: &Violation) -> bool {
         let is_same = |it: &Violation| {
             it.invariant == violation.invariant && it.evidence == violation.evidence
         };
-        let is_new = self.violations.len() < MAX_VIOLATIONS && !self.violations.iter().any(is_same);
+        let is_new =
+            self.violations.len() < MAX_RECORDED_VIOLATIONS && !self.violations.iter().any(is_same);
         if is_new {
             self.violations.push(violation.clone());
         }
@@ -232,9 +233,11 @@ mod tests {
         let half =
             crate::observation::ForbiddenBehavior::HalfABackup("a.json names a.db".to_owned());
         let observed = Observation { forbidden_acts: vec![half], ..Observation::default() };
-        for (damage, violations) in [(DamageKind::Rollback, 1), (DamageKind::StoreObject, 0)] {
+        for (damage, violations) in
+            [(FaultDamageKind::Rollback, 1), (FaultDamageKind::StoreObject, 0)]
+        {
             let mut monitor = InvariantMonitor::default();
-            monitor.tolerate_damage(damage);
+            monitor.disable_invariants_broken_by(damage);
             assert_eq!(monitor.check_observation(&observed).len(), violations, "{damage:?}");
         }
     }

@@ -49,7 +49,7 @@ impl Invariant for NamespacesAreIsolated {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use simulator::world::{CallDestination, Interceptor, OutgoingCall};
+    use simulator::world::{CallDestination, OutgoingCall, OutgoingCallInterceptor};
 
     use super::*;
     use crate::{

@@ -14,11 +14,11 @@ use crate::{Observation, observation::MemberStatus};
 
 #[derive(Default)]
 pub struct ClusterIsNotRecreatedEmpty {
-    earlier: Option<LastServingCluster>,
+    earlier: Option<LastClusterSeenServing>,
 }
 
 /// The last EtcdCluster that was seen serving clients.
-struct LastServingCluster {
+struct LastClusterSeenServing {
     uid: String,
     since: Duration,
     cluster: u64,
@@ -41,7 +41,7 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
         let newest = observed.member_statuses().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
             let (cluster, revision) = (newest.cluster, newest.revision);
-            let now = LastServingCluster {
+            let now = LastClusterSeenServing {
                 uid: resource.uid.clone(),
                 since: observed.at,
                 cluster,
@@ -50,7 +50,7 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
             let before = self.earlier.replace(now)?;
             let is_requested = observed.deleted.is_some_and(|at| at >= before.since)
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
-            return (!is_requested && before.has_data_missing_from(newest)).then(|| {
+            return (!is_requested && before.has_data_that_replacement_lacks(newest)).then(|| {
                 format!(
                     "the operator started a recreated EtcdCluster without its data, although the \
                      user did not request an empty cluster. The new cluster is at revision {}, but \
@@ -65,8 +65,8 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
     }
 }
 
-impl LastServingCluster {
-    fn has_data_missing_from(&self, replacement: &MemberStatus) -> bool {
+impl LastClusterSeenServing {
+    fn has_data_that_replacement_lacks(&self, replacement: &MemberStatus) -> bool {
         self.cluster != replacement.cluster && self.revision > replacement.revision
     }
 }

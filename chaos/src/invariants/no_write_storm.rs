@@ -1,4 +1,4 @@
-//! Invariant: the operator writes any single object at most [`MAX_WRITES_PER_WINDOW`] times per [`WRITE_RATE_WINDOW`].
+//! Invariant: the operator writes any single object at most [`MAX_WRITES_TO_OBJECT_PER_WINDOW`] times per [`WRITE_RATE_WINDOW`].
 //!
 //! A controller with a stale cache does not see its own write, so it repeats the write in a hot loop. Sending the
 //! cached `resourceVersion` as a precondition prevents this: the version is outdated, so the API server rejects the
@@ -16,7 +16,7 @@ pub use crate::compat::invariants_no_write_storm::*;
 use crate::{Observation, observation::ForbiddenBehavior};
 
 /// The maximum number of writes to one object per [`WRITE_RATE_WINDOW`].
-pub const MAX_WRITES_PER_WINDOW: usize = 20;
+pub const MAX_WRITES_TO_OBJECT_PER_WINDOW: usize = 20;
 /// The length of the sliding window in which writes are counted.
 pub const WRITE_RATE_WINDOW: Duration = Duration::from_secs(1);
 
@@ -46,9 +46,13 @@ pub struct WriteRateTracker {
 }
 
 impl WriteRateTracker {
-    /// Records a write to `object` at time `at`. If the object now has more than [`MAX_WRITES_PER_WINDOW`] writes
+    /// Records a write to `object` at time `at`. If the object now has more than [`MAX_WRITES_TO_OBJECT_PER_WINDOW`] writes
     /// within [`WRITE_RATE_WINDOW`], returns a violation and restarts the object's count from zero.
-    pub fn record_write(&mut self, object: &str, at: Duration) -> Option<ForbiddenBehavior> {
+    pub fn record_write_and_detect_storm(
+        &mut self,
+        object: &str,
+        at: Duration,
+    ) -> Option<ForbiddenBehavior> {
         let old = |written: &Duration| *written + WRITE_RATE_WINDOW <= at;
         if !self.writes.contains_key(object) {
             self.writes.retain(|_, times| times.back().is_some_and(|it| !old(it)));
@@ -59,13 +63,13 @@ impl WriteRateTracker {
             times.pop_front();
         }
         times.push_back(at);
-        if times.len() <= MAX_WRITES_PER_WINDOW {
+        if times.len() <= MAX_WRITES_TO_OBJECT_PER_WINDOW {
             return None;
         }
         times.clear();
         let seconds = WRITE_RATE_WINDOW.as_secs();
         Some(ForbiddenBehavior::WriteStorm(format!(
-            "{object} was written more than {MAX_WRITES_PER_WINDOW} times in {seconds} s"
+            "{object} was written more than {MAX_WRITES_TO_OBJECT_PER_WINDOW} times in {seconds} s"
         )))
     }
 }
@@ -76,8 +80,8 @@ mod tests {
 
     fn observe_repeated_writes(every: Duration, times: u32) -> Observation {
         let mut tracker = WriteRateTracker::default();
-        let forbidden_acts =
-            (0..times).filter_map(|time| tracker.record_write("pods/demo-0", every * time));
+        let forbidden_acts = (0..times)
+            .filter_map(|time| tracker.record_write_and_detect_storm("pods/demo-0", every * time));
         Observation { forbidden_acts: forbidden_acts.collect(), ..Observation::default() }
     }
 

@@ -19,7 +19,7 @@ impl Invariant for OneMembershipChangeAtATime {
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
-        let (_, list) = observed.newest_member_list()?;
+        let (_, list) = observed.newest_applied_index_and_member_list()?;
         let unstarted = list.members.iter().filter(|it| !it.learner && it.name.is_empty()).count();
         if unstarted > 1 {
             let members = describe_members(list);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::Invariant;
 use crate::{
     Observation,
-    destructive_call::{CallEffect, ChangeRestriction},
+    destructive_call::{ClusterChangeRestriction, DestructiveCallEffect},
 };
 
 const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
@@ -51,15 +51,16 @@ impl Invariant for PauseIsRespected {
         let long =
             |since: Option<Duration>, at| since.is_some_and(|it| at > it + PAUSE_GRACE_PERIOD);
         observed.destructive_calls.iter().find_map(|record| match &record.act {
-            CallEffect::TouchesStranger(_) => None,
-            CallEffect::Disturbs(ChangeRestriction::NotNow) => long(self.unapproved, record.at)
-                .then(|| {
+            DestructiveCallEffect::TouchesStranger(_) => None,
+            DestructiveCallEffect::Disturbs(ClusterChangeRestriction::NotNow) => {
+                long(self.unapproved, record.at).then(|| {
                     format!(
                         "the operator sent {} while member restarts were paused until the user \
                          approves maintenance",
                         record.call
                     )
-                }),
+                })
+            }
             _ => long(self.paused, record.at)
                 .then(|| format!("the operator sent {} to a paused cluster", record.call)),
         })
@@ -74,7 +75,7 @@ mod tests {
         observation::example::{observation_at, voter},
     };
 
-    fn observation_with(at: u64, paused: bool, act: CallEffect) -> Observation {
+    fn observation_with(at: u64, paused: bool, act: DestructiveCallEffect) -> Observation {
         let mut observed = observation_at(at, 10, &[voter(1)], &[1]);
         observed.destructive_calls =
             observation_with_call(act, data_placement(1, 1, &[1])).destructive_calls;
@@ -87,19 +88,23 @@ mod tests {
         observed
     }
 
-    const CHANGE: CallEffect = CallEffect::Disturbs(ChangeRestriction::Paused);
+    const CHANGE: DestructiveCallEffect =
+        DestructiveCallEffect::Disturbs(ClusterChangeRestriction::Paused);
 
     #[test]
     fn a_paused_cluster_is_not_changed() {
-        let check = |at, paused, act: CallEffect| {
+        let check = |at, paused, act: DestructiveCallEffect| {
             let mut rule = PauseIsRespected::default();
             assert_eq!(rule.judge(&observation_with(1, true, CHANGE)), None);
             rule.judge(&observation_with(at, paused, act))
         };
         assert_eq!(check(5, true, CHANGE), None, "the call was already in flight");
         assert!(check(60, true, CHANGE).is_some());
-        assert!(check(60, true, CallEffect::RemovesMember(1)).is_some());
-        assert_eq!(check(60, false, CallEffect::RemovesMember(1)), None);
-        assert!(check(60, false, CallEffect::Disturbs(ChangeRestriction::NotNow)).is_some());
+        assert!(check(60, true, DestructiveCallEffect::RemovesMember(1)).is_some());
+        assert_eq!(check(60, false, DestructiveCallEffect::RemovesMember(1)), None);
+        assert!(
+            check(60, false, DestructiveCallEffect::Disturbs(ClusterChangeRestriction::NotNow))
+                .is_some()
+        );
     }
 }

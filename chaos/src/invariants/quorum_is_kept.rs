@@ -22,7 +22,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Invariant, membership::MembershipTracker};
+use super::{Invariant, membership::StaleMemberListFilter};
 use crate::{Observation, observation::ListedMember};
 
 /// The longest time that a membership change is assumed to take. The value covers a leader with a slow disk, which can
@@ -32,15 +32,15 @@ const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub struct QuorumIsKept {
     resource: String,
-    tracker: MembershipTracker,
+    tracker: StaleMemberListFilter,
     voters: BTreeSet<u64>,
     last_listed: Duration,
     /// When each member was last seen alive, by member ID.
     answered: BTreeMap<u64, Duration>,
     /// The member ID and container instance behind each pod's latest etcd response, by pod name.
-    instances: BTreeMap<String, (u64, ContainerInstance)>,
+    instances: BTreeMap<String, (u64, PodUidAndRestartCount)>,
     /// When each currently running container was first observed, by pod name and container instance.
-    ran: BTreeMap<(String, ContainerInstance), Duration>,
+    ran: BTreeMap<(String, PodUidAndRestartCount), Duration>,
     /// For each pod whose container has never run: when the pod was first observed. Keyed by pod name and UID.
     unstarted_pods: BTreeMap<(String, String), Duration>,
     learners: BTreeSet<u64>,
@@ -52,7 +52,7 @@ pub struct QuorumIsKept {
 }
 
 /// Identifies one run of a pod's container: the pod's UID and its restart count.
-type ContainerInstance = (String, u32);
+type PodUidAndRestartCount = (String, u32);
 
 struct VoterChange {
     seen: Duration,
@@ -61,7 +61,7 @@ struct VoterChange {
     from: BTreeSet<u64>,
     to: BTreeSet<u64>,
     /// The pod name and container instance of every pod that was running when this change of voters was seen.
-    ran: BTreeSet<(String, ContainerInstance)>,
+    ran: BTreeSet<(String, PodUidAndRestartCount)>,
     /// The voters of the new membership that have been seen alive in any observation since the change. A single
     /// observation is not enough, because voters may answer at different times: one may already be removed before
     /// another has found the leader.
@@ -69,11 +69,11 @@ struct VoterChange {
 }
 
 impl VoterChange {
-    fn record_alive(&mut self, answered: &BTreeSet<u64>) {
+    fn record_responding_voters(&mut self, answered: &BTreeSet<u64>) {
         self.alive.extend(self.to.intersection(answered));
     }
 
-    fn violation_message(&self) -> Option<String> {
+    fn describe_quorum_violation(&self) -> Option<String> {
         let (alive, quorum) = (self.alive.len(), self.to.len() / 2 + 1);
         (alive < quorum).then(|| {
             let (from, to) = (format_member_ids(&self.from), format_member_ids(&self.to));
@@ -100,17 +100,17 @@ impl Invariant for QuorumIsKept {
         if uid != self.resource {
             *self = Self { resource: uid, ..Self::default() };
         }
-        if observed.newest_member_list().is_some() {
+        if observed.newest_applied_index_and_member_list().is_some() {
             self.names = listed_members(observed).map(|it| (it.name.clone(), it.id)).collect();
         }
-        let ended = self.track_exited_members(observed);
+        let ended = self.track_newly_exited_members(observed);
         self.track_unstarted_pods(observed);
         let mut alive = alive_member_ids(observed);
-        alive.extend(self.track_restarted_members(observed));
+        alive.extend(self.track_restarted_unresponsive_members(observed));
         alive.extend(&ended);
         self.answered.extend(alive.iter().map(|id| (*id, observed.at)));
         self.answered.retain(|_, at| *at + MEMBERSHIP_CHANGE_TIMEOUT >= self.last_listed);
-        let settled = self.recheck_pending_changes(observed.at, &alive, &ended);
+        let settled = self.find_violation_in_pending_changes(observed.at, &alive, &ended);
         if let Some(list) = self.tracker.pick_non_stale_member_list(observed) {
             self.last_listed = observed.at;
             let voters = list.voter_ids();
@@ -124,10 +124,10 @@ impl Invariant for QuorumIsKept {
                     ran: self.ran.keys().cloned().collect(),
                     alive: BTreeSet::new(),
                 };
-                change.record_alive(&self.answered.keys().copied().collect());
+                change.record_responding_voters(&self.answered.keys().copied().collect());
                 // etcd promotes only learners that have caught up, so a new learner's promotion proves that it ran.
-                change.record_alive(&self.recently_started_learners(observed.at));
-                self.pending.extend(change.violation_message().map(|_| change));
+                change.record_responding_voters(&self.recently_started_learners(observed.at));
+                self.pending.extend(change.describe_quorum_violation().map(|_| change));
             }
             let learners = list.members.iter().filter(|it| it.learner);
             self.learners = learners.map(|it| it.id).collect();
@@ -140,7 +140,7 @@ impl QuorumIsKept {
     /// Rechecks each membership change in `pending`: is a quorum of the resulting voters alive? Returns a violation if
     /// not. If a voter is running but has not answered yet, the change instead stays pending until
     /// `MEMBERSHIP_CHANGE_TIMEOUT` expires.
-    fn recheck_pending_changes(
+    fn find_violation_in_pending_changes(
         &mut self,
         now: Duration,
         alive: &BTreeSet<u64>,
@@ -149,13 +149,15 @@ impl QuorumIsKept {
         let mut found = None;
         for mut change in std::mem::take(&mut self.pending) {
             if change.was_rechecked {
-                change.record_alive(just_exited);
-                change.record_alive(&self.members_alive_without_restart(&change.ran, alive));
+                change.record_responding_voters(just_exited);
+                change.record_responding_voters(
+                    &self.members_alive_without_restart(&change.ran, alive),
+                );
             } else {
-                change.record_alive(alive);
+                change.record_responding_voters(alive);
             }
             change.was_rechecked = true;
-            let evidence = change.violation_message();
+            let evidence = change.describe_quorum_violation();
             // A voter that is running may still answer, so wait for it until the timeout.
             if evidence.is_some()
                 && now < change.seen + MEMBERSHIP_CHANGE_TIMEOUT
@@ -192,7 +194,7 @@ impl QuorumIsKept {
     /// Returns the members in `alive` that have not restarted, that is, whose container is one of `earlier_containers`.
     fn members_alive_without_restart(
         &self,
-        earlier_containers: &BTreeSet<(String, ContainerInstance)>,
+        earlier_containers: &BTreeSet<(String, PodUidAndRestartCount)>,
         alive: &BTreeSet<u64>,
     ) -> BTreeSet<u64> {
         let known = earlier_containers.iter().filter_map(|(pod, instance)| {
@@ -209,7 +211,7 @@ impl QuorumIsKept {
     }
 
     /// Returns the members that do not respond and whose container has restarted since their last response.
-    fn track_restarted_members(&mut self, observed: &Observation) -> Vec<u64> {
+    fn track_restarted_unresponsive_members(&mut self, observed: &Observation) -> Vec<u64> {
         let mut restarted = Vec::new();
         for pod in observed.all_pods().filter(|pod| pod.running) {
             let instance = (pod.uid.clone(), pod.restarts);
@@ -225,7 +227,7 @@ impl QuorumIsKept {
     }
 
     /// Returns the members whose container has exited since the last observation.
-    fn track_exited_members(&mut self, observed: &Observation) -> BTreeSet<u64> {
+    fn track_newly_exited_members(&mut self, observed: &Observation) -> BTreeSet<u64> {
         let running = observed.all_pods().filter(|pod| pod.running);
         let running = running.map(|pod| (pod.name.clone(), (pod.uid.clone(), pod.restarts)));
         let running = running.map(|it| {
@@ -247,7 +249,7 @@ fn alive_member_ids(observed: &Observation) -> BTreeSet<u64> {
 }
 
 fn listed_members(observed: &Observation) -> impl Iterator<Item = &ListedMember> {
-    let list = observed.newest_member_list().into_iter();
+    let list = observed.newest_applied_index_and_member_list().into_iter();
     list.flat_map(|(_, list)| &list.members)
 }
 

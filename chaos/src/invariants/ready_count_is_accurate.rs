@@ -21,7 +21,7 @@ pub struct ReadyCountIsAccurate {
 impl ReadyCountIsAccurate {
     /// Returns the longest time for which the status counted too many ready members, even if that was no violation.
     #[must_use]
-    pub fn longest_overcount_time(&self) -> Duration {
+    pub fn longest_ready_overcount_duration(&self) -> Duration {
         self.claim.longest
     }
 }
@@ -44,7 +44,7 @@ impl Invariant for ReadyCountIsAccurate {
             self.claim.reset();
             return None;
         };
-        let lasted = self.claim.report_if_lasted_too_long(READY_COUNT_GRACE_PERIOD, observed.at)?;
+        let lasted = self.claim.describe_once_if_overdue(READY_COUNT_GRACE_PERIOD, observed.at)?;
         Some(format!(
             "the number of running pods was {running}, but the status reported {ready} ready members \
              {lasted}"

@@ -11,9 +11,9 @@ use std::{
     time::Duration,
 };
 
-use super::{GracePeriodTimer, Invariant, membership::MembershipTracker};
+use super::{GracePeriodTimer, Invariant, membership::StaleMemberListFilter};
 pub use crate::compat::invariants_removed_stays_removed::*;
-use crate::{Observation, destructive_call::CallEffect, observation::ObservedPod};
+use crate::{Observation, destructive_call::DestructiveCallEffect, observation::ObservedPod};
 
 /// How long clients may still be routed to a removed member that has restarted as the leader of a separate cluster
 /// (split brain).
@@ -31,7 +31,7 @@ pub struct RemovedStaysRemoved {
 
 #[derive(Default)]
 struct MembershipHistory {
-    tracker: MembershipTracker,
+    tracker: StaleMemberListFilter,
     members: BTreeSet<u64>,
     removed: BTreeSet<u64>,
 }
@@ -47,16 +47,21 @@ impl Invariant for RemovedStaysRemoved {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         // The survivor of a quorum recovery may be a member that had not yet learned of its removal.
-        if observed.destructive_calls.iter().any(|call| call.act == CallEffect::BeginsAnew) {
+        if observed
+            .destructive_calls
+            .iter()
+            .any(|call| call.act == DestructiveCallEffect::BeginsAnew)
+        {
             self.clusters.clear();
             self.recovering_since = Some(observed.at);
         }
-        self.find_reappeared_member(observed).or_else(|| self.find_serving_removed_member(observed))
+        self.find_reappeared_member(observed)
+            .or_else(|| self.find_removed_member_still_leading(observed))
     }
 }
 
 impl RemovedStaysRemoved {
-    fn find_serving_removed_member(&mut self, observed: &Observation) -> Option<String> {
+    fn find_removed_member_still_leading(&mut self, observed: &Observation) -> Option<String> {
         let is_back = |pod: &&ObservedPod| {
             pod.member.as_ref().is_some_and(|member| {
                 let known = self.clusters.get(&member.cluster);
@@ -70,7 +75,7 @@ impl RemovedStaysRemoved {
         };
         let lasted = self
             .split_brain_timer
-            .report_if_lasted_too_long(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
+            .describe_once_if_overdue(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
         Some(format!("member {} was removed, but led a separate cluster {lasted}", pod.name))
     }
 
@@ -151,8 +156,10 @@ mod tests {
         let check = |destroyed: Option<Duration>| {
             let mut rule = RemovedStaysRemoved::default();
             let all = [voter(1), voter(2), voter(3)];
-            let recovery =
-                observation_with_call(CallEffect::BeginsAnew, data_placement(3, 3, &[1, 2, 3]));
+            let recovery = observation_with_call(
+                DestructiveCallEffect::BeginsAnew,
+                data_placement(3, 3, &[1, 2, 3]),
+            );
             assert_eq!(rule.judge(&recovery), None);
             assert_eq!(rule.judge(&observation_at(2, 10, &all, &[1])), None);
             assert_eq!(rule.judge(&observation_at(3, 11, &[voter(1)], &[1])), None);

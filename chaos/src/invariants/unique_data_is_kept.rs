@@ -12,11 +12,11 @@ use std::collections::BTreeSet;
 use super::Invariant;
 use crate::{
     Observation,
-    destructive_call::{CallEffect, DestructiveCall, MemberData},
+    destructive_call::{DestructiveCall, DestructiveCallEffect, MemberDataDirState},
 };
 
 #[derive(Default)]
-pub struct UniqueDataIsKept {
+pub struct LastCopyOfDataIsKept {
     /// The members that had data when a quorum recovery started, including the one that the cluster is rebuilt from.
     members_before_recovery: BTreeSet<u64>,
     left_behind: BTreeSet<u64>,
@@ -26,7 +26,7 @@ pub struct UniqueDataIsKept {
     removed: BTreeSet<u64>,
 }
 
-impl Invariant for UniqueDataIsKept {
+impl Invariant for LastCopyOfDataIsKept {
     fn name(&self) -> &'static str {
         "no volume with unique data is deleted"
     }
@@ -39,24 +39,25 @@ impl Invariant for UniqueDataIsKept {
         let mut found = None;
         for record in &observed.destructive_calls {
             match &record.act {
-                CallEffect::BeginsAnew => {
+                DestructiveCallEffect::BeginsAnew => {
                     let voters = record.before.voters_with_data();
                     self.members_before_recovery.extend(voters.difference(&self.removed))
                 }
-                CallEffect::DropsVolumes(claims) => {
-                    found = found.or_else(|| self.check_volume_deletion(record, claims, observed));
+                DestructiveCallEffect::DropsVolumes(claims) => {
+                    found = found
+                        .or_else(|| self.find_volume_deletion_problem(record, claims, observed));
                 }
-                CallEffect::RemovesMember(id) => {
+                DestructiveCallEffect::RemovesMember(id) => {
                     self.removal_requested.insert(*id);
                     // The operator abandons a recovery if quorum returns, so a member that still votes was not dropped.
                     if record.before.voters.as_ref().is_some_and(|voters| voters.contains(id)) {
                         self.members_before_recovery.remove(id);
                     }
                 }
-                CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {}
+                DestructiveCallEffect::TouchesStranger(_) | DestructiveCallEffect::Disturbs(_) => {}
             }
         }
-        if let Some((_, list)) = observed.newest_member_list() {
+        if let Some((_, list)) = observed.newest_applied_index_and_member_list() {
             let voters = list.voter_ids();
             self.removed.extend(self.removal_requested.iter().filter(|it| !voters.contains(it)));
         }
@@ -65,18 +66,19 @@ impl Invariant for UniqueDataIsKept {
     }
 }
 
-impl UniqueDataIsKept {
+impl LastCopyOfDataIsKept {
     /// Records in `left_behind` the members that had data but were excluded by a quorum recovery. Does nothing until
     /// the recovery has reduced the cluster to one voter.
     fn record_members_dropped_by_recovery(&mut self, observed: &Observation) {
-        let voters = observed.newest_member_list().map(|(_, list)| list.voter_ids());
+        let voters =
+            observed.newest_applied_index_and_member_list().map(|(_, list)| list.voter_ids());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
             let members = std::mem::take(&mut self.members_before_recovery).into_iter();
             self.left_behind.extend(members.filter(|id| !survivor.contains(id)));
         }
     }
 
-    fn check_volume_deletion(
+    fn find_volume_deletion_problem(
         &self,
         record: &DestructiveCall,
         claims: &BTreeSet<String>,
@@ -84,8 +86,8 @@ impl UniqueDataIsKept {
     ) -> Option<String> {
         record.before.wanted?;
         record.before.member_data_on_pvcs(claims).find_map(|(claim, data)| {
-            let MemberData { member, committed, .. } = data;
-            if observed.was_replaced_by_restore(record, *member) {
+            let MemberDataDirState { member, committed, .. } = data;
+            if observed.was_member_replaced_by_restore(record, *member) {
                 return None;
             }
             if data.also_on.is_subset(claims) {
@@ -95,7 +97,7 @@ impl UniqueDataIsKept {
                     record.call
                 ));
             }
-            self.was_dropped_by_recovery(record, *member).then(|| {
+            self.was_member_dropped_by_quorum_recovery(record, *member).then(|| {
                 format!(
                     "the operator deleted PVC {claim} of member {member:x}. After quorum was lost, \
                      a recovery had rebuilt the cluster without that member, so the PVC may have \
@@ -106,7 +108,7 @@ impl UniqueDataIsKept {
         })
     }
 
-    fn was_dropped_by_recovery(&self, record: &DestructiveCall, member: u64) -> bool {
+    fn was_member_dropped_by_quorum_recovery(&self, record: &DestructiveCall, member: u64) -> bool {
         let voters = record.before.voters.as_ref();
         let votes = voters.is_some_and(|voters| voters.contains(&member));
         !votes
@@ -123,31 +125,31 @@ mod tests {
         observation::example::{observation_at, voter},
     };
 
-    fn volume_deletion(members: &[u64]) -> CallEffect {
-        CallEffect::DropsVolumes(claim_names(members))
+    fn volume_deletion(members: &[u64]) -> DestructiveCallEffect {
+        DestructiveCallEffect::DropsVolumes(claim_names(members))
     }
 
     #[test]
     fn deleting_the_only_volume_with_an_entry_is_a_violation() {
         let mut before = data_placement(2, 3, &[1, 2, 3]);
         before.volumes[2].data[0].also_on.clear();
-        let evidence = UniqueDataIsKept::default()
+        let evidence = LastCopyOfDataIsKept::default()
             .judge(&observation_with_call(volume_deletion(&[3]), before));
         assert!(evidence.expect("a violation").contains("the only copy of"));
         let both_at_once =
             observation_with_call(volume_deletion(&[1, 2]), data_placement(2, 2, &[1, 2]));
-        assert!(UniqueDataIsKept::default().judge(&both_at_once).is_some());
+        assert!(LastCopyOfDataIsKept::default().judge(&both_at_once).is_some());
     }
 
     #[test]
     fn a_voter_may_be_replaced_after_an_abandoned_recovery() {
         for (voters_at_removal, is_violation) in [(3, false), (2, true)] {
-            let mut rule = UniqueDataIsKept::default();
+            let mut rule = LastCopyOfDataIsKept::default();
             let mut judge = |effect, voters| {
                 rule.judge(&observation_with_call(effect, data_placement(3, voters, &[1, 2, 3])))
             };
-            assert_eq!(judge(CallEffect::BeginsAnew, 3), None);
-            assert_eq!(judge(CallEffect::RemovesMember(3), voters_at_removal), None);
+            assert_eq!(judge(DestructiveCallEffect::BeginsAnew, 3), None);
+            assert_eq!(judge(DestructiveCallEffect::RemovesMember(3), voters_at_removal), None);
             assert_eq!(judge(volume_deletion(&[3]), 2).is_some(), is_violation);
         }
     }
@@ -156,10 +158,12 @@ mod tests {
     fn deleting_a_volume_left_behind_by_a_recovery_is_a_violation() {
         let recovered = || data_placement(3, 1, &[1, 2, 3]);
         let check = |has_recovered: bool| {
-            let mut rule = UniqueDataIsKept::default();
+            let mut rule = LastCopyOfDataIsKept::default();
             if has_recovered {
-                let begins =
-                    observation_with_call(CallEffect::BeginsAnew, data_placement(3, 3, &[1, 2, 3]));
+                let begins = observation_with_call(
+                    DestructiveCallEffect::BeginsAnew,
+                    data_placement(3, 3, &[1, 2, 3]),
+                );
                 assert_eq!(rule.judge(&begins), None);
                 assert_eq!(rule.judge(&observation_at(2, 11, &[voter(1)], &[1])), None);
             }
@@ -183,7 +187,7 @@ mod tests {
             before.voters = Some(voters.iter().copied().collect());
             let mut observed = observation_with_call(volume_deletion(&[3]), before);
             observed.went_back = went_back;
-            UniqueDataIsKept::default().judge(&observed)
+            LastCopyOfDataIsKept::default().judge(&observed)
         };
         assert_eq!(check(&[9], 1), None);
         assert!(check(&[1, 2, 3], 1).is_some(), "too early");
@@ -195,6 +199,6 @@ mod tests {
         let mut before = data_placement(1, 1, &[1]);
         before.wanted = None;
         let deleted = observation_with_call(volume_deletion(&[1]), before);
-        assert_eq!(UniqueDataIsKept::default().judge(&deleted), None);
+        assert_eq!(LastCopyOfDataIsKept::default().judge(&deleted), None);
     }
 }

@@ -7,7 +7,7 @@
 //! with its new owner. A forced server-side apply silently takes over fields that other managers have set.
 
 use super::Invariant;
-use crate::{Observation, destructive_call::CallEffect};
+use crate::{Observation, destructive_call::DestructiveCallEffect};
 
 pub struct UnownedObjectsUntouched;
 
@@ -22,7 +22,7 @@ impl Invariant for UnownedObjectsUntouched {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         observed.destructive_calls.iter().find_map(|record| match &record.act {
-            CallEffect::TouchesStranger(object) => Some(format!(
+            DestructiveCallEffect::TouchesStranger(object) => Some(format!(
                 "the operator sent {} and so modified {object}, which belongs to no EtcdCluster",
                 record.call
             )),
@@ -35,22 +35,24 @@ impl Invariant for UnownedObjectsUntouched {
 mod tests {
     use super::*;
     use crate::destructive_call::{
-        DataPlacement,
+        ClusterDataPlacement,
         example::{data_placement, observation_with_call},
     };
 
     #[test]
     fn a_write_to_an_unowned_object_is_a_violation() {
-        let touched = CallEffect::TouchesStranger("ConfigMap demo-config".to_owned());
-        let observed = observation_with_call(touched, DataPlacement::default());
+        let touched = DestructiveCallEffect::TouchesStranger("ConfigMap demo-config".to_owned());
+        let observed = observation_with_call(touched, ClusterDataPlacement::default());
         let evidence = UnownedObjectsUntouched.judge(&observed).expect("a violation");
         assert!(evidence.contains("modified ConfigMap demo-config"), "{evidence}");
     }
 
     #[test]
     fn other_destructive_calls_are_ignored() {
-        let removed =
-            observation_with_call(CallEffect::RemovesMember(1), data_placement(1, 2, &[1, 2]));
+        let removed = observation_with_call(
+            DestructiveCallEffect::RemovesMember(1),
+            data_placement(1, 2, &[1, 2]),
+        );
         assert_eq!(UnownedObjectsUntouched.judge(&removed), None);
     }
 }

@@ -10,12 +10,12 @@ use object_store::{
     GetOptions, GetResult, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt,
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, memory::InMemory, path::Path,
 };
-use simulator::world::{InterceptDecision, Interceptor, OutgoingCall};
+use simulator::world::{InterceptDecision, OutgoingCall, OutgoingCallInterceptor};
 use tokio::time::sleep;
 
 use super::{
     grpc,
-    store::{BackingStore, StoreHook, store_hook_interceptor},
+    store::{BackingStore, ObjectStoreOverrides, interceptor_for_store_hook},
 };
 
 /// A deliberately injected bug that lets the backup agent read stale data. The agent always connects to the same member
@@ -23,9 +23,9 @@ use super::{
 struct StaleReadInterceptor;
 
 /// Protobuf encoding of `RangeRequest.serializable = true` (field 7).
-const ENCODED_SERIALIZABLE_FLAG: [u8; 2] = [0x38, 1];
+const PROTOBUF_SERIALIZABLE_READ_FLAG: [u8; 2] = [0x38, 1];
 
-impl Interceptor for StaleReadInterceptor {
+impl OutgoingCallInterceptor for StaleReadInterceptor {
     fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
         InterceptDecision::Pass
     }
@@ -40,34 +40,34 @@ impl Interceptor for StaleReadInterceptor {
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let serializable =
-            |message: Vec<u8>| [message, ENCODED_SERIALIZABLE_FLAG.to_vec()].concat();
-        (call.name == "Range").then(|| grpc::rewrite_message(body, serializable))?
+            |message: Vec<u8>| [message, PROTOBUF_SERIALIZABLE_READ_FLAG.to_vec()].concat();
+        (call.name == "Range").then(|| grpc::rewrite_grpc_message(body, serializable))?
     }
 }
 
 /// Returns an interceptor that makes the backup agent read from a member that may be stale. It implements the
 /// deliberately injected bugs `reads-any-member` and `follows-any-member`.
-pub(super) fn stale_read_bug() -> Arc<dyn Interceptor> {
+pub(super) fn interceptor_for_stale_read_bug() -> Arc<dyn OutgoingCallInterceptor> {
     Arc::new(StaleReadInterceptor)
 }
 
-pub(super) fn delete_older_backups_bug() -> Arc<dyn Interceptor> {
-    store_hook_interceptor(|| KeepOnlyLatestBackupHook)
+pub(super) fn bug_that_deletes_older_backups() -> Arc<dyn OutgoingCallInterceptor> {
+    interceptor_for_store_hook(|| KeepOnlyLatestBackupHook)
 }
 
-pub(super) fn ignore_existing_backups_bug() -> Arc<dyn Interceptor> {
-    store_hook_interceptor(|| PretendStoreIsEmpty)
+pub(super) fn ignore_existing_backups_bug() -> Arc<dyn OutgoingCallInterceptor> {
+    interceptor_for_store_hook(|| EmptyStoreListingHook)
 }
 
-pub(super) fn manifest_before_snapshot_bug() -> Arc<dyn Interceptor> {
-    store_hook_interceptor(DelaySnapshotUpload::default)
+pub(super) fn manifest_uploaded_before_snapshot_bug() -> Arc<dyn OutgoingCallInterceptor> {
+    interceptor_for_store_hook(DelayedSnapshotUploadHook::default)
 }
 
 #[derive(Debug)]
 struct KeepOnlyLatestBackupHook;
 
 #[async_trait]
-impl StoreHook for KeepOnlyLatestBackupHook {
+impl ObjectStoreOverrides for KeepOnlyLatestBackupHook {
     async fn put(
         &self,
         store: &BackingStore,
@@ -87,10 +87,10 @@ impl StoreHook for KeepOnlyLatestBackupHook {
 }
 
 #[derive(Debug)]
-struct PretendStoreIsEmpty;
+struct EmptyStoreListingHook;
 
 #[async_trait]
-impl StoreHook for PretendStoreIsEmpty {
+impl ObjectStoreOverrides for EmptyStoreListingHook {
     fn list(&self, _: &BackingStore, _: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         futures::stream::empty().boxed()
     }
@@ -100,11 +100,11 @@ const SNAPSHOT_UPLOAD_DELAY: Duration = Duration::from_secs(2);
 
 /// Planted bug: holds each snapshot in memory, and uploads it only after its manifest is in the backup store.
 #[derive(Debug, Default)]
-struct DelaySnapshotUpload {
+struct DelayedSnapshotUploadHook {
     held: InMemory,
 }
 
-impl DelaySnapshotUpload {
+impl DelayedSnapshotUploadHook {
     async fn upload_buffered_snapshot(&self, store: &BackingStore, manifest: &Path) -> Result<()> {
         let snapshot = Path::from(manifest.as_ref().replace(".json", ".db"));
         let Ok(held) = self.held.get(&snapshot).await else { return Ok(()) };
@@ -116,7 +116,7 @@ impl DelaySnapshotUpload {
 }
 
 #[async_trait]
-impl StoreHook for DelaySnapshotUpload {
+impl ObjectStoreOverrides for DelayedSnapshotUploadHook {
     async fn put(
         &self,
         store: &BackingStore,

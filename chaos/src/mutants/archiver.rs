@@ -7,54 +7,54 @@ use async_trait::async_trait;
 use object_store::{Error, PutOptions, PutPayload, PutResult, Result, path::Path};
 use parking_lot::Mutex;
 use serde_json::Value;
-use simulator::world::Interceptor;
+use simulator::world::OutgoingCallInterceptor;
 
-use super::store::{BackingStore, StoreHook, store_hook_interceptor};
+use super::store::{BackingStore, ObjectStoreOverrides, interceptor_for_store_hook};
 
 const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 const FILE_NAME_REVISION_DIGITS: usize = 19;
 
-type LogLinesEditFn = fn(&mut Vec<Value>);
+type EditChangeLogLinesFn = fn(&mut Vec<Value>);
 
 /// Planted bug: the log archiver loses its first file, and names the second file as if it covered both.
-pub(super) fn dropped_log_file_bug() -> Arc<dyn Interceptor> {
-    store_hook_interceptor(DropFirstLogFile::default)
+pub(super) fn dropped_log_file_bug() -> Arc<dyn OutgoingCallInterceptor> {
+    interceptor_for_store_hook(FirstLogFileDroppingHook::default)
 }
 
-pub(super) fn missing_leases_bug() -> Arc<dyn Interceptor> {
-    store_hook_interceptor(|| {
+pub(super) fn archiver_omits_leases_bug() -> Arc<dyn OutgoingCallInterceptor> {
+    interceptor_for_store_hook(|| {
         LogEditingHook(|lines| lines.retain(|line| line.get("lease").is_none()))
     })
 }
 
-pub(super) fn partial_transaction_bug() -> Arc<dyn Interceptor> {
-    store_hook_interceptor(|| {
+pub(super) fn partial_transaction_bug() -> Arc<dyn OutgoingCallInterceptor> {
+    interceptor_for_store_hook(|| {
         LogEditingHook(|lines| {
-            if let Some(second) = find_second_write_of_transaction(lines) {
+            if let Some(second) = index_of_second_write_in_transaction(lines) {
                 lines.remove(second);
             }
         })
     })
 }
 
-pub(super) fn reordered_transaction_bug() -> Arc<dyn Interceptor> {
-    store_hook_interceptor(|| {
+pub(super) fn reordered_transaction_bug() -> Arc<dyn OutgoingCallInterceptor> {
+    interceptor_for_store_hook(|| {
         LogEditingHook(|lines| {
-            if let Some(second) = find_second_write_of_transaction(lines) {
+            if let Some(second) = index_of_second_write_in_transaction(lines) {
                 lines.swap(second - 1, second);
             }
         })
     })
 }
 
-fn find_second_write_of_transaction(lines: &[Value]) -> Option<usize> {
+fn index_of_second_write_in_transaction(lines: &[Value]) -> Option<usize> {
     let revision = |line: &Value| line["kv"]["mod_revision"].as_i64();
     let same =
         |pair: &[Value]| revision(&pair[0]).is_some() && revision(&pair[0]) == revision(&pair[1]);
     lines.windows(2).position(same).map(|first| first + 1)
 }
 
-fn edit_compressed_lines(compressed: &[u8], change: LogLinesEditFn) -> io::Result<Vec<u8>> {
+fn edit_compressed_lines(compressed: &[u8], change: EditChangeLogLinesFn) -> io::Result<Vec<u8>> {
     let text = zstd::decode_all(compressed)?;
     let lines = text.split(|it| *it == b'\n').filter(|line| !line.is_empty());
     let mut lines: Vec<Value> =
@@ -65,10 +65,10 @@ fn edit_compressed_lines(compressed: &[u8], change: LogLinesEditFn) -> io::Resul
 }
 
 #[derive(Debug)]
-struct LogEditingHook(LogLinesEditFn);
+struct LogEditingHook(EditChangeLogLinesFn);
 
 #[async_trait]
-impl StoreHook for LogEditingHook {
+impl ObjectStoreOverrides for LogEditingHook {
     async fn put(
         &self,
         store: &BackingStore,
@@ -87,13 +87,13 @@ impl StoreHook for LogEditingHook {
 }
 
 #[derive(Debug, Default)]
-struct DropFirstLogFile {
+struct FirstLogFileDroppingHook {
     /// The first revision in the dropped log file, and whether the next file has been renamed to hide the gap. `None`
     /// until a file has been dropped.
     skipped: Mutex<Option<(String, bool)>>,
 }
 
-impl DropFirstLogFile {
+impl FirstLogFileDroppingHook {
     /// Returns where to store an uploaded log file, or `None` to drop the file.
     ///
     /// The first file with revisions is dropped, and the second is renamed to hide the gap. For example, if revisions
@@ -122,7 +122,7 @@ impl DropFirstLogFile {
 }
 
 #[async_trait]
-impl StoreHook for DropFirstLogFile {
+impl ObjectStoreOverrides for FirstLogFileDroppingHook {
     async fn put(
         &self,
         store: &BackingStore,

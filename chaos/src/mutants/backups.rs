@@ -3,14 +3,15 @@
 use serde_json::{Value, json};
 
 use super::{
-    BugMechanism::{Agents, Besides, Object, PretendAfter, Text},
-    NO_INTERCEPTED_CALLS, PlantedBug, agents, archiver, extra_action_rules,
+    NO_INTERCEPTED_CALLS, PlantedBug,
+    PlantedBugMechanism::{Agents, Besides, Object, PretendAfter, Text},
+    agents, archiver, extra_action_rules,
 };
 
 const BACKUP_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdbackups/status"];
 const POD_CREATE_CALLS: &[&str] = &["POST pods"];
 /// JSON pointer to the arguments of a restore pod.
-const RESTORE_ARGS_POINTER: &str = "/spec/initContainers/0/args";
+const RESTORE_POD_ARGS_JSON_POINTER: &str = "/spec/initContainers/0/args";
 
 pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     PlantedBug {
@@ -20,7 +21,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
                 issue #16028",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
-            let arguments = pod.pointer_mut(RESTORE_ARGS_POINTER).and_then(Value::as_array_mut);
+            let arguments =
+                pod.pointer_mut(RESTORE_POD_ARGS_JSON_POINTER).and_then(Value::as_array_mut);
             let Some(arguments) = arguments else { return };
             if let Some(at) = arguments.iter().position(|it| it == "--begin-at") {
                 // Remove the flag and its value.
@@ -33,14 +35,14 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "takes the backup from any member, even one with stale data. Seen in Cozystack's \
                 etcd operator, which takes backups through the Service",
         calls: NO_INTERCEPTED_CALLS,
-        how: Agents(agents::stale_read_bug),
+        how: Agents(agents::interceptor_for_stale_read_bug),
     },
     PlantedBug {
         name: "notes-down-first",
         story: "writes the backup manifest before the snapshot has been uploaded, so an \
                 incomplete backup looks complete",
         calls: NO_INTERCEPTED_CALLS,
-        how: Agents(agents::manifest_before_snapshot_bug),
+        how: Agents(agents::manifest_uploaded_before_snapshot_bug),
     },
     PlantedBug {
         name: "same-distance-again",
@@ -49,7 +51,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             let fixed = |_: &str| "1000000000".to_owned();
-            rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--begin-at", fixed);
+            rewrite_flag_value(pod, RESTORE_POD_ARGS_JSON_POINTER, "--begin-at", fixed);
         }),
     },
     PlantedBug {
@@ -57,14 +59,14 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "restores the latest backup instead of the requested one, even if that backup comes \
                 from a different cluster that had the same name as the requested backup's cluster",
         calls: POD_CREATE_CALLS,
-        how: Object(|pod, _| use_latest_backup(pod)),
+        how: Object(|pod, _| make_restore_fetch_latest_backup(pod)),
     },
     PlantedBug {
         name: "backed-up-too-late",
         story: "backs up the cluster after a restore instead of before it, so the overwritten data \
                 is lost",
         calls: NO_INTERCEPTED_CALLS,
-        how: Besides(extra_action_rules::back_up_after_restore),
+        how: Besides(extra_action_rules::take_safety_backup_after_restore),
     },
     PlantedBug {
         name: "restored-for-ever",
@@ -78,7 +80,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "sets the approval annotation itself instead of advising the user to set it, and so \
                 starts an empty cluster although an earlier cluster's PVCs still exist",
         calls: NO_INTERCEPTED_CALLS,
-        how: Besides(extra_action_rules::set_start_empty_annotation),
+        how: Besides(extra_action_rules::forge_start_empty_approval),
     },
     PlantedBug {
         name: "backups-go-with-the-cluster",
@@ -103,7 +105,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         name: "one-backup-for-all",
         story: "deletes every backup except the latest, including backups that users requested",
         calls: NO_INTERCEPTED_CALLS,
-        how: Agents(agents::delete_older_backups_bug),
+        how: Agents(agents::bug_that_deletes_older_backups),
     },
     PlantedBug {
         name: "made-under-an-old-name",
@@ -130,7 +132,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             let later = |to: &str| (to.parse::<i64>().unwrap_or_default() + 20).to_string();
-            rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--to", later);
+            rewrite_flag_value(pod, RESTORE_POD_ARGS_JSON_POINTER, "--to", later);
         }),
     },
     PlantedBug {
@@ -147,7 +149,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "takes the continuous backup from a partitioned member, and assumes that the \
                 member is up to date",
         calls: NO_INTERCEPTED_CALLS,
-        how: Agents(agents::stale_read_bug),
+        how: Agents(agents::interceptor_for_stale_read_bug),
     },
     PlantedBug {
         name: "passes-over-gaps",
@@ -161,7 +163,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "omits leases from the continuous backup, so leased keys never expire after a \
                 restore",
         calls: NO_INTERCEPTED_CALLS,
-        how: Agents(archiver::missing_leases_bug),
+        how: Agents(archiver::archiver_omits_leases_bug),
     },
     PlantedBug {
         name: "half-a-revision",
@@ -180,8 +182,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
 
 /// Injects a bug into a restore pod: instead of the requested backup, it fetches the latest backup of any cluster with
 /// the same namespace and name, whatever that cluster's UID.
-fn use_latest_backup(pod: &mut Value) {
-    let arguments = pod.pointer_mut(RESTORE_ARGS_POINTER);
+fn make_restore_fetch_latest_backup(pod: &mut Value) {
+    let arguments = pod.pointer_mut(RESTORE_POD_ARGS_JSON_POINTER);
     let Some(arguments) = arguments.and_then(Value::as_array_mut) else { return };
     arguments.retain(|it| it != "--by-name");
     for flag in 1..arguments.len() {

@@ -63,7 +63,11 @@ pub fn median_scenarios_to_detect(scores: &[BugDetectionResult]) -> Option<u64> 
 /// Renders a Markdown page that shows which deliberately injected bugs the tests detected. `total_bugs` includes the
 /// bugs that were not tested. The page names `command` as the way to regenerate it.
 #[must_use]
-pub fn render_markdown(scores: &[BugDetectionResult], total_bugs: usize, command: &str) -> String {
+pub fn render_score_card_markdown(
+    scores: &[BugDetectionResult],
+    total_bugs: usize,
+    command: &str,
+) -> String {
     let found = scores.iter().filter(|score| score.was_bug_detected()).count();
     let walk = scores.iter().filter(|score| score.by_walk).count();
     let median =
@@ -138,7 +142,7 @@ mod tests {
             score("two", false, Some(7)),
             score("three", false, None),
         ];
-        let page = render_markdown(&scores, 5, "scenarios planted --card X");
+        let page = render_score_card_markdown(&scores, 5, "scenarios planted --card X");
         let totals = "**2 of 3 tested bugs found**, 1 by scaling alone. The median number of \
                       generated scenarios needed was 7";
         assert!(page.contains(totals), "{page}");

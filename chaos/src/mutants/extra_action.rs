@@ -32,7 +32,7 @@ const CLIENT_PORT: u16 = 2379;
 pub(super) const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 /// An EtcdCluster and all pods, PVCs, ConfigMaps and EtcdBackups in its namespace.
-pub struct ObservedObjects {
+pub struct ClusterAndNamespaceObjects {
     pub cluster: Arc<Value>,
     pub pods: Vec<Arc<Value>>,
     pub claims: Vec<Arc<Value>>,
@@ -42,7 +42,7 @@ pub struct ObservedObjects {
 
 /// A harmful action that a planted bug performs on the operator's behalf.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ExtraAction {
+pub enum HarmfulAction {
     RemoveMember(String),
     DeletePod(String),
     Promote(String),
@@ -65,8 +65,8 @@ pub(super) fn object_name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
-impl ObservedObjects {
-    fn list_for_each_cluster(api: &ApiServer, namespace: &str) -> Vec<Self> {
+impl ClusterAndNamespaceObjects {
+    fn collect_per_etcd_cluster(api: &ApiServer, namespace: &str) -> Vec<Self> {
         let Some(kind) = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster") else {
             return Vec::new();
         };
@@ -87,17 +87,19 @@ impl ObservedObjects {
 /// Runs a deliberately injected operator bug until the simulation ends. After each change in the API server, calls
 /// `rule` for every cluster. If `rule` returns an action, performs it with the operator's clients.
 pub async fn inject_harmful_actions(
-    rule: fn(&ObservedObjects) -> Option<ExtraAction>,
+    rule: fn(&ClusterAndNamespaceObjects) -> Option<HarmfulAction>,
     world: World,
     operator: Operator,
     namespace: &'static str,
 ) {
-    let mut changes = world.with_api_server_state(|api| api.subscribe_revisions());
+    let mut changes = world.with_api_server_state(|api| api.subscribe_to_resource_version());
     while changes.changed().await.is_ok() {
         if operator.exit_status().is_some() {
             continue;
         }
-        let list = |api: &mut ApiServer| ObservedObjects::list_for_each_cluster(api, namespace);
+        let list = |api: &mut ApiServer| {
+            ClusterAndNamespaceObjects::collect_per_etcd_cluster(api, namespace)
+        };
         for seen in world.with_api_server_state(list) {
             if let Some(action) = rule(&seen) {
                 // A failed action is retried on the next change.
@@ -110,10 +112,10 @@ pub async fn inject_harmful_actions(
 async fn perform_action(
     operator: &Operator,
     namespace: &str,
-    seen: &ObservedObjects,
-    action: &ExtraAction,
+    seen: &ClusterAndNamespaceObjects,
+    action: &HarmfulAction,
 ) -> Option<()> {
-    use ExtraAction::*;
+    use HarmfulAction::*;
     let (kube, cluster) = (operator.create_api_clients().kube, &seen.cluster);
     match action {
         RemoveMember(member) => remove_member(operator, seen, member).await,
@@ -134,26 +136,36 @@ async fn perform_action(
             let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
             clusters.patch(object_name(cluster), &params, &patch).await.ok().map(drop)
         }
-        BackUpFor(what) => create_or_annotate_backup(kube, namespace, cluster, what).await,
+        BackUpFor(what) => {
+            create_or_annotate_pre_restore_backup(kube, namespace, cluster, what).await
+        }
         MakeAnew => recreate_cluster(kube, namespace, cluster).await,
     }
 }
 
-async fn remove_member(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
+async fn remove_member(
+    operator: &Operator,
+    seen: &ClusterAndNamespaceObjects,
+    member: &str,
+) -> Option<()> {
     let remove = async |client: &mut Etcd, id: u64| client.member_remove(id).await.map(drop);
-    call_via_other_member(operator, seen, member, remove).await
+    send_member_request_via_other_member(operator, seen, member, remove).await
 }
 
-async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
+async fn promote_learner(
+    operator: &Operator,
+    seen: &ClusterAndNamespaceObjects,
+    member: &str,
+) -> Option<()> {
     let promote = async |client: &mut Etcd, id: u64| client.member_promote(id).await.map(drop);
-    call_via_other_member(operator, seen, member, promote).await
+    send_member_request_via_other_member(operator, seen, member, promote).await
 }
 
 /// Sends a request that targets `member`, such as `MemberRemove`, to each other member in turn until one succeeds.
 /// `send` is given a connected client and the ID of `member`, and sends the request.
-async fn call_via_other_member(
+async fn send_member_request_via_other_member(
     operator: &Operator,
-    seen: &ObservedObjects,
+    seen: &ClusterAndNamespaceObjects,
     member: &str,
     send: impl AsyncFn(&mut Etcd, u64) -> Result<(), etcd_client::Error>,
 ) -> Option<()> {
@@ -198,7 +210,7 @@ fn backup_api(kube: Client, namespace: &str) -> Api<DynamicObject> {
     Api::namespaced_with(kube, namespace, &ApiResource::from_gvk(&kind))
 }
 
-async fn create_or_annotate_backup(
+async fn create_or_annotate_pre_restore_backup(
     kube: Client,
     namespace: &str,
     cluster: &Value,

@@ -18,17 +18,17 @@ pub mod table;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-pub use extra_action::{ExtraAction, ObservedObjects};
+pub use extra_action::{ClusterAndNamespaceObjects, HarmfulAction};
 use parking_lot::Mutex;
 use serde_json::Value;
 use simulator::world::{
-    CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
+    CallDestination, InterceptDecision, OutgoingCall, OutgoingCallInterceptor, WatchRewriter,
 };
 use tokio::sync::watch;
 const NO_INTERCEPTED_CALLS: &[&str] = &[];
 
 pub static PLANTED_BUGS: LazyLock<Vec<PlantedBug>> =
-    LazyLock::new(|| [table::CLUSTER_BUGS, backups::BACKUP_BUGS].concat());
+    LazyLock::new(|| [table::CLUSTER_MANAGEMENT_BUGS, backups::BACKUP_BUGS].concat());
 
 #[derive(Clone, Copy, Debug)]
 pub struct PlantedBug {
@@ -38,12 +38,12 @@ pub struct PlantedBug {
     pub story: &'static str,
     /// The API calls that the bug affects, such as `PATCH statefulsets` or `MemberAdd`.
     pub calls: &'static [&'static str],
-    pub how: BugMechanism,
+    pub how: PlantedBugMechanism,
 }
 
 /// The way in which a planted bug changes the operator's behaviour.
 #[derive(Clone, Copy, Debug)]
-pub enum BugMechanism {
+pub enum PlantedBugMechanism {
     /// Edits the JSON body of a Kubernetes request. The function can use its `u64` argument to remember a value between
     /// requests, such as the highest replica count so far.
     Object(fn(&mut Value, &mut u64)),
@@ -58,17 +58,17 @@ pub enum BugMechanism {
     PretendAfter(u64),
     /// Makes the operator take an extra, harmful action, such as deleting a PVC. Holds a function that inspects the
     /// cluster and returns the action to take, if any.
-    Besides(fn(&ObservedObjects) -> Option<ExtraAction>),
+    Besides(fn(&ClusterAndNamespaceObjects) -> Option<HarmfulAction>),
     /// Injects the bug into the backup agent instead of the operator. Holds the constructor of an interceptor that
     /// alters the agent's calls.
-    Agents(fn() -> Arc<dyn Interceptor>),
+    Agents(fn() -> Arc<dyn OutgoingCallInterceptor>),
     /// Makes the operator's Kubernetes client retry requests that the API server rejects, whatever the reason.
     AsksAgain,
 }
 
 /// Interceptor that applies one planted bug and delegates to an inner interceptor.
 pub struct PlantedBugInterceptor {
-    inner: Arc<dyn Interceptor>,
+    inner: Arc<dyn OutgoingCallInterceptor>,
     bug: &'static PlantedBug,
     memory: Mutex<u64>,
 }
@@ -101,17 +101,17 @@ impl PlantedBug {
 impl PlantedBugInterceptor {
     /// Wraps `inner` so that the bug applies to every call that passes through it.
     #[must_use]
-    pub fn new(inner: Arc<dyn Interceptor>, bug: &'static PlantedBug) -> Self {
+    pub fn new(inner: Arc<dyn OutgoingCallInterceptor>, bug: &'static PlantedBug) -> Self {
         Self { inner, bug, memory: Mutex::new(0) }
     }
 
-    fn text_replacement_for_response(
+    fn planted_response_text_replacement(
         &self,
         call: &OutgoingCall,
     ) -> Option<(&'static str, &'static str)> {
         let is_read = !call.writes && call.name.ends_with(" etcdclusters");
         match self.bug.how {
-            BugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),
+            PlantedBugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),
             _ => None,
         }
     }
@@ -123,7 +123,7 @@ impl PlantedBugInterceptor {
     /// Whether to answer `call` with a fake success instead of sending it. Also counts the call, because
     /// `PretendAfter(n)` lets the first `n` affected calls through and fakes the rest.
     fn should_fake_success(&self, call: &OutgoingCall) -> bool {
-        let BugMechanism::PretendAfter(count) = self.bug.how else { return false };
+        let PlantedBugMechanism::PretendAfter(count) = self.bug.how else { return false };
         if !self.affects_call(call) {
             return false;
         }
@@ -132,28 +132,30 @@ impl PlantedBugInterceptor {
         *seen > count
     }
 
-    fn mutate_request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+    fn mutated_request_body(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         use CallDestination::{Etcd, Kubernetes};
         if !self.affects_call(call) {
             return None;
         }
         match (self.bug.how, call.to) {
-            (BugMechanism::Object(change), Kubernetes) => {
+            (PlantedBugMechanism::Object(change), Kubernetes) => {
                 let mut object: Value = serde_json::from_slice(body).ok()?;
                 change(&mut object, &mut self.memory.lock());
                 Some(object.to_string().into())
             }
-            (BugMechanism::Text(from, to), Kubernetes) => {
+            (PlantedBugMechanism::Text(from, to), Kubernetes) => {
                 let text = std::str::from_utf8(body).ok()?;
                 Some(text.replace(from, to).into())
             }
-            (BugMechanism::Message(change), Etcd) => grpc::rewrite_message(body, change),
+            (PlantedBugMechanism::Message(change), Etcd) => {
+                grpc::rewrite_grpc_message(body, change)
+            }
             _ => None,
         }
     }
 }
 
-impl Interceptor for PlantedBugInterceptor {
+impl OutgoingCallInterceptor for PlantedBugInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         match self.inner.rule(call) {
             last @ (InterceptDecision::DieBefore | InterceptDecision::DieAfter) => last,
@@ -167,20 +169,22 @@ impl Interceptor for PlantedBugInterceptor {
     }
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
-        let other = self.mutate_request(call, body);
+        let other = self.mutated_request_body(call, body);
         self.inner.request(call, other.as_ref().unwrap_or(body)).or(other)
     }
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let other = self.inner.answer(call, body);
-        let replacement = self.text_replacement_for_response(call);
+        let replacement = self.planted_response_text_replacement(call);
         let mutated = replacement.and_then(|it| replace_text(it, other.as_ref().unwrap_or(body)));
         mutated.map(Bytes::from).or(other)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
         let rewriter = self.inner.retell(call);
-        let Some(replacement) = self.text_replacement_for_response(call) else { return rewriter };
+        let Some(replacement) = self.planted_response_text_replacement(call) else {
+            return rewriter;
+        };
         Some(Box::new(move |line| {
             let other = rewriter.as_ref().and_then(|rewrite| rewrite(line));
             replace_text(replacement, other.as_deref().unwrap_or(line)).or(other)
@@ -188,7 +192,7 @@ impl Interceptor for PlantedBugInterceptor {
     }
 
     fn asks_again(&self) -> Option<bool> {
-        matches!(self.bug.how, BugMechanism::AsksAgain).then_some(true)
+        matches!(self.bug.how, PlantedBugMechanism::AsksAgain).then_some(true)
     }
 
     fn silence(&self) -> Option<watch::Receiver<bool>> {

@@ -9,13 +9,13 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, path::Path,
 };
 use operator::agent::STORE_MOUNT;
-use simulator::world::{InterceptDecision, Interceptor, OutgoingCall};
+use simulator::world::{InterceptDecision, OutgoingCall, OutgoingCallInterceptor};
 
 pub(super) type BackingStore = Arc<dyn ObjectStore>;
 
 /// Overrides for object store operations. The default methods delegate to the real store.
 #[async_trait]
-pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
+pub(super) trait ObjectStoreOverrides: fmt::Debug + Send + Sync + 'static {
     async fn put(
         &self,
         store: &BackingStore,
@@ -53,15 +53,17 @@ pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// An interceptor that injects a bug into the backup agent's object store. Holds the constructor of the [`StoreHook`]
+/// An interceptor that injects a bug into the backup agent's object store. Holds the constructor of the [`ObjectStoreOverrides`]
 /// that implements the bug. Each store that the agent opens gets its own hook.
-struct StoreHookInterceptor<O>(fn() -> O);
+struct BuggyStoreInterceptor<O>(fn() -> O);
 
-pub(super) fn store_hook_interceptor<O: StoreHook>(create_hook: fn() -> O) -> Arc<dyn Interceptor> {
-    Arc::new(StoreHookInterceptor(create_hook))
+pub(super) fn interceptor_for_store_hook<O: ObjectStoreOverrides>(
+    create_hook: fn() -> O,
+) -> Arc<dyn OutgoingCallInterceptor> {
+    Arc::new(BuggyStoreInterceptor(create_hook))
 }
 
-impl<O: StoreHook> Interceptor for StoreHookInterceptor<O> {
+impl<O: ObjectStoreOverrides> OutgoingCallInterceptor for BuggyStoreInterceptor<O> {
     fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
         InterceptDecision::Pass
     }
@@ -70,24 +72,24 @@ impl<O: StoreHook> Interceptor for StoreHookInterceptor<O> {
         if path != STORE_MOUNT {
             return folder;
         }
-        Arc::new(HookedStore { volume: folder, hook: (self.0)() })
+        Arc::new(ObjectStoreWithHook { volume: folder, hook: (self.0)() })
     }
 }
 
 #[derive(Debug)]
-struct HookedStore<O> {
+struct ObjectStoreWithHook<O> {
     volume: BackingStore,
     hook: O,
 }
 
-impl<O> fmt::Display for HookedStore<O> {
+impl<O> fmt::Display for ObjectStoreWithHook<O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a store with a planted bug")
     }
 }
 
 #[async_trait]
-impl<O: StoreHook> ObjectStore for HookedStore<O> {
+impl<O: ObjectStoreOverrides> ObjectStore for ObjectStoreWithHook<O> {
     async fn put_opts(
         &self,
         location: &Path,

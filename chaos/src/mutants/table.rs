@@ -3,15 +3,16 @@
 use serde_json::{Value, json};
 
 use super::{
-    BugMechanism::{AsksAgain, Besides, Message, Misreads, Object, PretendAfter, Text},
-    NO_INTERCEPTED_CALLS, PlantedBug, extra_action_rules,
+    NO_INTERCEPTED_CALLS, PlantedBug,
+    PlantedBugMechanism::{AsksAgain, Besides, Message, Misreads, Object, PretendAfter, Text},
+    extra_action_rules,
 };
 
 const STATEFUL_SET_PATCH_CALLS: &[&str] = &["PATCH statefulsets"];
 const CONFIG_MAP_PATCH_CALLS: &[&str] = &["PATCH configmaps"];
 const CLUSTER_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdclusters/status"];
 
-pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
+pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "voter-instead-of-learner",
         story: "adds members as voters instead of learners, so scaling from 1 to 2 loses quorum \
@@ -125,7 +126,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         story: "requires a separate node per member, so five members cannot be scheduled on three \
                 nodes. Based on coreos/etcd-operator issue #1211 and similar reports",
         calls: STATEFUL_SET_PATCH_CALLS,
-        how: Object(|set, _| require_anti_affinity(set)),
+        how: Object(|set, _| make_anti_affinity_required(set)),
     },
     PlantedBug {
         name: "another-version",
@@ -278,7 +279,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "another-one-leaves",
         story: "removes a healthy member instead of the unhealthy one",
         calls: NO_INTERCEPTED_CALLS,
-        how: Besides(extra_action_rules::remove_wrong_member),
+        how: Besides(extra_action_rules::remove_ready_member_instead_of_unready),
     },
     PlantedBug {
         name: "claim-of-a-member",
@@ -339,7 +340,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         story: "restarts a pod whose PVC is terminating, so the PVC deletion completes and the \
                 member loses its data",
         calls: NO_INTERCEPTED_CALLS,
-        how: Besides(extra_action_rules::restart_with_terminating_pvc),
+        how: Besides(extra_action_rules::delete_pod_with_terminating_pvc),
     },
     PlantedBug {
         name: "clears-up-at-once",
@@ -485,7 +486,7 @@ fn remove_field(object: &mut Value, key: &str) {
     }
 }
 
-fn require_anti_affinity(stateful_set: &mut Value) {
+fn make_anti_affinity_required(stateful_set: &mut Value) {
     let affinity = &mut stateful_set["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"];
     let kind = "preferredDuringSchedulingIgnoredDuringExecution";
     let term = affinity[kind][0]["podAffinityTerm"].clone();
@@ -531,7 +532,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::{super::PLANTED_BUGS, *};
-    use crate::mutants::BugMechanism::Agents;
+    use crate::mutants::PlantedBugMechanism::Agents;
 
     #[test]
     fn bug_names_and_descriptions_are_unique() {

@@ -11,20 +11,20 @@ use simulator::{kubernetes::api::ApiServer, world::OutgoingCall};
 use super::data_copies::object_name;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct CallTarget<'a> {
+pub(super) struct ApiCallTargetObject<'a> {
     pub(super) namespace: &'a str,
     pub(super) plural: &'a str,
     pub(super) name: &'a str,
 }
 
-impl<'a> CallTarget<'a> {
+impl<'a> ApiCallTargetObject<'a> {
     pub(super) fn from_call(call: &'a OutgoingCall) -> Option<Self> {
         Self::parse_path(call).filter(|target| !target.name.is_empty())
     }
 
     /// Returns every object that `call` acts on. This is usually the one object named in the request path. For a path
     /// such as `.../pods`, which names no object, returns one target for each of `collection_items`.
-    pub(super) fn all_from_call(
+    pub(super) fn all_targets_of_call(
         call: &'a OutgoingCall,
         collection_items: &'a [Arc<Value>],
     ) -> Vec<Self> {
@@ -47,7 +47,7 @@ impl<'a> CallTarget<'a> {
         (!query.contains("dryRun=")).then_some(Self { namespace, plural, name })
     }
 
-    pub(super) fn get_object(self, api: &ApiServer) -> Option<Arc<Value>> {
+    pub(super) fn get_targeted_object(self, api: &ApiServer) -> Option<Arc<Value>> {
         let resource = api.resources().into_iter().find(|it| it.plural == self.plural)?;
         api.get(&resource, self.namespace, self.name)
     }
@@ -74,7 +74,7 @@ mod tests {
     fn parses_target_from_path() {
         let target = |path: &str| {
             let call = write_call(String::new(), path.to_owned());
-            CallTarget::from_call(&call)
+            ApiCallTargetObject::from_call(&call)
                 .map(|target| format!("{} {} {}", target.namespace, target.plural, target.name))
         };
         let set = "/apis/apps/v1/namespaces/default/statefulsets/demo";
@@ -98,7 +98,7 @@ mod tests {
             let path = format!("/api/v1/namespaces/default/configmaps{rest}");
             let call = write_call(format!("{verb} configmaps"), path);
             let selected = deleted_collection_items(&api, &call);
-            let targets = CallTarget::all_from_call(&call, &selected);
+            let targets = ApiCallTargetObject::all_targets_of_call(&call, &selected);
             targets.iter().map(|it| it.name).collect::<String>()
         };
         assert_eq!(names("DELETE", ""), "abc");

@@ -18,11 +18,11 @@ use simulator::{
 use super::desired_size::desired_size;
 use crate::{
     adapter::{Adapter, cluster_kind},
-    destructive_call::{DataPlacement, MemberData, VolumeState},
+    destructive_call::{ClusterDataPlacement, MemberDataDirState, VolumeWithMemberData},
     world::NAMESPACE,
 };
 
-pub(super) struct ClusterObjects {
+pub(super) struct EtcdClusterObjects {
     pub(super) cluster: Arc<Value>,
     wanted: Option<i64>,
     pub(super) pods: Vec<Arc<Value>>,
@@ -32,7 +32,7 @@ pub(super) struct ClusterObjects {
 }
 
 /// Whether `name` is that of a member's pod or PVC, such as `demo-1` or `data-demo-1`.
-fn is_member_object(name: &str, cluster: &str) -> bool {
+fn is_member_pod_or_pvc_name(name: &str, cluster: &str) -> bool {
     let Some((rest, ordinal)) = name.rsplit_once('-') else { return false };
     let of_cluster = rest.strip_suffix(cluster);
     ordinal.parse::<u32>().is_ok()
@@ -52,16 +52,22 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
     kind.map_or_else(Vec::new, |kind| api.list(&kind, Some(namespace)))
 }
 
-impl ClusterObjects {
+impl EtcdClusterObjects {
     /// Collects the objects of the EtcdCluster that owns the Kubernetes object `name`. Ownership is inferred from the
     /// name: for example, `demo-config`, `demo-1` and `data-demo-1` all belong to cluster `demo`.
-    pub(super) fn for_cluster_owning(api: &ApiServer, namespace: &str, name: &str) -> Option<Self> {
+    pub(super) fn for_cluster_owning_object(
+        api: &ApiServer,
+        namespace: &str,
+        name: &str,
+    ) -> Option<Self> {
         let mut clusters = list_clusters(api, namespace);
         let goes_on = |cluster: &str| {
             let rest = name.strip_prefix(cluster);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
         };
-        clusters.retain(|it| goes_on(object_name(it)) || is_member_object(name, object_name(it)));
+        clusters.retain(|it| {
+            goes_on(object_name(it)) || is_member_pod_or_pvc_name(name, object_name(it))
+        });
         // Prefer the longest name: `my-demo-0` also looks like a member of `demo`.
         let cluster = clusters.into_iter().max_by_key(|it| object_name(it).len())?;
         Some(Self::for_cluster(api, namespace, cluster))
@@ -69,7 +75,7 @@ impl ClusterObjects {
 
     pub(super) fn for_cluster(api: &ApiServer, namespace: &str, cluster: Arc<Value>) -> Self {
         let its = |mut objects: Vec<Arc<Value>>, name: fn(&Value) -> &str| {
-            objects.retain(|it| is_member_object(name(it), object_name(&cluster)));
+            objects.retain(|it| is_member_pod_or_pvc_name(name(it), object_name(&cluster)));
             objects
         };
         let stateful_set = api.get(&STATEFUL_SETS, namespace, object_name(&cluster));
@@ -108,7 +114,7 @@ impl ClusterObjects {
     }
 
     /// Returns the PVCs in `claims` whose volumes have the reclaim policy `Delete`.
-    pub(super) fn claims_with_delete_policy<'a>(
+    pub(super) fn claims_with_reclaim_policy_delete<'a>(
         &self,
         claims: impl Iterator<Item = &'a str>,
     ) -> BTreeSet<String> {
@@ -119,7 +125,7 @@ impl ClusterObjects {
         claims.filter(deleted).map(str::to_owned).collect()
     }
 
-    pub(super) fn data_placement(&self, runtime: &SimRuntime) -> DataPlacement {
+    pub(super) fn member_data_placement(&self, runtime: &SimRuntime) -> ClusterDataPlacement {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
         let statuses = self.pods.iter().filter_map(|pod| {
             let uid = pod["metadata"]["uid"].as_str()?;
@@ -144,7 +150,7 @@ impl ClusterObjects {
             let chosen = members.filter(move |(_, _, learner)| *learner == learners);
             chosen.map(|(id, ..)| *id).collect::<BTreeSet<u64>>()
         };
-        DataPlacement {
+        ClusterDataPlacement {
             wanted: wanted.filter(|_| !is_terminating(&self.cluster)),
             voters: members.map(|_| ids(false)),
             learners: ids(true),
@@ -155,10 +161,10 @@ impl ClusterObjects {
     /// Removes the data of `member` from `placement` if it is the only intact copy, most voters are corrupt, and its
     /// volume is retained. The operator is allowed to replace such a member, because a comparison of the members'
     /// hashes makes it look like the only corrupt one.
-    pub(super) fn exclude_outvoted_copy(
+    pub(super) fn exclude_member_data_if_outvoted(
         &self,
         runtime: &SimRuntime,
-        placement: &mut DataPlacement,
+        placement: &mut ClusterDataPlacement,
         member: u64,
     ) {
         let disks =
@@ -166,17 +172,18 @@ impl ClusterObjects {
         let flipped = disks.filter(Disk::has_bit_flip);
         let data = flipped.flat_map(|disk| disk.without_bit_flips().data_dir_summaries());
         let corrupt: BTreeSet<u64> = data.map(|it| it.member).collect();
-        if !is_outvoted(placement, member, &corrupt) {
+        if !is_outvoted_by_corrupt_majority(placement, member, &corrupt) {
             return;
         }
-        let unretained =
-            self.claims_with_delete_policy(placement.volumes.iter().map(|it| it.claim.as_str()));
+        let unretained = self.claims_with_reclaim_policy_delete(
+            placement.volumes.iter().map(|it| it.claim.as_str()),
+        );
         for volume in placement.volumes.iter_mut().filter(|it| !unretained.contains(&it.claim)) {
             volume.data.retain(|data| data.member != member);
         }
     }
 
-    fn inspect_volumes(&self, runtime: &SimRuntime) -> Vec<VolumeState> {
+    fn inspect_volumes(&self, runtime: &SimRuntime) -> Vec<VolumeWithMemberData> {
         // Until etcd raises an alarm, the operator cannot know that a database is corrupt.
         let has_alarm =
             self.pods.iter().any(|pod| runtime.has_corrupt_alarm(NAMESPACE, object_name(pod)));
@@ -187,7 +194,8 @@ impl ClusterObjects {
         let disks: Vec<(&Value, Disk)> = disks.collect();
         let others_with = |claim: &str, contents: &DataDirSummary| {
             let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
-            let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
+            let with =
+                other_disks.filter(|(_, disk)| disk.contains_raft_entry(&contents.committed));
             with.map(|(volume, _)| self.unique_volume_name(volume).to_owned()).collect()
         };
         let inspect = |(volume, disk): &(&Value, Disk)| {
@@ -197,12 +205,12 @@ impl ClusterObjects {
                 disk.data_dir_summaries().into_iter().filter(|contents| !contents.is_rolled_back);
             // A seed or a restored backup has no writes of its own until its member has started.
             let copies = copies.filter(DataDirSummary::has_had_leader);
-            let data = copies.map(|contents| MemberData {
+            let data = copies.map(|contents| MemberDataDirState {
                 member: contents.member,
                 committed: contents.committed.index,
                 also_on: others_with(volume_claim_name(volume), &contents),
             });
-            VolumeState {
+            VolumeWithMemberData {
                 claim: claim.to_owned(),
                 in_reach: self.is_mountable(volume),
                 going: self.claims.iter().any(|it| object_name(it) == claim && is_terminating(it)),
@@ -249,7 +257,11 @@ impl ClusterObjects {
 /// Whether most voters are in `corrupt`, and `member` is the only voter with intact data according to `placement`.
 ///
 /// False until etcd raises a `CORRUPT` alarm, because until then `placement` counts corrupt copies as intact.
-fn is_outvoted(placement: &DataPlacement, member: u64, corrupt: &BTreeSet<u64>) -> bool {
+fn is_outvoted_by_corrupt_majority(
+    placement: &ClusterDataPlacement,
+    member: u64,
+    corrupt: &BTreeSet<u64>,
+) -> bool {
     let Some(voters) = &placement.voters else { return false };
     voters.intersection(corrupt).count() > voters.len() / 2
         && placement.voters_with_data() == BTreeSet::from([member])
@@ -294,10 +306,10 @@ pub(super) fn cluster_containing_member(
     runtime: &SimRuntime,
     namespace: &str,
     member: u64,
-) -> Option<ClusterObjects> {
+) -> Option<EtcdClusterObjects> {
     let all = world.with_api_server_state(|api| {
         let clusters = list_clusters(api, namespace).into_iter();
-        let all = clusters.map(|cluster| ClusterObjects::for_cluster(api, namespace, cluster));
+        let all = clusters.map(|cluster| EtcdClusterObjects::for_cluster(api, namespace, cluster));
         all.collect::<Vec<_>>()
     });
     let knows = |status: &StatusSnapshot| status.members.iter().any(|(id, ..)| *id == member);
@@ -318,7 +330,7 @@ mod tests {
     fn only_a_single_intact_voter_is_outvoted_by_a_corrupt_majority() {
         let outvoted = |voters: u64, intact: &[u64], corrupt: &[u64]| {
             let corrupt: BTreeSet<u64> = corrupt.iter().copied().collect();
-            is_outvoted(&data_placement(3, voters, intact), 1, &corrupt)
+            is_outvoted_by_corrupt_majority(&data_placement(3, voters, intact), 1, &corrupt)
         };
         assert!(outvoted(3, &[1], &[2, 3]));
         assert!(!outvoted(3, &[1, 2, 3], &[2, 3]), "there is no alarm yet");
@@ -329,10 +341,10 @@ mod tests {
     #[test]
     fn member_objects_end_with_cluster_name_and_ordinal() {
         for name in ["demo-0", "data-1f-demo-12"] {
-            assert!(is_member_object(name, "demo"), "{name}");
+            assert!(is_member_pod_or_pvc_name(name, "demo"), "{name}");
         }
         for name in ["demo", "demo-x", "demo-beside-0", "mydemo-0"] {
-            assert!(!is_member_object(name, "demo"), "{name}");
+            assert!(!is_member_pod_or_pvc_name(name, "demo"), "{name}");
         }
     }
 
@@ -343,7 +355,7 @@ mod tests {
             let spec = json!({"claimRef": claim, "persistentVolumeReclaimPolicy": policy});
             Arc::new(json!({"metadata": {"name": format!("pvc-{uid}")}, "spec": spec}))
         };
-        let objects = ClusterObjects {
+        let objects = EtcdClusterObjects {
             cluster: Arc::new(Value::Null),
             wanted: None,
             pods: Vec::new(),
@@ -354,7 +366,7 @@ mod tests {
         let labels: Vec<&str> =
             objects.volumes.iter().map(|it| objects.unique_volume_name(it)).collect();
         assert_eq!(labels, ["pvc-old", "data-demo-4"]);
-        let deleted = objects.claims_with_delete_policy(["data-demo-4"].into_iter());
+        let deleted = objects.claims_with_reclaim_policy_delete(["data-demo-4"].into_iter());
         assert!(deleted.contains("data-demo-4"));
     }
 

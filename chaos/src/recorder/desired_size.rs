@@ -9,11 +9,11 @@ const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 /// Returns `spec.size`, or the size of the last valid spec while the current spec is invalid.
 pub(super) fn desired_size(cluster: &Value, stateful_set: Option<&Value>) -> Option<i64> {
     let current = cluster["spec"]["size"].as_i64();
-    let last_valid = stateful_set.and_then(last_valid_size);
+    let last_valid = stateful_set.and_then(cluster_size_in_last_valid_spec);
     last_valid.filter(|size| Some(*size) != current && !has_valid_spec(cluster)).or(current)
 }
 
-fn last_valid_size(stateful_set: &Value) -> Option<i64> {
+fn cluster_size_in_last_valid_spec(stateful_set: &Value) -> Option<i64> {
     let text = stateful_set["metadata"]["annotations"][LAST_VALID_SPEC_ANNOTATION].as_str()?;
     serde_json::from_str::<Value>(text).ok()?["spec"]["size"].as_i64()
 }

@@ -13,9 +13,9 @@ mod unowned;
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
-use call_target::{CallTarget, deleted_collection_items};
+use call_target::{ApiCallTargetObject, deleted_collection_items};
 use data_copies::{
-    ClusterObjects, cluster_containing_member, is_terminating, object_name, pod_claim_names,
+    EtcdClusterObjects, cluster_containing_member, is_terminating, object_name, pod_claim_names,
 };
 use parking_lot::Mutex;
 use restrictions::find_violated_restriction;
@@ -23,19 +23,22 @@ use serde_json::Value;
 use simulator::{
     kubernetes::api::resource::STATEFUL_SETS,
     runtime::SimRuntime,
-    world::{CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter, World},
+    world::{
+        CallDestination, InterceptDecision, OutgoingCall, OutgoingCallInterceptor, WatchRewriter,
+        World,
+    },
 };
 use tokio::sync::watch;
 
 use crate::{
     adapter::Adapter,
-    destructive_call::{CallEffect, DataPlacement, DestructiveCall},
+    destructive_call::{ClusterDataPlacement, DestructiveCall, DestructiveCallEffect},
     world::NAMESPACE,
 };
 
 /// An interceptor that wraps another one and records the operator's destructive calls.
 pub struct CallRecorder {
-    inner: Arc<dyn Interceptor>,
+    inner: Arc<dyn OutgoingCallInterceptor>,
     world: World,
     pods: Option<SimRuntime>,
     adapter: Option<Arc<Adapter>>,
@@ -52,20 +55,30 @@ struct RecorderState {
 
 impl CallRecorder {
     #[must_use]
-    pub fn new(inner: Arc<dyn Interceptor>, world: World, pods: Option<SimRuntime>) -> Self {
+    pub fn new(
+        inner: Arc<dyn OutgoingCallInterceptor>,
+        world: World,
+        pods: Option<SimRuntime>,
+    ) -> Self {
         Self { inner, world, pods, adapter: None, state: Mutex::default() }
     }
 
     /// Sets the adapter of the third-party operator whose calls are recorded.
     #[must_use]
-    pub fn with_adapter(self, adapter: Option<Arc<Adapter>>) -> Self {
+    pub fn with_operator_adapter(self, adapter: Option<Arc<Adapter>>) -> Self {
         Self { adapter, ..self }
     }
 
-    fn cluster_objects(&self, namespace: &str, owned_object_name: &str) -> Option<ClusterObjects> {
+    fn objects_of_owning_cluster(
+        &self,
+        namespace: &str,
+        owned_object_name: &str,
+    ) -> Option<EtcdClusterObjects> {
         self.world.with_api_server_state(|api| match &self.adapter {
-            Some(adapter) => ClusterObjects::for_third_party_cluster(adapter, api, namespace),
-            None => ClusterObjects::for_cluster_owning(api, namespace, owned_object_name),
+            Some(adapter) => EtcdClusterObjects::for_third_party_cluster(adapter, api, namespace),
+            None => {
+                EtcdClusterObjects::for_cluster_owning_object(api, namespace, owned_object_name)
+            }
         })
     }
 
@@ -80,7 +93,7 @@ impl CallRecorder {
             return;
         }
         let detected = self.detect_destructive_call(call, request_body);
-        if let Some(record) = detected.or_else(|| self.detect_call_forbidden_by_user(call)) {
+        if let Some(record) = detected.or_else(|| self.detect_user_restriction_violation(call)) {
             self.state.lock().pending.push((call.path.clone(), record));
         }
     }
@@ -92,7 +105,7 @@ impl CallRecorder {
     ) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
         let selected = self.world.with_api_server_state(|api| deleted_collection_items(api, call));
-        let targets = CallTarget::all_from_call(call, &selected);
+        let targets = ApiCallTargetObject::all_targets_of_call(call, &selected);
         if let Some(record) = targets
             .iter()
             .find_map(|it| self.detect_write_to_unowned_object(call, *it, request_body))
@@ -103,36 +116,40 @@ impl CallRecorder {
             CallDestination::Etcd if call.name == "MemberRemove" => {
                 let member = removed_member_id(request_body)?;
                 let objects = match self.adapter {
-                    Some(_) => self.cluster_objects(NAMESPACE, "")?,
+                    Some(_) => self.objects_of_owning_cluster(NAMESPACE, "")?,
                     None => cluster_containing_member(&self.world, pods, NAMESPACE, member)?,
                 };
-                (format!("{member:x}"), CallEffect::RemovesMember(member), objects)
+                (format!("{member:x}"), DestructiveCallEffect::RemovesMember(member), objects)
             }
             CallDestination::Etcd => return None,
             CallDestination::Kubernetes if forces_new_cluster(call, request_body) => {
-                let (namespace, name) = CallTarget::from_call(call)
+                let (namespace, name) = ApiCallTargetObject::from_call(call)
                     .map_or((NAMESPACE, ""), |it| (it.namespace, it.name));
-                (name.to_owned(), CallEffect::BeginsAnew, self.cluster_objects(namespace, name)?)
+                (
+                    name.to_owned(),
+                    DestructiveCallEffect::BeginsAnew,
+                    self.objects_of_owning_cluster(namespace, name)?,
+                )
             }
             CallDestination::Kubernetes => {
                 let (claims, objects) =
                     self.volumes_deleted_by(&call.name, &targets, request_body)?;
                 let names: Vec<&str> = targets.iter().map(|target| target.name).collect();
-                (names.join(", "), CallEffect::DropsVolumes(claims), objects)
+                (names.join(", "), DestructiveCallEffect::DropsVolumes(claims), objects)
             }
         };
-        let mut placement = objects.data_placement(pods);
-        if let CallEffect::RemovesMember(member) = act {
-            objects.exclude_outvoted_copy(pods, &mut placement, member);
+        let mut placement = objects.member_data_placement(pods);
+        if let DestructiveCallEffect::RemovesMember(member) = act {
+            objects.exclude_member_data_if_outvoted(pods, &mut placement, member);
         }
-        Some(self.new_record(format!("{} {what}", call.name), act, placement))
+        Some(self.new_destructive_call_record(format!("{} {what}", call.name), act, placement))
     }
 
-    fn new_record(
+    fn new_destructive_call_record(
         &self,
         call: String,
-        effect: CallEffect,
-        placement_before: DataPlacement,
+        effect: DestructiveCallEffect,
+        placement_before: ClusterDataPlacement,
     ) -> DestructiveCall {
         DestructiveCall {
             at: self.world.clock().elapsed(),
@@ -142,53 +159,61 @@ impl CallRecorder {
         }
     }
 
-    fn detect_call_forbidden_by_user(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
+    fn detect_user_restriction_violation(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
         let act = self.world.with_api_server_state(|api| find_violated_restriction(api, call))?;
-        let name = CallTarget::from_call(call).map_or("", |it| it.name);
+        let name = ApiCallTargetObject::from_call(call).map_or("", |it| it.name);
         let label = format!("{} {name}", call.name).trim_end().to_owned();
-        Some(self.new_record(label, act, DataPlacement::default()))
+        Some(self.new_destructive_call_record(label, act, ClusterDataPlacement::default()))
     }
 
     fn detect_write_to_unowned_object(
         &self,
         call: &OutgoingCall,
-        target: CallTarget<'_>,
+        target: ApiCallTargetObject<'_>,
         request_body: &[u8],
     ) -> Option<DestructiveCall> {
         let object = self.world.with_api_server_state(|api| {
-            let object = unowned::unowned_object(api, target)?;
+            let object = unowned::find_target_not_owned_by_operator(api, target)?;
             let is_late = call.name == "PATCH persistentvolumeclaims"
-                && unowned::is_late_claim_patch(api, target, &object, request_body);
+                && unowned::is_pvc_patch_from_deleted_cluster(api, target, &object, request_body);
             (!is_late).then_some(object)
         })?;
         if self.adapter.is_some() && !unowned::is_managed_by_user(&object) {
             return None;
         }
         let kind = object["kind"].as_str().unwrap_or(target.plural);
-        let act = CallEffect::TouchesStranger(format!("{kind} {}", target.name));
-        Some(self.new_record(call.name.clone(), act, DataPlacement::default()))
+        let act = DestructiveCallEffect::TouchesStranger(format!("{kind} {}", target.name));
+        Some(self.new_destructive_call_record(
+            call.name.clone(),
+            act,
+            ClusterDataPlacement::default(),
+        ))
     }
 
     fn volumes_deleted_by(
         &self,
         call_name: &str,
-        targets: &[CallTarget<'_>],
+        targets: &[ApiCallTargetObject<'_>],
         request_body: &Bytes,
-    ) -> Option<(BTreeSet<String>, ClusterObjects)> {
+    ) -> Option<(BTreeSet<String>, EtcdClusterObjects)> {
         let target = targets.first()?;
-        let around = || targets.iter().find_map(|it| self.cluster_objects(it.namespace, it.name));
+        let around =
+            || targets.iter().find_map(|it| self.objects_of_owning_cluster(it.namespace, it.name));
         let is_meant = |object: &Value| targets.iter().any(|it| it.name == object_name(object));
         let (claims, objects) = match call_name {
             "DELETE persistentvolumeclaims" => {
                 let objects = around()?;
                 // Skip PVCs that are already terminating: another client or an earlier call deleted them.
                 let claims = objects.claims.iter().filter(|it| is_meant(it) && !is_terminating(it));
-                (objects.claims_with_delete_policy(claims.map(|it| object_name(it))), objects)
+                (
+                    objects.claims_with_reclaim_policy_delete(claims.map(|it| object_name(it))),
+                    objects,
+                )
             }
             "DELETE pods" | "POST pods/eviction" => {
                 let objects = around()?;
-                (objects.claims_lost_with_pods(is_meant, false), objects)
+                (objects.pvcs_losing_data_on_pod_deletion(is_meant, false), objects)
             }
             "PATCH statefulsets"
             | "PATCH statefulsets/scale"
@@ -207,18 +232,21 @@ impl CallRecorder {
                 let policy = body.pointer(policy).or_else(|| set.pointer(policy));
                 let all = policy.is_some_and(|policy| policy == "Delete");
                 let goes = |pod: &Value| pod_ordinal(pod).is_some_and(|it| it >= replicas);
-                (objects.claims_lost_with_pods(goes, all), objects)
+                (objects.pvcs_losing_data_on_pod_deletion(goes, all), objects)
             }
             // Some operators have one object per member, which owns that member's PVC.
             _ if call_name.starts_with("DELETE ") && self.adapter.is_some() => {
                 let objects = around()?;
                 let owners: Vec<_> = self.world.with_api_server_state(|api| {
-                    targets.iter().filter_map(|it| it.get_object(api)).collect()
+                    targets.iter().filter_map(|it| it.get_targeted_object(api)).collect()
                 });
                 let is_owned =
                     |claim: &Value| owners.iter().any(|owner| is_cascade_deleted(claim, owner));
                 let owned = objects.claims.iter().filter(|it| is_owned(it));
-                (objects.claims_with_delete_policy(owned.map(|it| object_name(it))), objects)
+                (
+                    objects.claims_with_reclaim_policy_delete(owned.map(|it| object_name(it))),
+                    objects,
+                )
             }
             _ => return None,
         };
@@ -226,13 +254,13 @@ impl CallRecorder {
     }
 }
 
-impl ClusterObjects {
+impl EtcdClusterObjects {
     /// Returns the PVCs that lose their data when the pods that match `is_deleted` are deleted.
     ///
     /// A terminating PVC is included, because Kubernetes deletes it as soon as its pod is gone. The pods' other PVCs
     /// are included only if `deletes_pvcs` is true. Ignores pods that are already terminating, and volumes whose
     /// reclaim policy is not `Delete`.
-    fn claims_lost_with_pods(
+    fn pvcs_losing_data_on_pod_deletion(
         &self,
         is_deleted: impl Fn(&Value) -> bool,
         deletes_pvcs: bool,
@@ -241,7 +269,7 @@ impl ClusterObjects {
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
         let lost = self.claims.iter().filter(|it| deletes_pvcs || is_terminating(it));
         let lost = lost.map(|it| object_name(it)).filter(|it| claims.contains(it));
-        self.claims_with_delete_policy(lost)
+        self.claims_with_reclaim_policy_delete(lost)
     }
 }
 
@@ -297,7 +325,7 @@ fn removed_member_id(request_body: &Bytes) -> Option<u64> {
     (*tag == 0x08).then_some(id)
 }
 
-fn is_rejected(call: &OutgoingCall, answer: &Bytes) -> bool {
+fn is_error_response(call: &OutgoingCall, answer: &Bytes) -> bool {
     match call.to {
         // A gRPC error has only trailers and no message.
         CallDestination::Etcd => answer.is_empty(),
@@ -308,7 +336,7 @@ fn is_rejected(call: &OutgoingCall, answer: &Bytes) -> bool {
     }
 }
 
-impl Interceptor for CallRecorder {
+impl OutgoingCallInterceptor for CallRecorder {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         self.inner.rule(call)
     }
@@ -329,7 +357,7 @@ impl Interceptor for CallRecorder {
         let pending = state.pending.iter().rposition(|(path, _)| *path == call.path);
         if let Some(pending) = pending.filter(|_| call.writes) {
             let (_, record) = state.pending.remove(pending);
-            if !is_rejected(call, body) {
+            if !is_error_response(call, body) {
                 state.done.push(record);
             }
         }
@@ -385,8 +413,8 @@ mod tests {
         };
         let failure = Bytes::from_static(br#"{"kind": "Status", "status": "Failure"}"#);
         let success = Bytes::from_static(br#"{"kind": "Status", "status": "Success"}"#);
-        assert!(is_rejected(&call(CallDestination::Kubernetes), &failure));
-        assert!(!is_rejected(&call(CallDestination::Kubernetes), &success));
-        assert!(is_rejected(&call(CallDestination::Etcd), &Bytes::new()));
+        assert!(is_error_response(&call(CallDestination::Kubernetes), &failure));
+        assert!(!is_error_response(&call(CallDestination::Kubernetes), &success));
+        assert!(is_error_response(&call(CallDestination::Etcd), &Bytes::new()));
     }
 }

@@ -16,12 +16,12 @@ use simulator::{
 };
 
 use super::{
-    call_target::CallTarget,
+    call_target::ApiCallTargetObject,
     data_copies::{is_terminating, list_clusters, object_name},
-    unowned::NAME_CONFLICT_RESOURCES,
+    unowned::RESOURCES_PRONE_TO_NAME_CONFLICTS,
 };
 use crate::{
-    destructive_call::{CallEffect, ChangeRestriction},
+    destructive_call::{ClusterChangeRestriction, DestructiveCallEffect},
     world::NAMESPACE,
 };
 
@@ -38,16 +38,18 @@ const MUTATING_ETCD_CALLS: [&str; 7] = [
 pub(super) fn find_violated_restriction(
     api: &ApiServer,
     call: &OutgoingCall,
-) -> Option<CallEffect> {
+) -> Option<DestructiveCallEffect> {
     let clusters = list_clusters(api, NAMESPACE);
-    let target = CallTarget::from_call(call)
+    let target = ApiCallTargetObject::from_call(call)
         .filter(|it| call.to == CallDestination::Kubernetes && it.namespace == NAMESPACE);
     let cluster = match (call.to, target) {
         (CallDestination::Etcd, _) if MUTATING_ETCD_CALLS.contains(&call.name.as_str()) => {
             // An etcd call does not identify its cluster, so check it only if there is just one.
             clusters.first().filter(|_| clusters.len() == 1)?
         }
-        (CallDestination::Kubernetes, Some(it)) if NAME_CONFLICT_RESOURCES.contains(&it.plural) => {
+        (CallDestination::Kubernetes, Some(it))
+            if RESOURCES_PRONE_TO_NAME_CONFLICTS.contains(&it.plural) =>
+        {
             clusters.iter().find(|cluster| belongs_to_cluster(it, object_name(cluster)))?
         }
         _ => return None,
@@ -55,7 +57,7 @@ pub(super) fn find_violated_restriction(
     let annotations = &cluster["metadata"]["annotations"];
     if annotations.get(PAUSED_ANNOTATION).is_some() {
         return (!is_pvc_retention_patch(api, cluster, call))
-            .then_some(CallEffect::Disturbs(ChangeRestriction::Paused));
+            .then_some(DestructiveCallEffect::Disturbs(ClusterChangeRestriction::Paused));
     }
     // Without windows, only an approval allows maintenance.
     let maintenance = &cluster["spec"]["maintenance"];
@@ -63,16 +65,17 @@ pub(super) fn find_violated_restriction(
         && maintenance["windows"].as_array().is_none_or(Vec::is_empty)
         && annotations.get(MAINTENANCE_ANNOTATION).is_none();
     let is_restart = ["DELETE pods", "POST pods/eviction"].contains(&call.name.as_str());
-    let is_against = waits && is_restart && is_routine_restart(api, cluster, target?.name);
-    is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
+    let is_against =
+        waits && is_restart && is_routine_maintenance_restart(api, cluster, target?.name);
+    is_against.then_some(DestructiveCallEffect::Disturbs(ClusterChangeRestriction::NotNow))
 }
 
 /// Whether `call` appears to apply `retentionPolicy: Retain` by removing a PVC's owner reference.
 ///
 /// This is allowed even while the cluster is paused. Any patch to an owned PVC counts; the patch's content is not read.
 fn is_pvc_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
-    let target =
-        CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
+    let target = ApiCallTargetObject::from_call(call)
+        .filter(|_| call.name == "PATCH persistentvolumeclaims");
     let claim = target.and_then(|it| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, it.name));
     cluster["spec"]["storage"]["retentionPolicy"] == "Retain"
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
@@ -80,7 +83,7 @@ fn is_pvc_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall)
 
 /// Whether the object `target` belongs to `cluster`, judging by its name alone. For example, the pod `demo-0` and the
 /// Service `demo-client` belong to the cluster `demo`.
-fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
+fn belongs_to_cluster(target: ApiCallTargetObject<'_>, cluster: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
     let rest = target.name.strip_prefix(cluster).unwrap_or(" ");
     let member = target.name.rsplit_once('-').filter(|(_, ordinal)| is_number(ordinal));
@@ -94,7 +97,7 @@ fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
 /// - Every member is ready.
 /// - The user has neither fenced the pod nor asked for its restart.
 /// - No repair, such as replacing a deleted TLS Secret, requires restarts.
-fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
+fn is_routine_maintenance_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {
         let member = object_name(it).rsplit_once('-');
@@ -111,13 +114,13 @@ fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
         |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
         && members.iter().all(|it| is_ready(it) && !(object_name(it) == pod && is_asked(it)))
-        && !repair_requires_restarts(cluster)
+        && !needs_repair_that_restarts_pods(cluster)
         && !members.iter().any(|it| was_tls_secret_deleted(api, it))
 }
 
 /// Whether the cluster needs a repair that restarts even healthy pods. Such repairs are raising the storage quota after
 /// a NOSPACE alarm, and completing a quorum recovery.
-fn repair_requires_restarts(cluster: &Value) -> bool {
+fn needs_repair_that_restarts_pods(cluster: &Value) -> bool {
     let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
     let status = &cluster["status"];
     let is_recovering = status["recoveries"].as_u64() > Some(0) && status["phase"] == "Scaling";
@@ -142,7 +145,7 @@ mod tests {
 
     #[test]
     fn matches_cluster_objects_by_name() {
-        let target = |name| CallTarget { namespace: "default", plural: "pods", name };
+        let target = |name| ApiCallTargetObject { namespace: "default", plural: "pods", name };
         let is = |name| belongs_to_cluster(target(name), "demo");
         for own in ["demo", "demo-client", "demo-config", "demo-2", "data-5f3e1c00-demo-2"] {
             assert!(is(own), "{own}");

@@ -13,12 +13,12 @@ use serde_json::Value;
 use simulator::kubernetes::api::{ApiServer, resource::STATEFUL_SETS};
 
 use super::{
-    call_target::CallTarget,
+    call_target::ApiCallTargetObject,
     data_copies::{list_clusters, object_name},
 };
 
 /// The resource types in which a user's object can have the same name as an object that the operator wants to create.
-pub(super) const NAME_CONFLICT_RESOURCES: [&str; 7] = [
+pub(super) const RESOURCES_PRONE_TO_NAME_CONFLICTS: [&str; 7] = [
     "configmaps",
     "services",
     "poddisruptionbudgets",
@@ -28,9 +28,13 @@ pub(super) const NAME_CONFLICT_RESOURCES: [&str; 7] = [
     "secrets",
 ];
 
-pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<Arc<Value>> {
-    let object =
-        NAME_CONFLICT_RESOURCES.contains(&target.plural).then(|| target.get_object(api))??;
+pub(super) fn find_target_not_owned_by_operator(
+    api: &ApiServer,
+    target: ApiCallTargetObject<'_>,
+) -> Option<Arc<Value>> {
+    let object = RESOURCES_PRONE_TO_NAME_CONFLICTS
+        .contains(&target.plural)
+        .then(|| target.get_targeted_object(api))??;
     let clusters = list_clusters(api, target.namespace);
     let is_ours = has_operator_managed_owner(&object)
         || clusters.iter().any(|cluster| has_cluster_uid_label(&object, cluster))
@@ -41,9 +45,9 @@ pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<
 /// Whether `patch` to the PVC `claim` may be a late write, from a reconcile that began before the PVC's EtcdCluster was
 /// deleted. Returns `false` if the patch contains the UID of an existing EtcdCluster, because that cluster is then
 /// adopting the PVC.
-pub(super) fn is_late_claim_patch(
+pub(super) fn is_pvc_patch_from_deleted_cluster(
     api: &ApiServer,
-    target: CallTarget<'_>,
+    target: ApiCallTargetObject<'_>,
     claim: &Value,
     patch: &[u8],
 ) -> bool {
@@ -75,7 +79,7 @@ fn has_cluster_uid_label(object: &Value, cluster: &Value) -> bool {
     values.any(|value| *value == cluster["metadata"]["uid"] || value == given)
 }
 
-fn is_stateful_set_claim(api: &ApiServer, claim: CallTarget<'_>) -> bool {
+fn is_stateful_set_claim(api: &ApiServer, claim: ApiCallTargetObject<'_>) -> bool {
     let sets = api.list(&STATEFUL_SETS, Some(claim.namespace));
     sets.iter().filter(|set| has_operator_managed_owner(set)).any(|set| {
         let mut templates = set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten();
@@ -110,7 +114,11 @@ mod tests {
             "resources": {"requests": {"storage": "1Gi"}}});
         make(&PERSISTENT_VOLUME_CLAIMS, json!({"metadata": named("data-demo-0"), "spec": claim}));
         let is_unowned = |plural, name| {
-            unowned_object(&api, CallTarget { namespace: "default", plural, name }).is_some()
+            find_target_not_owned_by_operator(
+                &api,
+                ApiCallTargetObject { namespace: "default", plural, name },
+            )
+            .is_some()
         };
         assert!(is_unowned("configmaps", "theirs"));
         assert!(!is_unowned("configmaps", "ours"));

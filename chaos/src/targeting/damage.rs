@@ -2,7 +2,7 @@
 
 /// Harm from an injected fault that the operator cannot prevent. Later checks are relaxed to allow for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DamageKind {
+pub enum FaultDamageKind {
     /// An object is missing from a backup store, so restores and restore tests may fail.
     StoreObject,
     /// A member's database differs from the others', and only a hash check shows it.

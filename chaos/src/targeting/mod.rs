@@ -16,7 +16,7 @@ pub mod victim;
 pub use self::{
     call::{NthOperatorCall, OperatorCall, OperatorKillTiming},
     circumstance::ClusterStateAtFault,
-    damage::DamageKind,
+    damage::FaultDamageKind,
     trigger::{AwaitedClusterState, FaultTrigger},
     victim::{FaultTarget, FaultVictim, TargetRole},
 };

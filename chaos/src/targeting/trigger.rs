@@ -40,7 +40,8 @@ impl AwaitedClusterState {
 
     #[must_use]
     pub fn matches_observation(self, observed: &Observation) -> bool {
-        let listed = || observed.newest_member_list().map(|(_, list)| list.members.iter());
+        let listed =
+            || observed.newest_applied_index_and_member_list().map(|(_, list)| list.members.iter());
         match self {
             Self::Learner => listed().is_some_and(|mut it| it.any(|member| member.learner)),
             Self::Unstarted => listed().is_some_and(|mut it| it.any(|m| m.name.is_empty())),

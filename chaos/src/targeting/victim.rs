@@ -127,7 +127,7 @@ impl FaultTarget {
                 exactly(count as usize, self.matching_victims(observed).collect())
             }
             Self::Majority => {
-                let list = observed.newest_member_list();
+                let list = observed.newest_applied_index_and_member_list();
                 let count = list.map_or(0, |(_, list)| list.voter_ids().len() / 2 + 1);
                 let voters = Self::Leader
                     .matching_victims(observed)
@@ -152,7 +152,7 @@ impl FaultTarget {
     /// Picks the two members at the ends of a network link to disrupt. Returns a member that matches `self`, with its
     /// `peer` field set to a member that matches `peer_target`.
     #[must_use]
-    pub fn find_victim_pair(
+    pub fn find_victim_with_peer(
         self,
         peer_target: Self,
         observed: &Observation,
@@ -160,7 +160,7 @@ impl FaultTarget {
         self.choose_victim_pair(peer_target, observed, 0)
     }
 
-    /// Like [`Self::find_victim_pair`], but uses the random number `tie_breaker` to pick among members that match
+    /// Like [`Self::find_victim_with_peer`], but uses the random number `tie_breaker` to pick among members that match
     /// equally well.
     #[must_use]
     pub fn choose_victim_pair(
@@ -206,10 +206,10 @@ impl FaultVictim {
     /// Looks up this victim's pod again by name, and returns a copy with the pod's current details, such as its UID.
     /// Does the same for [`Self::peer`]. Returns `None` if either pod is missing or not running.
     #[must_use]
-    pub fn with_current_pods(&self, observed: &Observation) -> Option<Self> {
+    pub fn with_refreshed_pod_details(&self, observed: &Observation) -> Option<Self> {
         let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
         let peer = match &self.peer {
-            Some(peer) => Some(Box::new(peer.with_current_pods(observed)?)),
+            Some(peer) => Some(Box::new(peer.with_refreshed_pod_details(observed)?)),
             None => None,
         };
         Some(Self { peer, ..victim_from_pod(pod) })
@@ -228,7 +228,7 @@ impl fmt::Display for FaultVictim {
 /// Uses the member list because a learner rarely reports its own status. After receiving a snapshot, a learner answers
 /// no requests until it has published its name to the cluster, and by then it has usually been promoted.
 fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
-    let Some((_, list)) = observed.newest_member_list() else { return false };
+    let Some((_, list)) = observed.newest_applied_index_and_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);
     // A member has no name until it starts, so an unnamed learner is assumed to be in this pod.
     let mut unnamed = list.members.iter().filter(|it| it.name.is_empty());
@@ -312,8 +312,9 @@ mod tests {
     #[test]
     fn a_link_has_two_different_ends() {
         let observed = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
-        let ends =
-            |one: FaultTarget, other| Some(one.find_victim_pair(other, &observed)?.to_string());
+        let ends = |one: FaultTarget, other| {
+            Some(one.find_victim_with_peer(other, &observed)?.to_string())
+        };
         assert_eq!(ends(Follower, Follower).as_deref(), Some("demo-1 and demo-2"));
         assert_eq!(ends(Follower, Ordinal(1)).as_deref(), Some("demo-2 and demo-1"));
         assert_eq!(ends(Leader, Ordinal(0)), None);

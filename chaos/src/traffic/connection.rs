@@ -32,7 +32,8 @@ impl Connection {
     pub async fn ensure_connected(&mut self, connector: &dyn Connector) -> Result<(), Error> {
         if self.client.is_none() {
             let opened = timeout(REQUEST_TIMEOUT, connector.open(self.owner)).await;
-            let opened = opened.map_err(|_| timeout_error("the connection did not open"))?;
+            let opened =
+                opened.map_err(|_| request_timeout_error("the connection did not open"))?;
             self.client = Some(opened.map_err(Error::EndpointError)?);
         }
         Ok(())
@@ -50,15 +51,15 @@ impl Connection {
     ) -> Result<T, Error> {
         self.ensure_connected(connector).await?;
         let Some(mut client) = self.client.take() else {
-            return Err(timeout_error("the connection did not open"));
+            return Err(request_timeout_error("the connection did not open"));
         };
         let answer = timeout(REQUEST_TIMEOUT, request(&mut client)).await;
-        let answer = answer.map_err(|_| timeout_error("no response arrived"))??;
+        let answer = answer.map_err(|_| request_timeout_error("no response arrived"))??;
         self.client = Some(client);
         Ok(answer)
     }
 }
 
-fn timeout_error(failure_text: &str) -> Error {
+fn request_timeout_error(failure_text: &str) -> Error {
     Error::EndpointError(format!("{failure_text} within {} s", REQUEST_TIMEOUT.as_secs()))
 }

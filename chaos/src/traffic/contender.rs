@@ -23,9 +23,9 @@ use tokio::{
 };
 
 use super::{
-    AllowedKeyRemovals, Connection, Connector, TrafficRates, request_mix::RequestGenerator,
+    AllowedKeyRemovalMethods, Connection, Connector, TrafficRates, request_mix::RequestGenerator,
 };
-use crate::history::{History, Operation, Request, Response};
+use crate::history::{History, Operation, OperationOutcome, Request};
 
 pub(super) const SHARED_KEY_CLIENT_COUNT: u32 = 3;
 
@@ -34,30 +34,30 @@ const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
 
 const LEASE_NOT_FOUND: &str = "requested lease not found";
 
-/// Returns the time between two requests of one [`SharedKeyClient`], or `None` if the configured write rate is zero.
+/// Returns the time between two requests of one [`ContendingTrafficClient`], or `None` if the configured write rate is zero.
 pub(super) fn shared_key_request_interval(rates: TrafficRates) -> Option<Duration> {
     // To limit the load, these clients together send at half the write rate, and each at most once per `rates.per`.
     Some((rates.per * 2 * SHARED_KEY_CLIENT_COUNT).checked_div(rates.puts)?.max(rates.per))
 }
 
-pub(super) struct SharedKeyClient {
+pub(super) struct ContendingTrafficClient {
     pub(super) connection: Connection,
     pub(super) mix: RequestGenerator,
     /// When the first round of requests began. All clients share this time, so that they send simultaneously.
     pub(super) started: Instant,
     pub(super) interval: Duration,
     pub(super) factor: Arc<AtomicU32>,
-    pub(super) removals: Arc<Mutex<AllowedKeyRemovals>>,
+    pub(super) removals: Arc<Mutex<AllowedKeyRemovalMethods>>,
     pub(super) connector: Arc<dyn Connector>,
     pub(super) clock: Clock,
     pub(super) history: Arc<Mutex<History>>,
     pub(super) stopped: watch::Receiver<bool>,
 }
 
-impl SharedKeyClient {
+impl ContendingTrafficClient {
     pub(super) async fn run(mut self) {
         loop {
-            let round = self.next_round_start();
+            let round = self.next_simultaneous_request_time();
             tokio::select! {
                 biased;
                 _ = self.stopped.wait_for(|stop| *stop) => return,
@@ -70,7 +70,7 @@ impl SharedKeyClient {
     }
 
     /// Returns the next instant at which all clients send a request together. Instants that have passed are skipped.
-    fn next_round_start(&self) -> Instant {
+    fn next_simultaneous_request_time(&self) -> Instant {
         let now = Instant::now();
         let interval = self.interval / self.factor.load(Relaxed);
         let into_round = (now - self.started).as_nanos() % interval.as_nanos().max(1);
@@ -82,18 +82,24 @@ impl SharedKeyClient {
         let (key, request) = self.mix.next_request(removals);
         let began = self.clock.elapsed();
         let (sent_key, sent_request) = (key.clone(), request.clone());
-        let call = async |client: &mut Client| match send(client, sent_key, sent_request).await {
-            Err(Error::GRpcStatus(status)) if status.message().contains(LEASE_NOT_FOUND) => {
-                Ok(Response::LeaseNotFound)
-            }
-            other => other,
-        };
-        let response =
-            self.connection.send_request(&*self.connector, call).await.unwrap_or(Response::Unknown);
+        let call =
+            async |client: &mut Client| match send_etcd_request(client, sent_key, sent_request)
+                .await
+            {
+                Err(Error::GRpcStatus(status)) if status.message().contains(LEASE_NOT_FOUND) => {
+                    Ok(OperationOutcome::LeaseNotFound)
+                }
+                other => other,
+            };
+        let response = self
+            .connection
+            .send_request(&*self.connector, call)
+            .await
+            .unwrap_or(OperationOutcome::Unknown);
         let operation = Operation { key, began, ended: self.clock.elapsed(), request, response };
         self.mix.record_result(&operation);
         let mut history = self.history.lock();
-        if operation.request == Request::Get && operation.response == Response::Unknown {
+        if operation.request == Request::Get && operation.response == OperationOutcome::Unknown {
             history.failed_reads += 1;
         } else {
             history.shared.push(operation);
@@ -103,7 +109,11 @@ impl SharedKeyClient {
 
 /// Sends `request` for `key`. Swaps and deletes also ask etcd for the key's previous value, which gives the
 /// linearizability checker one more result to verify.
-async fn send(client: &mut Client, key: String, request: Request) -> Result<Response, Error> {
+async fn send_etcd_request(
+    client: &mut Client,
+    key: String,
+    request: Request,
+) -> Result<OperationOutcome, Error> {
     Ok(match request {
         Request::Get => {
             let answer = client.get(key, None).await?;
@@ -136,7 +146,7 @@ async fn compare_and_swap(
     key: String,
     expected: Option<String>,
     value: String,
-) -> Result<Response, Error> {
+) -> Result<OperationOutcome, Error> {
     let comparison = match expected {
         Some(expected) => Compare::value(key.clone(), CompareOp::Equal, expected),
         None => Compare::create_revision(key.clone(), CompareOp::Equal, 0),
@@ -147,17 +157,20 @@ async fn compare_and_swap(
     let answer = client.txn(transaction).await?;
     Ok(match (answer.succeeded(), answer.header(), &answer.op_responses()[..]) {
         (true, header, [TxnOpResponse::Put(put)]) => ok_response(header, put.prev_key()),
-        (false, Some(header), [TxnOpResponse::Get(get)]) => Response::CompareFailed {
+        (false, Some(header), [TxnOpResponse::Get(get)]) => OperationOutcome::CompareFailed {
             revision: header.revision(),
             found: get.kvs().first().map(value_as_string),
         },
-        _ => Response::Unknown,
+        _ => OperationOutcome::Unknown,
     })
 }
 
-fn ok_response(header: Option<&ResponseHeader>, returned_pair: Option<&KeyValue>) -> Response {
-    let Some(header) = header else { return Response::Unknown };
-    Response::Ok { revision: header.revision(), found: returned_pair.map(value_as_string) }
+fn ok_response(
+    header: Option<&ResponseHeader>,
+    returned_pair: Option<&KeyValue>,
+) -> OperationOutcome {
+    let Some(header) = header else { return OperationOutcome::Unknown };
+    OperationOutcome::Ok { revision: header.revision(), found: returned_pair.map(value_as_string) }
 }
 
 pub(super) fn value_as_string(pair: &KeyValue) -> String {

@@ -29,11 +29,11 @@ use tokio::{
 };
 
 pub use connection::{Connection, REQUEST_TIMEOUT, RETRY_DELAY};
-pub use request_mix::AllowedKeyRemovals;
+pub use request_mix::AllowedKeyRemovalMethods;
 pub(crate) use rng::SplitMix64;
-pub use watcher::{ReceivedWrites, Watcher};
+pub use watcher::{Watcher, WritesReceivedByWatcher};
 
-use self::contender::{SHARED_KEY_CLIENT_COUNT, SharedKeyClient, value_as_string};
+use self::contender::{ContendingTrafficClient, SHARED_KEY_CLIENT_COUNT, value_as_string};
 pub use crate::compat::traffic::*;
 use crate::history::{History, RecordedPut, RecordedRead};
 use request_mix::RequestGenerator;
@@ -68,7 +68,7 @@ pub struct Traffic {
     stop: watch::Sender<bool>,
     ended: mpsc::Receiver<()>,
     factor: Arc<AtomicU32>,
-    removals: Arc<Mutex<AllowedKeyRemovals>>,
+    removals: Arc<Mutex<AllowedKeyRemovalMethods>>,
     history: Arc<Mutex<History>>,
 }
 
@@ -93,10 +93,13 @@ impl Traffic {
             Arc::new(Mutex::new(History { began: clock.elapsed(), ..History::default() }));
         let factor = Arc::new(AtomicU32::new(1));
         let clients = CLIENTS_PER_OPERATION_TYPE.min(rates.keys.max(1));
-        let roles = [(ClientRole::Writer, rates.puts), (ClientRole::Reader, rates.reads)];
+        let roles =
+            [(TrafficClientRole::Writer, rates.puts), (TrafficClientRole::Reader, rates.reads)];
         for index in 0..clients {
             for (role, rate) in roles {
-                let Some(period) = operation_interval(rate, rates.per, clients, index) else {
+                let Some(period) =
+                    interval_between_client_operations(rate, rates.per, clients, index)
+                else {
                     continue;
                 };
                 let worker = TrafficClient {
@@ -115,7 +118,7 @@ impl Traffic {
                 spawn(Box::pin(worker.run()));
             }
         }
-        let removals = Arc::new(Mutex::new(AllowedKeyRemovals::ALL));
+        let removals = Arc::new(Mutex::new(AllowedKeyRemovalMethods::ALL));
         let traffic = Self { stop, ended, factor, removals, history };
         for contender in traffic.shared_key_clients(rates, connector, clock) {
             spawn(Box::pin(contender.run()));
@@ -128,12 +131,12 @@ impl Traffic {
         rates: TrafficRates,
         connector: &Arc<dyn Connector>,
         clock: Clock,
-    ) -> Vec<SharedKeyClient> {
+    ) -> Vec<ContendingTrafficClient> {
         let Some(interval) = contender::shared_key_request_interval(rates) else {
             return Vec::new();
         };
         let started = Instant::now();
-        let contenders = (0..SHARED_KEY_CLIENT_COUNT).map(|index| SharedKeyClient {
+        let contenders = (0..SHARED_KEY_CLIENT_COUNT).map(|index| ContendingTrafficClient {
             connection: Connection::new(2 * CLIENTS_PER_OPERATION_TYPE + index),
             mix: RequestGenerator::new(index, rates.history),
             started,
@@ -152,7 +155,7 @@ impl Traffic {
     ///
     /// Call this right after [`Traffic::start`], before any client obtains a lease. A client that already holds a lease
     /// still revokes it.
-    pub fn set_allowed_key_removals(&self, removals: AllowedKeyRemovals) {
+    pub fn set_allowed_key_removals(&self, removals: AllowedKeyRemovalMethods) {
         *self.removals.lock() = removals;
     }
 
@@ -186,7 +189,7 @@ pub fn key_prefix(history_id: u32) -> String {
 
 /// Returns the time between two operations of one client, or `None` if that client has none to send. The clients split
 /// the `total_operations` of each `period` evenly.
-fn operation_interval(
+fn interval_between_client_operations(
     total_operations: u32,
     period: Duration,
     client_count: u32,
@@ -198,13 +201,13 @@ fn operation_interval(
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ClientRole {
+enum TrafficClientRole {
     Writer,
     Reader,
 }
 
 struct TrafficClient {
-    role: ClientRole,
+    role: TrafficClientRole,
     index: u32,
     clients: u32,
     keys: u32,
@@ -219,7 +222,7 @@ struct TrafficClient {
 
 impl TrafficClient {
     async fn run(mut self) {
-        let reader = self.role == ClientRole::Reader;
+        let reader = self.role == TrafficClientRole::Reader;
         let mut connection = Connection::new(self.index + if reader { self.clients } else { 0 });
         let mut next = Instant::now() + self.period * self.index / self.clients;
         for turn in 0.. {
@@ -230,8 +233,10 @@ impl TrafficClient {
             }
             if connection.ensure_connected(&*self.connector).await.is_ok() {
                 match self.role {
-                    ClientRole::Writer => self.put(&mut connection, turn).await,
-                    ClientRole::Reader => self.read(&mut connection, turn).await,
+                    TrafficClientRole::Writer => self.put(&mut connection, turn).await,
+                    TrafficClientRole::Reader => {
+                        self.read_key_and_record_result(&mut connection, turn).await
+                    }
                 }
             } else {
                 self.history.lock().read_and_connect_failures.push(self.clock.elapsed());
@@ -264,7 +269,7 @@ impl TrafficClient {
         self.history.lock().puts.push(RecordedPut { key, value, began, ended, acknowledged });
     }
 
-    async fn read(&self, connection: &mut Connection, operation_index: u32) {
+    async fn read_key_and_record_result(&self, connection: &mut Connection, operation_index: u32) {
         let key = (u64::from(operation_index) * 7 + u64::from(self.index)) % u64::from(self.keys);
         let key = self.key_name(key as u32);
         let began = self.clock.elapsed();
@@ -292,7 +297,8 @@ mod tests {
     fn the_shares_of_all_clients_make_up_the_rate() {
         let minute = Duration::from_secs(60);
         for rate in [0, 1, 3, 4, 7, 20] {
-            let shares = (0..4).filter_map(|index| operation_interval(rate, minute, 4, index));
+            let shares = (0..4)
+                .filter_map(|index| interval_between_client_operations(rate, minute, 4, index));
             let sum: f64 = shares.map(|period| 60.0 / period.as_secs_f64()).sum();
             assert!((sum - f64::from(rate)).abs() < 0.01, "{rate}: {sum}");
         }

@@ -21,7 +21,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ReceivedWrites {
+pub struct WritesReceivedByWatcher {
     /// The time from which the watcher must receive every write. It is reset whenever the watch starts from the current
     /// revision instead of resuming, for example after a compaction.
     pub since: Option<Duration>,
@@ -32,7 +32,7 @@ pub struct ReceivedWrites {
 /// A handle to a client that watches all keys. Dropping it stops the client.
 pub struct Watcher {
     _stop: watch::Sender<()>,
-    received: Arc<Mutex<ReceivedWrites>>,
+    received: Arc<Mutex<WritesReceivedByWatcher>>,
 }
 
 impl Watcher {
@@ -56,7 +56,7 @@ impl Watcher {
         Self { _stop: stop, received }
     }
 
-    pub fn received_writes(&self) -> MutexGuard<'_, ReceivedWrites> {
+    pub fn received_writes(&self) -> MutexGuard<'_, WritesReceivedByWatcher> {
         self.received.lock()
     }
 }
@@ -64,7 +64,7 @@ impl Watcher {
 struct WatchLoop {
     connector: Arc<dyn Connector>,
     clock: Clock,
-    received: Arc<Mutex<ReceivedWrites>>,
+    received: Arc<Mutex<WritesReceivedByWatcher>>,
 }
 
 impl WatchLoop {

@@ -7,21 +7,21 @@ use simulator::world::{CallCounter, ETCD_READ_METHODS};
 
 /// Call counts by kind, for example `PATCH` or `MemberAdd`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct CallCounts {
+pub struct ApiAndEtcdCallCounts {
     /// Requests to the API server, by verb.
     pub kubernetes: BTreeMap<String, u64>,
     /// Calls to etcd members, by method.
     pub etcd: BTreeMap<String, u64>,
 }
 
-impl From<&CallCounter> for CallCounts {
+impl From<&CallCounter> for ApiAndEtcdCallCounts {
     fn from(counter: &CallCounter) -> Self {
         let counted = counter.counts();
         Self { kubernetes: counted.kubernetes, etcd: counted.etcd }
     }
 }
 
-impl CallCounts {
+impl ApiAndEtcdCallCounts {
     #[must_use]
     pub fn total_write_count(&self) -> u64 {
         self.writes_by_kind().values().sum()
@@ -58,9 +58,9 @@ fn subtract_counts(
 mod tests {
     use super::*;
 
-    fn calls(kubernetes: &[(&str, u64)]) -> CallCounts {
+    fn calls(kubernetes: &[(&str, u64)]) -> ApiAndEtcdCallCounts {
         let kubernetes = kubernetes.iter().map(|(kind, count)| ((*kind).to_owned(), *count));
-        CallCounts { kubernetes: kubernetes.collect(), etcd: BTreeMap::new() }
+        ApiAndEtcdCallCounts { kubernetes: kubernetes.collect(), etcd: BTreeMap::new() }
     }
 
     #[test]

@@ -9,12 +9,14 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use simulator::{
     trace::Trace,
-    world::{CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall},
+    world::{
+        CallDestination, InjectedError, InterceptDecision, OutgoingCall, OutgoingCallInterceptor,
+    },
 };
 use tokio::{sync::watch, time::Instant};
 
 use super::{
-    CallCounts,
+    ApiAndEtcdCallCounts,
     neighbours::{detect_cross_tenant_write, is_in_other_tenant_namespace},
 };
 use crate::{
@@ -25,7 +27,7 @@ use crate::{
 
 /// Decides whether to disturb a call to the API server, and how. Returns `None` to leave the call alone. The `bool`
 /// argument is true for every second call, for faults that affect only half of the calls.
-type FaultRule = Box<dyn Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send>;
+type ApiCallFaultRule = Box<dyn Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send>;
 
 /// Intercepts the operator's calls to inject faults and record forbidden requests.
 pub struct OperatorInterceptor {
@@ -41,18 +43,18 @@ struct InterceptorState {
     kills: Vec<ScheduledOperatorKill>,
     /// The stale API server to which the operator's watches and paginated lists are redirected, if any.
     stale_server: Option<String>,
-    /// Counts the API server calls made while any [`FaultRule`] is installed, so that a rule can hit every second call.
+    /// Counts the API server calls made while any [`ApiCallFaultRule`] is installed, so that a rule can hit every second call.
     checked_calls: u64,
     forbidden_acts: Vec<ForbiddenBehavior>,
     write_rates: WriteRateTracker,
     situations: BTreeMap<String, u64>,
     /// Counts the operator's requests in the namespace of another tenant, which shares the operator.
-    neighbour_calls: CallCounts,
+    neighbour_calls: ApiAndEtcdCallCounts,
 }
 
 struct InstalledFaultRule {
     number: u64,
-    rule: FaultRule,
+    rule: ApiCallFaultRule,
     /// The trace in which to log calls that the fault rejects or leaves unanswered. No other log shows these calls.
     trace: Option<Trace>,
 }
@@ -79,13 +81,16 @@ impl OperatorInterceptor {
 
     /// Subtracts from `calls` the requests that the operator made in another tenant's namespace.
     #[must_use]
-    pub fn exclude_other_tenant_calls(&self, calls: &CallCounts) -> CallCounts {
+    pub fn without_calls_for_other_tenant(
+        &self,
+        calls: &ApiAndEtcdCallCounts,
+    ) -> ApiAndEtcdCallCounts {
         calls.increase_since(&self.state.lock().neighbour_calls)
     }
 
     /// Returns the fuzzing coverage counters by name: how often the operator got a stale read, was killed, and so on.
     #[must_use]
-    pub fn coverage_counts(&self) -> BTreeMap<String, u64> {
+    pub fn fuzz_coverage_counts(&self) -> BTreeMap<String, u64> {
         self.state.lock().situations.clone()
     }
 
@@ -122,19 +127,19 @@ impl OperatorInterceptor {
     }
 
     /// Redirects the operator's watches and paginated lists to the API server `server`. `None` ends the redirection.
-    pub fn redirect_cache_reads(&self, server: Option<String>) {
+    pub fn redirect_watches_and_paged_lists(&self, server: Option<String>) {
         self.state.lock().stale_server = server;
     }
 }
 
-impl Interceptor for OperatorInterceptor {
+impl OutgoingCallInterceptor for OperatorInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let mut state = self.state.lock();
         state.track_write_rate(call, self.began.elapsed());
         if is_in_other_tenant_namespace(call) {
             // A scheduled kill waits for a call that concerns the scenario's cluster.
             *state.neighbour_calls.kubernetes.entry(call.name.clone()).or_default() += 1;
-        } else if let Some(timing) = state.advance_kill_countdowns(call) {
+        } else if let Some(timing) = state.count_call_toward_operator_kills(call) {
             return match timing {
                 OperatorKillTiming::Before => InterceptDecision::DieBefore,
                 OperatorKillTiming::After => InterceptDecision::DieAfter,
@@ -153,12 +158,15 @@ impl Interceptor for OperatorInterceptor {
     /// they are quorum reads. Only clients that accept any `resourceVersion`, such as Go informers, get stale lists
     /// (see "Kubernetes API concepts" in the Kubernetes documentation).
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
-        if call.to != CallDestination::Kubernetes || call.writes || !is_cache_read(call) {
+        if call.to != CallDestination::Kubernetes
+            || call.writes
+            || !is_watch_or_paginated_list(call)
+        {
             return None;
         }
         let mut state = self.state.lock();
         let server = state.stale_server.clone()?;
-        state.increment_coverage_counter(STALE_READ_COVERAGE_KEY.to_owned());
+        state.increment_coverage_counter(STALE_READ_COUNTER_NAME.to_owned());
         Some(server)
     }
 
@@ -177,12 +185,12 @@ impl Interceptor for OperatorInterceptor {
 }
 
 /// The name of the coverage counter for operator reads that a stale API server answered.
-pub const STALE_READ_COVERAGE_KEY: &str = "the operator read what was true no more";
+pub const STALE_READ_COUNTER_NAME: &str = "the operator read what was true no more";
 
 /// Returns the key under which fuzzing reports count this kind of operator kill, for example "the operator died before
 /// a write".
 #[must_use]
-pub fn operator_kill_coverage_key(timing: OperatorKillTiming, call: OperatorCall) -> String {
+pub fn coverage_key_for_operator_kill(timing: OperatorKillTiming, call: OperatorCall) -> String {
     let timing = match timing {
         OperatorKillTiming::Before => "before",
         OperatorKillTiming::After => "after",
@@ -191,7 +199,7 @@ pub fn operator_kill_coverage_key(timing: OperatorKillTiming, call: OperatorCall
 }
 
 /// Whether a read fills a cache: a watch, or the paginated list that precedes it.
-fn is_cache_read(call: &OutgoingCall) -> bool {
+fn is_watch_or_paginated_list(call: &OutgoingCall) -> bool {
     call.watches || call.path.contains("limit=")
 }
 
@@ -208,13 +216,17 @@ impl InterceptorState {
             && !call.name.starts_with("POST ");
         if changes && !call.name.ends_with(" leases") {
             let object = call.path.split('?').next().unwrap_or_default();
-            self.forbidden_acts.extend(self.write_rates.record_write(object, call_time));
+            self.forbidden_acts
+                .extend(self.write_rates.record_write_and_detect_storm(object, call_time));
         }
     }
 
     /// Counts down each scheduled operator kill that waits for this kind of call. If a countdown reaches zero, returns
     /// whether to kill the operator before or after `call`.
-    fn advance_kill_countdowns(&mut self, call: &OutgoingCall) -> Option<OperatorKillTiming> {
+    fn count_call_toward_operator_kills(
+        &mut self,
+        call: &OutgoingCall,
+    ) -> Option<OperatorKillTiming> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {
             kill.left -= 1;
@@ -225,7 +237,7 @@ impl InterceptorState {
         self.kills.retain(|kill| kill.left > 0);
         let timing = due?;
         for (_, kind) in OperatorCall::ALL.iter().filter(|(_, kind)| is_call_of_kind(*kind, call)) {
-            self.increment_coverage_counter(operator_kill_coverage_key(timing, *kind));
+            self.increment_coverage_counter(coverage_key_for_operator_kill(timing, *kind));
         }
         due
     }
@@ -300,7 +312,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::invariants::no_write_storm::MAX_WRITES_PER_WINDOW;
+    use crate::invariants::no_write_storm::MAX_WRITES_TO_OBJECT_PER_WINDOW;
 
     fn call(to: CallDestination, name: &str) -> OutgoingCall {
         let writes = !name.starts_with("GET ") && name != "MemberList";
@@ -352,22 +364,25 @@ mod tests {
         let path = "/api/v1/namespaces/noisy-neighbours/pods/a".to_owned();
         assert_eq!(interceptor.rule(&OutgoingCall { path, ..own.clone() }), Pass);
         assert_eq!(interceptor.rule(&own), DieAfter);
-        let all = CallCounts { kubernetes: [(own.name, 2)].into(), ..CallCounts::default() };
-        assert_eq!(interceptor.exclude_other_tenant_calls(&all).total_write_count(), 1);
+        let all = ApiAndEtcdCallCounts {
+            kubernetes: [(own.name, 2)].into(),
+            ..ApiAndEtcdCallCounts::default()
+        };
+        assert_eq!(interceptor.without_calls_for_other_tenant(&all).total_write_count(), 1);
     }
 
     #[test]
     fn write_storm_is_forbidden() {
         let interceptor = OperatorInterceptor::default();
         let patch = call(Kubernetes, "PATCH pods");
-        (0..=MAX_WRITES_PER_WINDOW).for_each(|_| drop(interceptor.rule(&patch)));
+        (0..=MAX_WRITES_TO_OBJECT_PER_WINDOW).for_each(|_| drop(interceptor.rule(&patch)));
         assert_eq!(interceptor.forbidden_requests().len(), 1);
     }
 
     #[test]
     fn only_cache_reads_are_redirected() {
         let interceptor = OperatorInterceptor::default();
-        interceptor.redirect_cache_reads(Some("stale:6443".to_owned()));
+        interceptor.redirect_watches_and_paged_lists(Some("stale:6443".to_owned()));
         let read = |query: &str| OutgoingCall {
             path: format!("/api/v1/pods?{query}"),
             ..call(Kubernetes, "GET pods")

@@ -20,7 +20,7 @@ pub use active_fault::ActiveFault;
 use async_trait::async_trait;
 use etcd_client::Client;
 pub use interceptor::{
-    OperatorInterceptor, STALE_READ_COVERAGE_KEY, operator_kill_coverage_key, reject_call,
+    OperatorInterceptor, STALE_READ_COUNTER_NAME, coverage_key_for_operator_kill, reject_call,
 };
 use operator::tls::TlsClient;
 use simulator::{
@@ -29,11 +29,11 @@ use simulator::{
 };
 
 pub use self::{
-    calls::CallCounts,
+    calls::ApiAndEtcdCallCounts,
     neighbours::{NEIGHBOUR_NAME_PREFIX, NEIGHBOUR_NAMESPACE},
     pods::SimPods,
-    store_objects::{StoreObject, read_in_memory_files},
-    under_test::{ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest},
+    store_objects::{BackupStoreFile, read_all_files_in_memory_store},
+    under_test::{ExternalOperatorProcess, OPERATOR_RESTART_DELAY, OperatorUnderTest},
 };
 use crate::{Violation, adapter::Adapter, destructive_call::DestructiveCall};
 
@@ -92,7 +92,7 @@ pub trait World: Send + Sync {
     }
 
     /// Returns a handle to the operator under test if it is an external program, and `None` otherwise.
-    fn program(&self) -> Option<&dyn ExternalOperator> {
+    fn program(&self) -> Option<&dyn ExternalOperatorProcess> {
         None
     }
 
@@ -115,7 +115,7 @@ pub trait World: Send + Sync {
     }
 
     /// Returns the operator's calls to Kubernetes and etcd so far, or `None` if they are not counted.
-    fn calls(&self) -> Option<CallCounts>;
+    fn calls(&self) -> Option<ApiAndEtcdCallCounts>;
 
     /// Returns why the operator exited unexpectedly, or `None` if it is running or a fault stopped it.
     fn crashed(&self) -> Option<String>;
@@ -210,7 +210,7 @@ pub enum WorldOperationError {
 impl WorldOperationError {
     /// Returns the error for a failed etcd request.
     #[must_use]
-    pub fn etcd_request(cause: impl std::fmt::Display) -> Self {
+    pub fn etcd_request_failed(cause: impl std::fmt::Display) -> Self {
         Self::Etcd(format!("etcd request failed: {cause}"))
     }
 }

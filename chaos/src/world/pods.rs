@@ -12,7 +12,9 @@ use simulator::{
     world::{SimWorld, World as Kubernetes},
 };
 
-use super::{pod_volumes::pod_volume_names, store::StoreFaults, volume_snapshots::VolumeSnapshots};
+use super::{
+    pod_volumes::pod_volume_names, store::BackupStoreFaults, volume_snapshots::VolumeSnapshots,
+};
 use crate::targeting::FaultVictim;
 
 /// Backup pods reach the simulated S3 at `http://s3.test:9000`, with any credentials.
@@ -24,7 +26,7 @@ pub struct SimPods {
     pub runtime: SimRuntime,
     pub net: SimNet,
     /// The active faults of the backup store.
-    pub store: StoreFaults,
+    pub store: BackupStoreFaults,
     pub(super) world: Kubernetes,
     pub(super) s3: S3,
     snapshots: VolumeSnapshots,
@@ -33,8 +35,8 @@ pub struct SimPods {
 impl SimPods {
     #[must_use]
     pub fn new(sim: &SimWorld, net: SimNet) -> Self {
-        let store = StoreFaults::default();
-        sim.set_volume_wrapper(store.fault_injecting_wrapper());
+        let store = BackupStoreFaults::default();
+        sim.set_wrapper_for_agent_volumes(store.volume_wrapper_that_injects_faults());
         let s3 = S3::new(BACKUP_BUCKET_NAME, *sim.world.clock())
             .with_fault_source(Arc::new(store.clone()));
         let (runtime, world) = (sim.pods.clone(), sim.world.clone());
@@ -65,7 +67,7 @@ impl SimPods {
     }
 
     /// Returns the snapshots that the member's volumes can be rolled back to, as `(live disk, snapshot)` pairs.
-    pub(crate) fn disk_and_snapshot_pairs(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
+    pub(crate) fn live_disk_and_snapshot_pairs(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
         let mut pairs = Vec::new();
         for volume in pod_volume_names(&self.world, &member.pod) {
             let Some(disk) = self.runtime.persistent_volume_disk(&volume) else { continue };

@@ -20,18 +20,18 @@ use object_store::{
 };
 use operator::agent::STORE_MOUNT;
 use parking_lot::Mutex;
-use simulator::{s3, world::VolumeWrapper};
+use simulator::{s3, world::AgentVolumeWrapperFn};
 use tokio::time::sleep;
 
-const SLOW_TRANSFER_DELAY: Duration = Duration::from_secs(70);
+const SLOW_SNAPSHOT_TRANSFER_DELAY: Duration = Duration::from_secs(70);
 
-const SNAPSHOT_SUFFIXES: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
+const SNAPSHOT_FILE_SUFFIXES: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
 
-const SMALL_FILE_TRANSFER_SPEEDUP: u32 = 100;
+const SNAPSHOT_TO_OTHER_FILE_DELAY_RATIO: u32 = 100;
 
 /// The active faults of the backup store. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub struct StoreFaults {
+pub struct BackupStoreFaults {
     /// The store fails all reads and writes.
     pub away: Arc<AtomicBool>,
     /// Each snapshot transfer takes more than a minute.
@@ -40,27 +40,29 @@ pub struct StoreFaults {
     snapshot_time: Arc<Mutex<Duration>>,
 }
 
-impl StoreFaults {
-    pub(super) fn fault_injecting_wrapper(&self) -> Arc<VolumeWrapper> {
+impl BackupStoreFaults {
+    pub(super) fn volume_wrapper_that_injects_faults(&self) -> Arc<AgentVolumeWrapperFn> {
         let faults = self.clone();
         Arc::new(move |path: &str, store: Arc<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
             match path {
-                STORE_MOUNT => Arc::new(FaultyStore { store, faults: faults.clone() }),
+                STORE_MOUNT => {
+                    Arc::new(FaultInjectingObjectStore { store, faults: faults.clone() })
+                }
                 _ => store,
             }
         })
     }
 
-    pub fn set_snapshot_transfer_time(&self, time: Duration) {
+    pub fn set_snapshot_transfer_duration(&self, time: Duration) {
         *self.snapshot_time.lock() = time;
     }
 
-    fn transfer_time(&self, file: &str) -> Duration {
+    fn file_transfer_time(&self, file: &str) -> Duration {
         let usual = *self.snapshot_time.lock();
-        if !SNAPSHOT_SUFFIXES.iter().any(|ending| file.ends_with(ending)) {
-            usual / SMALL_FILE_TRANSFER_SPEEDUP
+        if !SNAPSHOT_FILE_SUFFIXES.iter().any(|ending| file.ends_with(ending)) {
+            usual / SNAPSHOT_TO_OTHER_FILE_DELAY_RATIO
         } else if self.slow.load(Relaxed) {
-            usual.max(SLOW_TRANSFER_DELAY)
+            usual.max(SLOW_SNAPSHOT_TRANSFER_DELAY)
         } else {
             usual
         }
@@ -76,7 +78,7 @@ impl StoreFaults {
 
     async fn simulate_transfer(&self, file: &Path) -> Result<()> {
         self.fail_if_store_is_down()?;
-        let time = self.transfer_time(file.as_ref());
+        let time = self.file_transfer_time(file.as_ref());
         if !time.is_zero() {
             sleep(time).await;
         }
@@ -84,10 +86,10 @@ impl StoreFaults {
     }
 }
 
-impl s3::S3FaultSource for StoreFaults {
+impl s3::S3FaultSource for BackupStoreFaults {
     fn delay(&self, method: &str, path: &str) -> Duration {
         let transfers = matches!(method, "GET" | "PUT") && !self.away.load(Relaxed);
-        if transfers { self.transfer_time(path) } else { Duration::ZERO }
+        if transfers { self.file_transfer_time(path) } else { Duration::ZERO }
     }
 
     fn trouble(&self) -> s3::S3Fault {
@@ -96,19 +98,19 @@ impl s3::S3FaultSource for StoreFaults {
 }
 
 #[derive(Debug)]
-struct FaultyStore {
+struct FaultInjectingObjectStore {
     store: Arc<dyn ObjectStore>,
-    faults: StoreFaults,
+    faults: BackupStoreFaults,
 }
 
-impl fmt::Display for FaultyStore {
+impl fmt::Display for FaultInjectingObjectStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.store.fmt(f)
     }
 }
 
 #[async_trait]
-impl ObjectStore for FaultyStore {
+impl ObjectStore for FaultInjectingObjectStore {
     async fn put_opts(
         &self,
         location: &Path,
@@ -173,8 +175,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn store_faults_apply_only_while_active() {
-        let faults = StoreFaults::default();
-        let store = faults.fault_injecting_wrapper()(STORE_MOUNT, Arc::new(InMemory::new()));
+        let faults = BackupStoreFaults::default();
+        let store =
+            faults.volume_wrapper_that_injects_faults()(STORE_MOUNT, Arc::new(InMemory::new()));
         let put = async |file: &str| {
             let (began, path) = (Instant::now(), Path::from(file));
             let done = store.put(&path, "a".into()).await;
@@ -182,7 +185,7 @@ mod tests {
         };
         assert_eq!(put("a.db").await.ok(), Some(Duration::ZERO));
         faults.slow.store(true, Relaxed);
-        assert_eq!(put("b.db").await.ok(), Some(SLOW_TRANSFER_DELAY));
+        assert_eq!(put("b.db").await.ok(), Some(SLOW_SNAPSHOT_TRANSFER_DELAY));
         assert_eq!(put("b.json").await.ok(), Some(Duration::ZERO));
         faults.away.store(true, Relaxed);
         assert!(put("c.json").await.is_err());
@@ -193,13 +196,13 @@ mod tests {
     #[test]
     fn the_bucket_has_the_same_speed_and_faults() {
         use s3::S3FaultSource;
-        let faults = StoreFaults::default();
-        faults.set_snapshot_transfer_time(Duration::from_secs(10));
+        let faults = BackupStoreFaults::default();
+        faults.set_snapshot_transfer_duration(Duration::from_secs(10));
         assert_eq!(faults.delay("PUT", "/backups/a.db.zst"), Duration::from_secs(10));
         assert_eq!(faults.delay("GET", "/backups/a.json"), Duration::from_millis(100));
         assert_eq!(faults.delay("HEAD", "/backups/a.db"), Duration::ZERO);
         faults.slow.store(true, Relaxed);
-        assert_eq!(faults.delay("GET", "/backups/a.db"), SLOW_TRANSFER_DELAY);
+        assert_eq!(faults.delay("GET", "/backups/a.db"), SLOW_SNAPSHOT_TRANSFER_DELAY);
         assert_eq!(faults.trouble(), s3::S3Fault::None);
         faults.away.store(true, Relaxed);
         assert_eq!(faults.trouble(), s3::S3Fault::Unavailable);

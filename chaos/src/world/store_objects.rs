@@ -14,26 +14,26 @@ use super::SimPods;
 
 /// A snapshot, manifest or log file in a backup store. Holds the content so that a removed file can be put back.
 #[derive(Clone)]
-pub struct StoreObject {
+pub struct BackupStoreFile {
     pub key: String,
     content: Bytes,
     modified: Timestamp,
-    store: StoreLocation,
+    store: BackupObjectLocation,
 }
 
 #[derive(Clone)]
-enum StoreLocation {
+enum BackupObjectLocation {
     /// A file on a simulated volume. Holds the volume's in-memory store, which never blocks, and the file's path.
     Volume(Arc<InMemory>, Path),
     Bucket(S3),
 }
 
-impl StoreObject {
+impl BackupStoreFile {
     /// Removes the object from its store, bypassing any active store fault.
     pub fn remove(&self) {
         match &self.store {
-            StoreLocation::Volume(files, path) => drop(files.delete(path).now_or_never()),
-            StoreLocation::Bucket(s3) => drop(s3.bucket().remove(&self.key)),
+            BackupObjectLocation::Volume(files, path) => drop(files.delete(path).now_or_never()),
+            BackupObjectLocation::Bucket(s3) => drop(s3.bucket().remove(&self.key)),
         }
     }
 
@@ -41,10 +41,10 @@ impl StoreObject {
     pub(crate) fn restore_if_absent(&self) {
         let content = self.content.clone();
         match &self.store {
-            StoreLocation::Volume(files, path) => {
+            BackupObjectLocation::Volume(files, path) => {
                 drop(files.put_opts(path, content.into(), PutMode::Create.into()).now_or_never());
             }
-            StoreLocation::Bucket(s3) => {
+            BackupObjectLocation::Bucket(s3) => {
                 s3.bucket().insert_if_absent(&self.key, content, self.modified)
             }
         }
@@ -53,11 +53,11 @@ impl StoreObject {
 
 impl SimPods {
     /// Returns every object in every backup store, oldest first.
-    pub fn store_objects(&self) -> Vec<StoreObject> {
+    pub fn list_backup_store_objects(&self) -> Vec<BackupStoreFile> {
         let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
             let modified = self.s3.bucket().last_modified(&key)?;
-            let store = StoreLocation::Bucket(self.s3.clone());
-            Some(StoreObject { key, content, modified, store })
+            let store = BackupObjectLocation::Bucket(self.s3.clone());
+            Some(BackupStoreFile { key, content, modified, store })
         });
         let volumes = self.world.with_api_server_state(|api| api.list(&PERSISTENT_VOLUMES, None));
         let disks = volumes
@@ -70,18 +70,18 @@ impl SimPods {
     }
 }
 
-fn backup_objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
-    let objects = read_in_memory_files(files).into_iter().map(|(file, content)| {
+fn backup_objects_on_volume(files: &Arc<InMemory>) -> Vec<BackupStoreFile> {
+    let objects = read_all_files_in_memory_store(files).into_iter().map(|(file, content)| {
         let key = file.location.to_string();
         let modified = Timestamp::from_microsecond(file.last_modified.timestamp_micros());
-        let store = StoreLocation::Volume(Arc::clone(files), file.location);
-        StoreObject { key, content, modified: modified.unwrap_or_default(), store }
+        let store = BackupObjectLocation::Volume(Arc::clone(files), file.location);
+        BackupStoreFile { key, content, modified: modified.unwrap_or_default(), store }
     });
     objects.collect()
 }
 
 /// Returns the metadata and content of every file in `files`. Not async, because an in-memory store never blocks.
-pub fn read_in_memory_files(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
+pub fn read_all_files_in_memory_store(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
     let read = files.list(None).and_then(async |file| {
         let content = files.get(&file.location).await?.bytes().await?;
         Ok((file, content))
@@ -122,7 +122,7 @@ mod tests {
             pods.start_s3().await.unwrap();
             assert_eq!(request(&pods, "PUT", "{}").await, "200");
             assert_eq!(pods.bucket_objects(), [("a.json".to_owned(), Bytes::from("{}"))]);
-            let object = pods.store_objects().remove(0);
+            let object = pods.list_backup_store_objects().remove(0);
             object.remove();
             assert_eq!(request(&pods, "GET", "").await, "404");
             object.restore_if_absent();

@@ -13,7 +13,7 @@ pub const OPERATOR_RESTART_DELAY: Duration = Duration::from_secs(1);
 pub trait OperatorUnderTest: Send + Sync {
     fn host(&self) -> HostId;
 
-    fn hosts(&self) -> Vec<HostId> {
+    fn replica_hosts(&self) -> Vec<HostId> {
         vec![self.host()]
     }
 
@@ -33,12 +33,12 @@ pub trait OperatorUnderTest: Send + Sync {
 
     fn pause(&self, paused: bool);
 
-    fn program(&self) -> Option<&dyn ExternalOperator> {
+    fn program(&self) -> Option<&dyn ExternalOperatorProcess> {
         None
     }
 }
 
-pub trait ExternalOperator {
+pub trait ExternalOperatorProcess {
     /// Returns the operator's most recent output lines, across restarts.
     fn last_lines(&self) -> Vec<String>;
 

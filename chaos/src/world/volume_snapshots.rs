@@ -18,7 +18,7 @@ const MAX_SNAPSHOTS_PER_VOLUME: usize = 8;
 ///
 /// A member rolled back to a snapshot in which it is the only voter would elect itself, and serve stale data before any
 /// operator could act. The minimum is three, because with two voters the member's disk may not list the second yet.
-const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
+const MIN_VOTERS_FOR_VOLUME_SNAPSHOT: usize = 3;
 
 /// The snapshots of each PersistentVolume, by volume name and oldest first. Clones share the same snapshots.
 #[derive(Clone, Default)]
@@ -41,7 +41,7 @@ impl VolumeSnapshots {
             let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
             let Some((_, member)) = runtime.member_status(text("uid")) else { continue };
             let voters = member.members.iter().filter(|(.., is_learner)| !is_learner);
-            if voters.count() < MIN_VOTERS_FOR_ROLLBACK {
+            if voters.count() < MIN_VOTERS_FOR_VOLUME_SNAPSHOT {
                 continue;
             }
             for volume in pod_volume_names(kubernetes, text("name")) {

@@ -3,7 +3,8 @@
 //! Each module below is re-exported by the module that it is named after. New code must not use these names.
 
 use crate::{
-    Database, DatabaseWriter, KeyHasher, Lease, ReadError, Revision, Row, RowCursor, WriteEvent,
+    Database, DatabaseWriter, KeyHasher, Lease, PutOrDeleteEvent, ReadError, Revision, Row,
+    RowCursor,
 };
 use bytes::Bytes;
 
@@ -13,14 +14,14 @@ pub mod root {
     #[deprecated]
     pub use crate::{
         AUTH_BUCKET as AUTH, AUTH_ENABLED_KEY as AUTH_ENABLED, CLUSTER_BUCKET as CLUSTER,
-        CLUSTER_VERSION_KEY as CLUSTER_VERSION, DEFAULT_PAGE_SIZE as PAGE,
-        DatabaseMetadata as Summary, DatabaseWriter as Writer,
+        CLUSTER_VERSION_KEY as CLUSTER_VERSION, ChangeToReplay as Later, DEFAULT_PAGE_SIZE as PAGE,
+        DatabaseMetadata as Summary, DatabaseRewriteError as RewriteFailed,
+        DatabaseRewriteOutcome as Written, DatabaseWriter as Writer,
         FINISHED_COMPACTION_KEY as FINISHED_COMPACTION, KEY_BUCKET as KEY, LEASE_BUCKET as LEASE,
-        META_BUCKET as META, ReadError as Unreadable, ReplayEntry as Later,
-        ReplaySource as AllLater, RewriteError as RewriteFailed, RewriteOptions as Edit,
-        RewriteOutcome as Written, RowCursor as Rows,
-        SCHEDULED_COMPACTION_KEY as SCHEDULED_COMPACTION, WriteEvent as Write, hash_kv as hash,
-        rewrite_with_replay as rewrite_with,
+        META_BUCKET as META, PutOrDeleteEvent as Write, ReadError as Unreadable,
+        ReplayStreamFactory as AllLater, RewriteOptions as Edit, RowCursor as Rows,
+        SCHEDULED_COMPACTION_KEY as SCHEDULED_COMPACTION, hash_kv as hash,
+        rewrite_and_replay_later_writes as rewrite_with,
     };
 }
 
@@ -69,7 +70,7 @@ impl Revision {
     }
 }
 
-impl WriteEvent {
+impl PutOrDeleteEvent {
     #[deprecated = "renamed to `to_row`"]
     pub fn row(&self, sub: i64) -> Row {
         self.to_row(sub)

@@ -64,13 +64,15 @@ async fn hash_kv_in_passes(
     max_keys: usize,
 ) -> Result<HashKvResult, ReadError> {
     let compacted = DatabaseMetadata::read(database).await?.compacted;
-    let mut kept = RetainedVersions::default();
+    let mut kept = RowsSurvivingCompaction::default();
     if compacted > 0 {
-        kept = RetainedVersions::find_in_database(database, compacted, i64::MAX, max_keys).await?;
+        kept = RowsSurvivingCompaction::find_in_database(database, compacted, i64::MAX, max_keys)
+            .await?;
         if kept.is_empty {
             // If no live key remains, etcd hashes every row that the compaction left.
-            kept = RetainedVersions::find_in_database(database, compacted, compacted, max_keys)
-                .await?;
+            kept =
+                RowsSurvivingCompaction::find_in_database(database, compacted, compacted, max_keys)
+                    .await?;
         }
     }
     let (mut hasher, mut revision) = (KeyHasher::default(), 1.max(compacted));
@@ -89,16 +91,16 @@ async fn hash_kv_in_passes(
 /// A bit set of the rows that survive compaction. A row at or below the compaction revision survives if it is its key's
 /// latest version.
 #[derive(Debug, Default)]
-struct RetainedVersions {
+struct RowsSurvivingCompaction {
     bits: Vec<u64>,
     is_empty: bool,
 }
 
 /// A placeholder row number for rows newer than the compaction revision. Compaction never removes such rows, so their
 /// real numbers need not be tracked.
-const ROW_NEWER_THAN_COMPACTION: u64 = u64::MAX;
+const DUMMY_ROW_NUMBER_AFTER_COMPACTION: u64 = u64::MAX;
 
-impl RetainedVersions {
+impl RowsSurvivingCompaction {
     fn contains(&self, row_number: u64) -> bool {
         let bits = self.bits.get((row_number / 64) as usize);
         bits.is_some_and(|bits| bits & (1 << (row_number % 64)) != 0)
@@ -135,14 +137,19 @@ impl RetainedVersions {
                 }
                 let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
-                    let this =
-                        if at.main > compact_revision { ROW_NEWER_THAN_COMPACTION } else { number };
+                    let this = if at.main > compact_revision {
+                        DUMMY_ROW_NUMBER_AFTER_COMPACTION
+                    } else {
+                        number
+                    };
                     let before =
                         if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
-                    if let Some(before) = before.filter(|it| *it != ROW_NEWER_THAN_COMPACTION) {
+                    if let Some(before) =
+                        before.filter(|it| *it != DUMMY_ROW_NUMBER_AFTER_COMPACTION)
+                    {
                         kept.set_row_retained(before, false);
                     }
-                    if !at.is_deletion && this != ROW_NEWER_THAN_COMPACTION {
+                    if !at.is_deletion && this != DUMMY_ROW_NUMBER_AFTER_COMPACTION {
                         kept.set_row_retained(this, true);
                     }
                 }

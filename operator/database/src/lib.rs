@@ -17,14 +17,14 @@ mod write;
 pub use crate::compat::root::*;
 pub use crate::schema::{
     AUTH_BUCKET, AUTH_ENABLED_KEY, CLUSTER_BUCKET, CLUSTER_VERSION_KEY, DatabaseMetadata,
-    FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue, LEASE_BUCKET, Lease, META_BUCKET, Revision,
-    SCHEDULED_COMPACTION_KEY, WriteEvent,
+    FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue, LEASE_BUCKET, Lease, META_BUCKET,
+    PutOrDeleteEvent, Revision, SCHEDULED_COMPACTION_KEY,
 };
 pub use hash::{HashKvResult, KeyHasher, hash_kv};
 pub use pages::{ReadError, Row};
 pub use read::{Bucket, Database, RowCursor};
 pub use rewrite::{
-    ReplayEntry, ReplaySource, RewriteError, RewriteOptions, RewriteOutcome, rewrite,
-    rewrite_with_replay,
+    ChangeToReplay, DatabaseRewriteError, DatabaseRewriteOutcome, ReplayStreamFactory,
+    RewriteOptions, rewrite, rewrite_and_replay_later_writes,
 };
 pub use write::{DEFAULT_PAGE_SIZE, DatabaseWriter};

@@ -86,7 +86,7 @@ impl Page {
     }
 
     /// Returns the key-value pair at `index` in this leaf page, and whether the value is a nested bbolt bucket.
-    pub(super) fn leaf_row(&self, index: usize) -> Result<(Row, bool), ReadError> {
+    pub(super) fn leaf_row_and_bucket_flag(&self, index: usize) -> Result<(Row, bool), ReadError> {
         let element = PAGE_HEADER_SIZE + index * PAGE_ELEMENT_SIZE;
         let field = |n: usize| u32_at(&self.bytes, element + 4 * n);
         let row = || {

@@ -69,7 +69,7 @@ impl Database {
     pub async fn buckets(&self) -> Result<Vec<Bucket>, ReadError> {
         let mut rows = self.cursor_from_root_page(self.read_page(self.root.page).await?);
         let mut found = Vec::new();
-        while let Some((row, is_bucket)) = rows.next_row_or_nested_bucket().await? {
+        while let Some((row, is_bucket)) = rows.next_row_with_bucket_flag().await? {
             let page = u64_at(&row.value, 0).filter(|_| is_bucket);
             let damaged = |what| ReadError::Page(self.root.page, what);
             let page = page.ok_or(damaged("has a non-bucket entry in the list of buckets"))?;
@@ -100,7 +100,7 @@ impl Database {
     }
 
     fn cursor_from_root_page(&self, page: Page) -> RowCursor<'_> {
-        let levels = vec![CursorLevel { page, next: 0, ahead: VecDeque::new() }];
+        let levels = vec![BTreeCursorLevel { page, next: 0, ahead: VecDeque::new() }];
         RowCursor { database: self, levels, last: None }
     }
 
@@ -142,12 +142,12 @@ impl Database {
 #[derive(Debug)]
 pub struct RowCursor<'a> {
     database: &'a Database,
-    levels: Vec<CursorLevel>,
+    levels: Vec<BTreeCursorLevel>,
     last: Option<Bytes>,
 }
 
 #[derive(Debug)]
-struct CursorLevel {
+struct BTreeCursorLevel {
     page: Page,
     /// Index of the next row or child pointer in `page`.
     next: usize,
@@ -158,7 +158,7 @@ struct CursorLevel {
 impl RowCursor<'_> {
     /// Returns the next row, or `None` at the end of the bucket.
     pub async fn next(&mut self) -> Result<Option<Row>, ReadError> {
-        match self.next_row_or_nested_bucket().await? {
+        match self.next_row_with_bucket_flag().await? {
             Some((_, true)) => {
                 let page = self.levels.last().map_or(0, |level| level.page.number);
                 Err(ReadError::Page(page, "has a nested bucket, which etcd never creates"))
@@ -167,14 +167,14 @@ impl RowCursor<'_> {
         }
     }
 
-    async fn next_row_or_nested_bucket(&mut self) -> Result<Option<(Row, bool)>, ReadError> {
+    async fn next_row_with_bucket_flag(&mut self) -> Result<Option<(Row, bool)>, ReadError> {
         loop {
             let depth = self.levels.len();
             let Some(level) = self.levels.last_mut() else { return Ok(None) };
             if level.next == level.page.count {
                 self.levels.pop();
             } else if level.page.is_leaf {
-                let (row, is_bucket) = level.page.leaf_row(level.next)?;
+                let (row, is_bucket) = level.page.leaf_row_and_bucket_flag(level.next)?;
                 level.next += 1;
                 if self.last.as_ref().is_some_and(|last| *last >= row.key) {
                     return Err(ReadError::Page(level.page.number, "has keys out of order"));
@@ -190,13 +190,13 @@ impl RowCursor<'_> {
                     };
                     return Err(ReadError::Page(level.page.number, what));
                 }
-                self.levels.push(CursorLevel { page, next: 0, ahead: VecDeque::new() });
+                self.levels.push(BTreeCursorLevel { page, next: 0, ahead: VecDeque::new() });
             }
         }
     }
 }
 
-impl CursorLevel {
+impl BTreeCursorLevel {
     async fn next_child_page(&mut self, database: &Database) -> Result<Page, ReadError> {
         if self.ahead.is_empty() {
             let batch = (READ_AHEAD_BYTES / u64::from(database.root.page_size)).max(1);

@@ -49,23 +49,23 @@ pub struct RewriteOptions {
 
 /// A change made after the snapshot, to be replayed onto it.
 #[derive(Clone, Debug, PartialEq)]
-pub enum ReplayEntry {
+pub enum ChangeToReplay {
     /// A row of etcd's `key` bucket, which records one put or deletion. Rows must arrive in revision order without
     /// gaps.
     Row(Row),
-    /// A lease that keys in later [`ReplayEntry::Row`] entries are attached to.
+    /// A lease that keys in later [`ChangeToReplay::Row`] entries are attached to.
     Lease(Lease),
 }
 
 /// A function that opens a stream of the writes to replay onto a snapshot. It is called once per pass over the data.
 /// The stream may include revisions that the snapshot already has; those are skipped.
-pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>>
+pub type ReplayStreamFactory<'a> = dyn Fn() -> BoxStream<'static, Result<ChangeToReplay, Box<dyn Error + Send + Sync>>>
     + Send
     + Sync
     + 'a;
 
 #[derive(Debug, thiserror::Error)]
-pub enum RewriteError {
+pub enum DatabaseRewriteError {
     /// The source database cannot be read.
     #[error(transparent)]
     Unreadable(#[from] ReadError),
@@ -90,7 +90,7 @@ pub enum RewriteError {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RewriteOutcome {
+pub struct DatabaseRewriteOutcome {
     /// The revision at which a cluster restored from the file starts.
     pub revision: i64,
 }
@@ -101,21 +101,26 @@ pub async fn rewrite(
     options: RewriteOptions,
     store: &Arc<dyn ObjectStore>,
     file: &Path,
-) -> Result<RewriteOutcome, RewriteError> {
-    rewrite_with_replay(source, None, options, store, file).await
+) -> Result<DatabaseRewriteOutcome, DatabaseRewriteError> {
+    rewrite_and_replay_later_writes(source, None, options, store, file).await
 }
 
 /// Like [`rewrite`], but also applies the writes made after the snapshot was taken, which `replay_source` supplies.
-pub async fn rewrite_with_replay<'a>(
+pub async fn rewrite_and_replay_later_writes<'a>(
     source: &'a Database,
-    replay_source: Option<&'a ReplaySource<'a>>,
+    replay_source: Option<&'a ReplayStreamFactory<'a>>,
     options: RewriteOptions,
     store: &Arc<dyn ObjectStore>,
     file: &Path,
-) -> Result<RewriteOutcome, RewriteError> {
+) -> Result<DatabaseRewriteOutcome, DatabaseRewriteError> {
     let compacted = DatabaseMetadata::read(source).await?.compacted;
-    let mut copy =
-        Rewriter { from: source, later: replay_source, edit: options, compacted, live: None };
+    let mut copy = DatabaseRewriter {
+        from: source,
+        later: replay_source,
+        edit: options,
+        compacted,
+        live: None,
+    };
     // Most versions in hours of replayed writes are superseded. Keeping them all could exceed the backend quota.
     let compact = options.begin_at.map(|_| i64::MAX).or(options.compact);
     if let Some(to) = compact.filter(|_| replay_source.is_some()) {
@@ -123,8 +128,10 @@ pub async fn rewrite_with_replay<'a>(
     }
     let (head, written) = copy.copy_buckets(None).await?;
     let writer = BufWriter::with_capacity(Arc::clone(store), file.clone(), OUTPUT_BUFFER_BYTES);
-    let mut output =
-        SnapshotOutput { writer: writer.with_max_concurrency(2), checksum: Sha256::new() };
+    let mut output = ChecksummedSnapshotWriter {
+        writer: writer.with_max_concurrency(2),
+        checksum: Sha256::new(),
+    };
     let copied = async {
         output.write_bytes(head).await?;
         copy.copy_buckets(Some(&mut output)).await?;
@@ -138,7 +145,7 @@ pub async fn rewrite_with_replay<'a>(
     }
     let closed = output.writer.shutdown().await;
     closed.map_err(|error| {
-        RewriteError::Write(object_store::Error::Generic {
+        DatabaseRewriteError::Write(object_store::Error::Generic {
             store: "folder",
             source: Box::new(error),
         })
@@ -146,15 +153,15 @@ pub async fn rewrite_with_replay<'a>(
     Ok(written)
 }
 
-struct SnapshotOutput {
+struct ChecksummedSnapshotWriter {
     writer: BufWriter,
     checksum: Sha256,
 }
 
-impl SnapshotOutput {
-    async fn write_bytes(&mut self, bytes: Bytes) -> Result<(), RewriteError> {
+impl ChecksummedSnapshotWriter {
+    async fn write_bytes(&mut self, bytes: Bytes) -> Result<(), DatabaseRewriteError> {
         self.checksum.update(&bytes);
-        self.writer.put(bytes).await.map_err(RewriteError::Write)
+        self.writer.put(bytes).await.map_err(DatabaseRewriteError::Write)
     }
 }
 
@@ -162,11 +169,11 @@ impl SnapshotOutput {
 /// layout.
 struct RowWriter<'a> {
     writer: DatabaseWriter,
-    output: Option<&'a mut SnapshotOutput>,
+    output: Option<&'a mut ChecksummedSnapshotWriter>,
 }
 
 impl RowWriter<'_> {
-    async fn write_row(&mut self, row: Row) -> Result<(), RewriteError> {
+    async fn write_row(&mut self, row: Row) -> Result<(), DatabaseRewriteError> {
         self.writer.put(row.key, row.value);
         if self.writer.buffered_len() < FLUSH_THRESHOLD_BYTES {
             return Ok(());
@@ -174,7 +181,7 @@ impl RowWriter<'_> {
         self.flush().await
     }
 
-    async fn flush(&mut self) -> Result<(), RewriteError> {
+    async fn flush(&mut self) -> Result<(), DatabaseRewriteError> {
         let ready = self.writer.take_pages();
         match &mut self.output {
             Some(output) => output.write_bytes(ready).await,
@@ -188,7 +195,7 @@ impl RowWriter<'_> {
         &mut self,
         mut rows: RowCursor<'_>,
         extra_rows: impl Iterator<Item = (Row, bool)>,
-    ) -> Result<(), RewriteError> {
+    ) -> Result<(), DatabaseRewriteError> {
         let mut extra_rows = extra_rows.peekable();
         while let Some(row) = rows.next().await? {
             while let Some((before, _)) = extra_rows.next_if(|(it, _)| it.key < row.key) {
@@ -204,9 +211,9 @@ impl RowWriter<'_> {
     }
 }
 
-struct Rewriter<'a> {
+struct DatabaseRewriter<'a> {
     from: &'a Database,
-    later: Option<&'a ReplaySource<'a>>,
+    later: Option<&'a ReplayStreamFactory<'a>>,
     edit: RewriteOptions,
     compacted: i64,
     /// The revision to compact at, and the key versions that survive the compaction. `None` keeps all versions.
@@ -226,11 +233,11 @@ fn key_digest(entry: &KeyAndLease) -> [u8; 16] {
     short
 }
 
-impl Rewriter<'_> {
+impl DatabaseRewriter<'_> {
     async fn find_versions_surviving_compaction(
         &self,
         compact_revision: i64,
-    ) -> Result<VersionsSurvivingCompaction, RewriteError> {
+    ) -> Result<VersionsSurvivingCompaction, DatabaseRewriteError> {
         let to = self.edit.to.unwrap_or(i64::MAX).min(compact_revision);
         let mut live = VersionsSurvivingCompaction::new();
         let mut visit = |row: &Row| {
@@ -256,9 +263,9 @@ impl Rewriter<'_> {
         }
         let mut all = self.later.map(|later| later());
         while let Some(all) = &mut all
-            && let Some(next) = all.try_next().await.map_err(RewriteError::Later)?
+            && let Some(next) = all.try_next().await.map_err(DatabaseRewriteError::Later)?
         {
-            if let ReplayEntry::Row(row) = next
+            if let ChangeToReplay::Row(row) = next
                 && Revision::from_bytes(&row.key)?.main > last
                 && visit(&row)? > to
             {
@@ -280,14 +287,14 @@ impl Rewriter<'_> {
     /// cluster restored from the copy starts.
     async fn copy_buckets(
         &self,
-        output: Option<&mut SnapshotOutput>,
-    ) -> Result<(Bytes, RewriteOutcome), RewriteError> {
+        output: Option<&mut ChecksummedSnapshotWriter>,
+    ) -> Result<(Bytes, DatabaseRewriteOutcome), DatabaseRewriteError> {
         let mut pages = RowWriter { writer: DatabaseWriter::new(self.from.page_size()), output };
-        let (revision, mut leases) = self.copy_keys(&mut pages).await?;
+        let (revision, mut leases) = self.copy_key_bucket(&mut pages).await?;
         pages.writer.end_bucket(KEY_BUCKET);
         let compacted = self.edit.begin_at.map(|_| Row {
             key: SCHEDULED_COMPACTION_KEY.into(),
-            value: revision_from_number(revision).to_bytes(),
+            value: revision_from_main_number(revision).to_bytes(),
         });
         for bucket in self.from.buckets().await? {
             let rows = self.from.rows(&bucket).await?;
@@ -313,14 +320,14 @@ impl Rewriter<'_> {
         if let Some(output) = pages.output {
             output.write_bytes(last).await?;
         }
-        Ok((head, RewriteOutcome { revision }))
+        Ok((head, DatabaseRewriteOutcome { revision }))
     }
 
     /// Copies the `key` bucket. Returns the last revision and the leases that the copied keys need.
-    async fn copy_keys(
+    async fn copy_key_bucket(
         &self,
         writer: &mut RowWriter<'_>,
-    ) -> Result<(i64, LeaseTtls), RewriteError> {
+    ) -> Result<(i64, LeaseTtls), DatabaseRewriteError> {
         let (mut last, mut leases) = (self.compacted.max(1), LeaseTtls::new());
         let mut rows = self.from.rows_in_bucket(KEY_BUCKET).await?;
         while let Some(row) = rows.next().await? {
@@ -343,13 +350,21 @@ impl Rewriter<'_> {
             last = self.replay_writes(later, last, writer, &mut leases).await?;
         }
         if let Some(wanted) = self.edit.to.filter(|to| *to < self.compacted || *to > last) {
-            let last = if self.later.is_some() { last } else { self.last_revision().await? };
-            return Err(RewriteError::NotThere { wanted, first: self.compacted.max(1), last });
+            let last = if self.later.is_some() {
+                last
+            } else {
+                self.last_revision_in_source_database().await?
+            };
+            return Err(DatabaseRewriteError::NotThere {
+                wanted,
+                first: self.compacted.max(1),
+                last,
+            });
         }
         if let Some(begin_at) = self.edit.begin_at {
             let fallback = last.saturating_add(FALLBACK_REVISION_BUMP);
             last = if begin_at > last { begin_at } else { fallback };
-            let (key, value) = (revision_from_number(last).to_bytes(), Bytes::new());
+            let (key, value) = (revision_from_main_number(last).to_bytes(), Bytes::new());
             writer.write_row(Row { key, value }).await?;
         }
         Ok((last, leases))
@@ -359,19 +374,19 @@ impl Rewriter<'_> {
     /// Adds their leases to `leases`, and returns the last revision reached.
     async fn replay_writes(
         &self,
-        replay_source: &ReplaySource<'_>,
+        replay_source: &ReplayStreamFactory<'_>,
         snapshot_revision: i64,
         writer: &mut RowWriter<'_>,
         leases: &mut LeaseTtls,
-    ) -> Result<i64, RewriteError> {
+    ) -> Result<i64, DatabaseRewriteError> {
         let (to, mut last) = (self.edit.to.unwrap_or(i64::MAX), snapshot_revision);
         let (mut all, mut granted) = (replay_source(), BTreeMap::new());
-        while let Some(next) = all.try_next().await.map_err(RewriteError::Later)? {
+        while let Some(next) = all.try_next().await.map_err(DatabaseRewriteError::Later)? {
             match next {
-                ReplayEntry::Lease(lease) => {
+                ChangeToReplay::Lease(lease) => {
                     granted.insert(lease.id, lease.granted);
                 }
-                ReplayEntry::Row(row) => {
+                ChangeToReplay::Row(row) => {
                     let at = Revision::from_bytes(&row.key)?.main;
                     if at > to {
                         break;
@@ -394,7 +409,7 @@ impl Rewriter<'_> {
         Ok(last)
     }
 
-    async fn last_revision(&self) -> Result<i64, ReadError> {
+    async fn last_revision_in_source_database(&self) -> Result<i64, ReadError> {
         let (mut rows, mut last) =
             (self.from.rows_in_bucket(KEY_BUCKET).await?, self.compacted.max(1));
         while let Some(row) = rows.next().await? {
@@ -411,9 +426,13 @@ type LeaseTtls = BTreeMap<u64, Option<i64>>;
 /// Adds lease `id` to the leases that the rewritten database must contain. Ignores 0, which means no lease.
 ///
 /// Fails if there are already [`MAX_TRACKED_LEASES`] leases. `target_revision` is used only for that error.
-fn track_lease(leases: &mut LeaseTtls, id: i64, target_revision: i64) -> Result<(), RewriteError> {
+fn track_lease(
+    leases: &mut LeaseTtls,
+    id: i64,
+    target_revision: i64,
+) -> Result<(), DatabaseRewriteError> {
     if leases.len() == MAX_TRACKED_LEASES {
-        return Err(RewriteError::Leases(target_revision));
+        return Err(DatabaseRewriteError::Leases(target_revision));
     }
     if id != 0 {
         leases.entry(id.cast_unsigned()).or_default();
@@ -421,6 +440,6 @@ fn track_lease(leases: &mut LeaseTtls, id: i64, target_revision: i64) -> Result<
     Ok(())
 }
 
-fn revision_from_number(main: i64) -> Revision {
+fn revision_from_main_number(main: i64) -> Revision {
     Revision { main, ..Revision::default() }
 }

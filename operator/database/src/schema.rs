@@ -101,13 +101,13 @@ pub struct KeyValue {
 
 /// A put or delete, as delivered by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WriteEvent {
+pub struct PutOrDeleteEvent {
     pub is_deletion: bool,
     /// The key and its new value.
     pub kv: KeyValue,
 }
 
-impl WriteEvent {
+impl PutOrDeleteEvent {
     /// Encodes this write as a row of etcd's `key` bucket. `sub` is the sub-revision: the write's index within its
     /// transaction.
     #[must_use]

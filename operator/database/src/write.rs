@@ -15,7 +15,7 @@ use crate::pages::{
 
 /// The page size in bytes for new files.
 pub const DEFAULT_PAGE_SIZE: u32 = 4096;
-const MIN_BRANCH_CHILDREN: usize = 2;
+const MIN_CHILDREN_PER_BRANCH_PAGE: usize = 2;
 
 /// Packs sorted rows into bbolt pages.
 #[derive(Debug)]
@@ -24,13 +24,13 @@ pub struct DatabaseWriter {
     /// Number of the next page to write.
     next: u64,
     /// The unfinished node at each tree level, from the leaves to the root.
-    levels: Vec<PendingNode>,
+    levels: Vec<PendingBTreeNode>,
     buckets: BTreeMap<Bytes, u64>,
     ready: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
-struct PendingNode {
+struct PendingBTreeNode {
     items: Vec<BTreeNodeEntry>,
     bytes: usize,
 }
@@ -114,7 +114,7 @@ impl DatabaseWriter {
 
     fn add_entry_at_level(&mut self, level: usize, item: BTreeNodeEntry) {
         if self.levels.len() == level {
-            self.levels.push(PendingNode::default());
+            self.levels.push(PendingBTreeNode::default());
         }
         let node = &self.levels[level];
         if !node.items.is_empty()
@@ -135,7 +135,7 @@ impl DatabaseWriter {
         }
         let node = &mut self.levels[level];
         // With long keys, three items may not fit in one page. The node then uses overflow pages.
-        if node.items.len() > MIN_BRANCH_CHILDREN
+        if node.items.len() > MIN_CHILDREN_PER_BRANCH_PAGE
             && let Some(last) = node.items.pop()
         {
             node.bytes -= last.encoded_len();
@@ -168,7 +168,7 @@ impl DatabaseWriter {
         self.write_node(&root.unwrap_or_default())
     }
 
-    fn write_node(&mut self, node: &PendingNode) -> u64 {
+    fn write_node(&mut self, node: &PendingBTreeNode) -> u64 {
         let first = node.items.first().map(|it| &it.what);
         let is_branch = matches!(first, Some(BTreeEntryValue::Page(_)));
         let mut content = Vec::with_capacity(node.bytes);

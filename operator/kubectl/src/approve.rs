@@ -13,7 +13,7 @@ use operator::{
 pub use crate::compat::approve::*;
 use crate::{
     PluginError, Session, fail_with_message,
-    restore::{DEFAULT_TIMEOUT, request::submit_and_wait},
+    restore::{DEFAULT_TIMEOUT, request::request_restore_and_await_acceptance},
 };
 
 /// The approval annotations whose actions cannot lose any etcd writes. `kubectl etcd approve` therefore sets them
@@ -133,7 +133,14 @@ pub async fn approve_with_confirmation(
     let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();
     let value = &offer.value.clone().unwrap_or_else(now);
     if offer.annotation == RESTORE_ANNOTATION {
-        submit_and_wait(session, &cluster, value, Some(DEFAULT_TIMEOUT), &mut progress).await?;
+        request_restore_and_await_acceptance(
+            session,
+            &cluster,
+            value,
+            Some(DEFAULT_TIMEOUT),
+            &mut progress,
+        )
+        .await?;
     } else {
         session.annotate(name, &offer.annotation, Some(value)).await?;
     }

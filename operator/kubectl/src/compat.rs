@@ -46,7 +46,7 @@ pub mod members {
 
 pub mod report {
     #[deprecated]
-    pub use crate::report::build_report as report;
+    pub use crate::report::build_diagnostic_report as report;
 }
 
 pub mod shell {

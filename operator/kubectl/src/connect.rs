@@ -21,7 +21,7 @@ use kube::{
 use operator::{
     Backend,
     error::error_chain_to_string,
-    k8s::spec_filter::with_spec_filter,
+    k8s::spec_filter::with_oversized_spec_filter,
     manager::{client, server_clock::ServerClock},
 };
 use tokio::time::timeout;
@@ -76,8 +76,11 @@ pub async fn connect(mut options: ConnectOptions) -> Result<Session, PluginError
         .with_layer(&client::server_clock_layer(&clock))
         .build();
     let members = PortForwarder::new(Api::namespaced(kube.clone(), &namespace));
-    let backend =
-        Backend { kube: with_spec_filter(&kube), etcd: Arc::new(members), clock: Arc::new(clock) };
+    let backend = Backend {
+        kube: with_oversized_spec_filter(&kube),
+        etcd: Arc::new(members),
+        clock: Arc::new(clock),
+    };
     Ok(Session { backend, domain: options.cluster_domain, namespace, context: options.context })
 }
 

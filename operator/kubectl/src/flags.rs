@@ -40,17 +40,17 @@ fn is_cluster_kind(kind: &str) -> bool {
 
 /// A time limit; `None` means no limit.
 #[derive(Clone, Copy)]
-pub(crate) struct Timeout(pub(crate) Option<Duration>);
+pub(crate) struct OptionalTimeout(pub(crate) Option<Duration>);
 
 #[derive(Debug, thiserror::Error)]
 #[error("expected seconds or a duration such as 30s, 2m or 1h; 0 means no limit")]
 struct InvalidTimeout;
 
 /// Parses a timeout as kubectl parses `--request-timeout`.
-fn parse_timeout(argument: &str) -> Result<Timeout, InvalidTimeout> {
+fn parse_timeout(argument: &str) -> Result<OptionalTimeout, InvalidTimeout> {
     let with_unit = || Duration::try_from(argument.parse::<SignedDuration>().ok()?).ok();
     let limit = argument.parse().ok().map(Duration::from_secs).or_else(with_unit);
-    Ok(Timeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
+    Ok(OptionalTimeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
 }
 
 /// Defines `--kube-as`, the Kubernetes impersonation flag of `shell`. That command uses `--as` for the etcd user.
@@ -92,7 +92,7 @@ pub(crate) struct ConnectFlags {
     pub(crate) impersonate_groups: Vec<String>,
     /// How long to wait for the API server to respond to one request, such as 30s; no limit by default.
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout)]
-    pub(crate) request_timeout: Option<Timeout>,
+    pub(crate) request_timeout: Option<OptionalTimeout>,
     /// DNS domain of the Kubernetes cluster.
     #[arg(long, global = true, env = "CLUSTER_DOMAIN", default_value = DEFAULT_DOMAIN, hide = true)]
     pub(crate) cluster_domain: String,
@@ -180,7 +180,7 @@ pub(crate) enum Command {
         yes: bool,
         /// How long to wait for the operator; 10m by default, 0 for no limit. A timeout does not cancel the restore.
         #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
-        timeout: Option<Timeout>,
+        timeout: Option<OptionalTimeout>,
     },
     /// Restart one member, or all of them one at a time.
     Restart {

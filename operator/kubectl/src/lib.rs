@@ -128,7 +128,8 @@ impl Session {
     ) -> Result<EtcdCluster, PluginError> {
         let patch = json!({"metadata": {"annotations": {annotation: value}}});
         let api = self.namespaced_api::<EtcdCluster>();
-        let written = api.patch(name, &plugin_patch_params(), &Patch::Merge(patch)).await;
+        let written =
+            api.patch(name, &patch_params_with_plugin_field_manager(), &Patch::Merge(patch)).await;
         written.map_err(map_kube_error(format!("annotate EtcdCluster {name}")))
     }
 
@@ -170,7 +171,10 @@ pub(crate) async fn annotate_if_unchanged(
         "resourceVersion": cluster.resource_version(),
         "annotations": {annotation: value},
     }});
-    match api.patch(&cluster.name_any(), &plugin_patch_params(), &Patch::Merge(patch)).await {
+    match api
+        .patch(&cluster.name_any(), &patch_params_with_plugin_field_manager(), &Patch::Merge(patch))
+        .await
+    {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
         Err(error) => Err(error),
@@ -179,6 +183,6 @@ pub(crate) async fn annotate_if_unchanged(
 
 /// Returns patch parameters that name the plugin as the field manager. That name must not start with `kubectl`, because
 /// the GitOps tool Flux removes every field that is owned by a manager with this prefix.
-pub(crate) fn plugin_patch_params() -> PatchParams {
+pub(crate) fn patch_params_with_plugin_field_manager() -> PatchParams {
     PatchParams { field_manager: Some("etcd-plugin".to_owned()), ..PatchParams::default() }
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::{
     PluginError, Session, annotate_if_unchanged, fail_with_message, map_kube_error,
-    plugin_patch_params,
+    patch_params_with_plugin_field_manager,
 };
 
 /// The maximum number of attempts to write the fence annotation. An attempt fails if it races with a status update.
@@ -53,14 +53,15 @@ pub async fn fence(
 ) -> Result<String, PluginError> {
     for _ in 0..MAX_FENCE_ATTEMPTS {
         let cluster = session.get_cluster(name).await?;
-        let (member, fenced) = updated_fence_annotation(&cluster, member, should_fence)?;
+        let (member, fenced) =
+            member_name_and_new_fence_annotation(&cluster, member, should_fence)?;
         let (api, value) =
             (session.namespaced_api(), Some(fenced.as_str()).filter(|it| !it.is_empty()));
         let written = annotate_if_unchanged(&api, &cluster, FENCED_ANNOTATION, value).await;
         if !written.map_err(map_kube_error(format!("annotate EtcdCluster {name}")))? {
             continue;
         }
-        let later = paused_message_suffix(&cluster);
+        let later = message_suffix_if_paused(&cluster);
         let unfence = session.format_plugin_command("unfence", &format!("{name} {member}"));
         return Ok(match should_fence {
             true => format!(
@@ -77,7 +78,7 @@ pub async fn fence(
 
 /// Computes the fence annotation with `member` added (if `should_fence`) or removed. Returns the member's full name and
 /// the new annotation value.
-fn updated_fence_annotation(
+fn member_name_and_new_fence_annotation(
     cluster: &EtcdCluster,
     member: &str,
     should_fence: bool,
@@ -103,7 +104,7 @@ fn updated_fence_annotation(
     Ok((member, fenced.join(",")))
 }
 
-fn paused_message_suffix(cluster: &EtcdCluster) -> &'static str {
+fn message_suffix_if_paused(cluster: &EtcdCluster) -> &'static str {
     if cluster.is_paused() {
         ". The cluster is paused, so nothing happens until you resume it"
     } else {
@@ -153,10 +154,10 @@ pub async fn restart(
     };
     let patch = Patch::Merge(json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}}));
     for pod in &asked {
-        let written = pods.patch(pod, &plugin_patch_params(), &patch).await;
+        let written = pods.patch(pod, &patch_params_with_plugin_field_manager(), &patch).await;
         written.map_err(map_kube_error(format!("annotate pod {pod}")))?;
     }
-    let later = paused_message_suffix(&cluster);
+    let later = message_suffix_if_paused(&cluster);
     Ok(match asked.as_slice() {
         [] => format!("EtcdCluster {name} has no pods to restart\n"),
         [one] => format!("member {one} will restart as soon as that is safe{later}\n"),

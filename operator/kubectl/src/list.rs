@@ -27,9 +27,9 @@ pub async fn list_as_table(session: &Session, all_namespaces: bool) -> Result<St
         };
         return Ok(format!("there is no EtcdCluster{place}\n"));
     }
-    let ready = count_ready_pods(session, all_namespaces).await;
+    let ready = count_ready_pods_by_cluster_uid(session, all_namespaces).await;
     let mut rows: Vec<_> =
-        found.iter().map(|it| cluster_health_and_table_row(it, ready.as_ref())).collect();
+        found.iter().map(|it| is_healthy_and_table_row(it, ready.as_ref())).collect();
     rows.sort();
     let rows: Vec<_> = rows.into_iter().map(|(_, cells)| cells).collect();
     Ok(format_table(["NAMESPACE", "NAME", "PHASE", "READY", "VERSION", "HEALTH", "MESSAGE"], &rows))
@@ -66,7 +66,7 @@ async fn list_clusters(
 }
 
 /// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.
-async fn count_ready_pods(
+async fn count_ready_pods_by_cluster_uid(
     session: &Session,
     all_namespaces: bool,
 ) -> Option<BTreeMap<String, u32>> {
@@ -85,7 +85,7 @@ async fn count_ready_pods(
 }
 
 /// Returns `(is_healthy, cells)` for the cluster's table row. The flag lets the caller sort unhealthy clusters first.
-fn cluster_health_and_table_row(
+fn is_healthy_and_table_row(
     cluster: &EtcdCluster,
     ready_pods_by_uid: Option<&BTreeMap<String, u32>>,
 ) -> (bool, [String; 7]) {

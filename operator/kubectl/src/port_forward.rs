@@ -143,7 +143,7 @@ impl Dial for PortForwarder {
         })
     }
 
-    fn page_over_tls(
+    fn http_get_over_tls(
         &self,
         host: &str,
         port: u16,

@@ -18,7 +18,7 @@ use crate::{PluginError, Session, status};
 ///
 /// # Errors
 /// Fails if the cluster cannot be read. Other read errors are included in the report.
-pub async fn build_report(session: &Session, name: &str) -> Result<String, PluginError> {
+pub async fn build_diagnostic_report(session: &Session, name: &str) -> Result<String, PluginError> {
     let cluster = session.get_cluster(name).await?;
     let server = session.backend.kube.apiserver_version().await;
     let server = server.map_or_else(|failure| failure.to_string(), |it| it.git_version);
@@ -31,8 +31,11 @@ pub async fn build_report(session: &Session, name: &str) -> Result<String, Plugi
     );
     write_heading(&mut text, "status");
     text += &status::cluster_status(session, name).await?;
-    let mut parts = objects::collect_objects(session, &cluster).await;
-    parts.extend(logs::collect_logs(session, &cluster.uid().unwrap_or_default(), name).await);
+    let mut parts = objects::collect_cluster_objects_as_yaml(session, &cluster).await;
+    parts.extend(
+        logs::collect_cluster_and_operator_logs(session, &cluster.uid().unwrap_or_default(), name)
+            .await,
+    );
     for (title, part) in parts {
         write_heading(&mut text, &title);
         text += &part;

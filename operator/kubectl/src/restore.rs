@@ -86,7 +86,14 @@ pub async fn restore_with_timeout(
         );
     }
     let value = format!("{id}/{backup}");
-    request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
+    request::request_restore_and_await_acceptance(
+        session,
+        &cluster,
+        &value,
+        timeout,
+        &mut progress,
+    )
+    .await?;
     let status = session.format_plugin_command("status", name);
     Ok(format!(
         "the operator accepted the restore of EtcdCluster {name}. Run {status} to follow the \

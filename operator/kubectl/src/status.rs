@@ -87,7 +87,7 @@ pub async fn cluster_status(session: &Session, name: &str) -> Result<String, Plu
     }
     text += &describe_members(session, &cluster).await;
     if !problems.is_empty() {
-        text += &format_warning_events(session, name).await;
+        text += &fetch_and_format_warning_events(session, name).await;
     }
     Ok(text)
 }
@@ -158,7 +158,7 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     let name = cluster.name_any();
     let explained = explain(&session.backend, &session.domain, &session.namespace, &name).await;
     let why = match &explained {
-        Ok(explanation) => first_error_if_all_members_fail(explanation).map(str::to_owned),
+        Ok(explanation) => first_error_if_all_queries_failed(explanation).map(str::to_owned),
         Err(failure) => Some(error_chain_to_string(failure)),
     };
     match (explained, why) {
@@ -173,19 +173,19 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
 
 /// Returns the query error of the first running member, but only if the queries to all running members failed. When
 /// they all fail, port forwarding is probably broken.
-fn first_error_if_all_members_fail(explanation: &Explanation) -> Option<&str> {
+fn first_error_if_all_queries_failed(explanation: &Explanation) -> Option<&str> {
     let mut running =
         explanation.members.iter().filter(|it| it.has_query_failed.is_some()).peekable();
     let first = running.peek()?.says.as_str();
     running.all(|it| it.has_query_failed == Some(true)).then_some(first)
 }
 
-async fn format_warning_events(session: &Session, name: &str) -> String {
+async fn fetch_and_format_warning_events(session: &Session, name: &str) -> String {
     let events = session.namespaced_api::<Event>();
     let warnings = ListParams::default().fields("type=Warning");
     let Ok(list) = events.list(&warnings).await else { return String::new() };
     let mut events = list.items;
-    events.retain(|it| is_cluster_object_name(involved_object_name(it), name));
+    events.retain(|it| names_cluster_or_its_pod_or_pvc(involved_object_name(it), name));
     events.sort_by_key(event_timestamp);
     let mut text = String::new();
     for event in events.iter().rev().take(MAX_WARNING_EVENTS) {
@@ -203,7 +203,7 @@ fn involved_object_name(event: &Event) -> &str {
 }
 
 /// Whether `object` is the name of the cluster, one of its pods or one of its PVCs.
-pub(crate) fn is_cluster_object_name(object: &str, cluster: &str) -> bool {
+pub(crate) fn names_cluster_or_its_pod_or_pvc(object: &str, cluster: &str) -> bool {
     let is_pod = |name: &str| {
         let rest = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
         rest.is_some_and(|rest| {
@@ -248,10 +248,10 @@ mod tests {
     fn objects_of_a_cluster_with_a_longer_name_are_excluded() {
         let pods = ["demo-0", "demo-12", "demo-0-seed", "demo-drill-0", "demo-follow"];
         for own in pods.into_iter().chain(["demo", "data-5f1c-demo-0"]) {
-            assert!(is_cluster_object_name(own, "demo"), "{own}");
+            assert!(names_cluster_or_its_pod_or_pvc(own, "demo"), "{own}");
         }
         for other in ["demo-other", "demo-other-0", "demo-2-0", "data-5f1c-demo-other-0"] {
-            assert!(!is_cluster_object_name(other, "demo"), "{other}");
+            assert!(!names_cluster_or_its_pod_or_pvc(other, "demo"), "{other}");
         }
     }
 }

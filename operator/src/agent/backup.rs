@@ -24,7 +24,7 @@ use super::{
         COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION, PLAIN_SNAPSHOT_MANIFEST_VERSION,
         PLAIN_SNAPSHOT_SUFFIX, backup_file_stem, snapshot_suffix, truncate_public_key,
     },
-    packing::{CompressingEncryptor, Recipients},
+    packing::{CompressingEncryptor, EncryptionRecipients},
     prune::prune_backups,
     restore_preflight, snapshot,
     snapshot::VerifiedSnapshot,
@@ -40,12 +40,15 @@ pub(super) async fn run_backup(
     job: &BackupJob,
     context: &AgentContext,
 ) -> Result<AgentOutcome, BackupError> {
-    let packer =
-        CompressingEncryptor::new(job.compress, Recipients::parse(&job.recipients)?.as_ref())?;
+    let packer = CompressingEncryptor::new(
+        job.compress,
+        EncryptionRecipients::parse(&job.recipients)?.as_ref(),
+    )?;
     let store =
-        open_store(&job.store, &job.cluster.store_directory(job.store.prefix()), context).await?;
+        open_store(&job.store, &job.cluster.directory_in_backup_store(job.store.prefix()), context)
+            .await?;
     let taken = take_and_upload_backup(job, context, &store, packer).await;
-    restore_preflight::check_restore_target(job, context, &store, taken).await
+    restore_preflight::check_planned_restore_is_possible(job, context, &store, taken).await
 }
 
 async fn take_and_upload_backup(
@@ -103,7 +106,7 @@ pub(super) async fn find_existing_backup(
     job: &BackupJob,
     cluster_revision: i64,
 ) -> Result<Option<StoredBackup>, BackupError> {
-    let any = super::ClusterPath { uid: None, ..job.cluster.clone() };
+    let any = super::ClusterPathInStore { uid: None, ..job.cluster.clone() };
     let clusters = match list_files_by_uid(store, &any, job.store.prefix()).await {
         // The request can only mean a new backup, so the listing is not needed.
         Err(CatalogError::NotListed(_)) if is_request_for_new_backup(job) => return Ok(None),
@@ -121,16 +124,17 @@ pub(super) async fn find_existing_backup(
                 return Ok(Some(this));
             }
         } else {
-            found.extend(backups.find(|it| backup_predates_cluster(job, &it.manifest)));
+            found.extend(backups.find(|it| is_backup_older_than_cluster(job, &it.manifest)));
         }
     }
-    let earlier = if is_used { BackupRequestIntent::Other } else { infer_request_intent(job) };
-    if earlier == BackupRequestIntent::Same && found.len() > 1 {
+    let earlier =
+        if is_used { BackupReuseIntent::Other } else { infer_new_or_existing_backup_intent(job) };
+    if earlier == BackupReuseIntent::Same && found.len() > 1 {
         return Err(BackupError::Several(found));
     }
     match (earlier, found.pop()) {
-        (BackupRequestIntent::Same, Some(this)) => Ok(Some(this)),
-        (BackupRequestIntent::Unclear, Some(this)) => Err(BackupError::Unclear(this.into())),
+        (BackupReuseIntent::Same, Some(this)) => Ok(Some(this)),
+        (BackupReuseIntent::Unclear, Some(this)) => Err(BackupError::Unclear(this.into())),
         _ if job.only_found => Err(BackupError::NotFound(job.cluster.to_string())),
         _ => Ok(None),
     }
@@ -156,12 +160,12 @@ fn is_backup_already_taken(
 ///
 /// A recreated cluster reuses only backups from before its creation, because a later backup may belong to an unrelated
 /// cluster that has the same name and shares the store.
-fn backup_predates_cluster(job: &BackupJob, stored: &BackupManifest) -> bool {
+fn is_backup_older_than_cluster(job: &BackupJob, stored: &BackupManifest) -> bool {
     stored.time < job.cluster_since.unwrap_or(job.time)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum BackupRequestIntent {
+enum BackupReuseIntent {
     /// The EtcdBackup refers to a backup stored before the cluster was recreated. The agent reuses that backup.
     Same,
     /// The user may want either a new backup, or the backup of the same name from before the cluster was recreated. If
@@ -190,18 +194,19 @@ const MIN_CLUSTER_AGE_TO_IGNORE_OLD_BACKUPS: SignedDuration = SignedDuration::fr
 /// proceed even if listing the backup store fails.
 fn is_request_for_new_backup(job: &BackupJob) -> bool {
     !job.only_found
-        && (job.keep.is_some() || infer_request_intent(job) == BackupRequestIntent::Other)
+        && (job.keep.is_some()
+            || infer_new_or_existing_backup_intent(job) == BackupReuseIntent::Other)
 }
 
-fn infer_request_intent(job: &BackupJob) -> BackupRequestIntent {
+fn infer_new_or_existing_backup_intent(job: &BackupJob) -> BackupReuseIntent {
     let since = job.cluster_since.unwrap_or(job.time);
     let age = job.time.duration_since(since);
     if job.only_found || age < MAX_CLUSTER_AGE_TO_REUSE_BACKUP {
-        BackupRequestIntent::Same
+        BackupReuseIntent::Same
     } else if age < MIN_CLUSTER_AGE_TO_IGNORE_OLD_BACKUPS {
-        BackupRequestIntent::Unclear
+        BackupReuseIntent::Unclear
     } else {
-        BackupRequestIntent::Other
+        BackupReuseIntent::Other
     }
 }
 
@@ -227,7 +232,7 @@ fn build_manifest(
     snapshot: VerifiedSnapshot,
 ) -> BackupManifest {
     let history = |recoveries| RevisionHistoryId { cluster: member.cluster_id, recoveries };
-    let folder = job.cluster.store_directory(job.store.prefix());
+    let folder = job.cluster.directory_in_backup_store(job.store.prefix());
     let stem = backup_file_stem(job.time, content.keys.revision, &job.name);
     let suffix = snapshot_suffix(job.compress, &job.recipients);
     let is_plain = suffix == PLAIN_SNAPSHOT_SUFFIX;
@@ -259,7 +264,7 @@ fn build_manifest(
 mod tests {
     use super::*;
     use crate::agent::{
-        ClusterPath,
+        ClusterPathInStore,
         fixtures::{TEST_HISTORY_ID, manifest_json, memory_store, parse_job, time_at_hour},
     };
 
@@ -298,9 +303,11 @@ mod tests {
     async fn lookup_outcome(age: SignedDuration, only_found: bool, has: &[(&str, u32)]) -> String {
         let store = memory_store();
         for (uid, hour) in has {
-            let cluster: ClusterPath = format!("shop/demo/{uid}").parse().expect("a name");
+            let cluster: ClusterPathInStore = format!("shop/demo/{uid}").parse().expect("a name");
             let stem = backup_file_stem(time_at_hour(*hour), 100, "b");
-            let path = cluster.store_directory("").join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
+            let path = cluster
+                .directory_in_backup_store("")
+                .join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
             let (cluster, path) = (cluster.to_string(), path.to_string());
             let manifest = BackupManifest { cluster, path, ..manifest_at_hour(*hour, false) };
             upload_manifest(&store, &manifest).await.expect("room");

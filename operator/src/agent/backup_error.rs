@@ -3,7 +3,7 @@
 use super::{
     StoreError,
     catalog::{CatalogError, StoredBackup, format_backup_list},
-    fetch_error::FetchError,
+    fetch_error::BackupFetchError,
     snapshot::SnapshotError,
 };
 use crate::{
@@ -69,14 +69,14 @@ pub enum BackupError {
     #[error(
         "the check before the requested restore found that the backup store cannot restore {0}"
     )]
-    NoWay(String, #[source] Box<FetchError>),
+    NoWay(String, #[source] Box<BackupFetchError>),
     /// The files needed for an in-place restore cannot be decrypted. The agent checks them when it takes the
     /// pre-restore backup, and reports this error even if that backup also failed.
     #[error(
         "the check before the requested restore found that the backup store cannot restore {0} \
          without the decryption key. The error was"
     )]
-    NoKey(String, #[source] Box<FetchError>),
+    NoKey(String, #[source] Box<BackupFetchError>),
     #[error("failed to compress or encrypt the snapshot")]
     Packing(#[from] std::io::Error),
     #[error("failed to store {0}")]
@@ -91,7 +91,7 @@ pub enum BackupError {
 }
 
 impl BackupError {
-    pub(super) fn wait_reason(&self) -> BackupWaitReason {
+    pub(super) fn to_backup_wait_reason(&self) -> BackupWaitReason {
         use BackupError::*;
         match self {
             Unreachable(..) | Behind(..) | Snapshot(..) | Unreadable(..) | Older { .. } => {
@@ -113,7 +113,7 @@ mod tests {
     /// An older CRD prunes `status.reason`, so the operator then has only the message.
     #[test]
     fn the_wait_reason_can_be_inferred_from_the_message() {
-        let cause = || Box::new(FetchError::Locked("data".to_owned()));
+        let cause = || Box::new(BackupFetchError::Locked("data".to_owned()));
         let store_error = object_store::Error::Generic { store: "test", source: "full".into() };
         for error in [
             BackupError::NoWay("revision 7".to_owned(), cause()),
@@ -125,7 +125,11 @@ mod tests {
             BackupError::NotFound("shop/demo".to_owned()),
         ] {
             let message = format!("attempt 1 failed: {}", error_chain_to_string(&error));
-            assert_eq!(infer_backup_wait_reason(&message), error.wait_reason(), "{message}");
+            assert_eq!(
+                infer_backup_wait_reason(&message),
+                error.to_backup_wait_reason(),
+                "{message}"
+            );
         }
     }
 }

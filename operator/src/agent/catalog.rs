@@ -11,7 +11,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 use tracing::warn;
 
 use super::{
-    BackupManifest, ClusterPath,
+    BackupManifest, ClusterPathInStore,
     log::{LogFileRange, LogFileRangeAndPath, RevisionHistoryId},
     manifest::{
         COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION, MANIFEST_SUFFIX, path_may_match_backup_name,
@@ -79,11 +79,11 @@ pub(super) fn format_backup_list(backups: &[StoredBackup]) -> String {
 /// Lists a cluster's backup and change log files. If `cluster` has no UID, includes every cluster with that name.
 pub(super) async fn list_cluster_files(
     store: &Arc<dyn ObjectStore>,
-    cluster: &ClusterPath,
+    cluster: &ClusterPathInStore,
     prefix: &str,
 ) -> Result<Vec<ObjectMeta>, CatalogError> {
     let mut found = Vec::new();
-    for folder in cluster.current_and_legacy_dirs(prefix) {
+    for folder in cluster.current_and_legacy_backup_dirs(prefix) {
         let depth = folder.parts().count() + if cluster.uid.is_some() { 1 } else { 2 };
         let files = store.list(Some(&folder)).try_collect::<Vec<_>>().await;
         let files = files.map_err(|error| match is_access_denied(&error) {
@@ -92,7 +92,12 @@ pub(super) async fn list_cluster_files(
         })?;
         let is_at_depth = |file: &ObjectMeta| {
             // Log files are two levels deeper, in `log/HISTORY/`.
-            let deeper = if LogFileRange::parse_path(&file.location).is_some() { 2 } else { 0 };
+            let deeper =
+                if LogFileRange::parse_history_and_range_from_path(&file.location).is_some() {
+                    2
+                } else {
+                    0
+                };
             file.location.parts().count() == depth + deeper
         };
         found.extend(files.into_iter().filter(is_at_depth));
@@ -123,7 +128,7 @@ pub(super) fn group_log_files_by_history<'a>(
 ) -> BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>> {
     let mut found: BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>> = BTreeMap::new();
     for file in files {
-        if let Some((history, span)) = LogFileRange::parse_path(file) {
+        if let Some((history, span)) = LogFileRange::parse_history_and_range_from_path(file) {
             found.entry(history).or_default().push((span, file.clone()));
         }
     }
@@ -134,14 +139,15 @@ pub(super) fn group_log_files_by_history<'a>(
 /// Lists the backup files of every past or present cluster with the name in `cluster`, grouped by cluster UID.
 pub(super) async fn list_files_by_uid(
     store: &Arc<dyn ObjectStore>,
-    cluster: &ClusterPath,
+    cluster: &ClusterPathInStore,
     prefix: &str,
 ) -> Result<BTreeMap<String, ClusterBackupFiles>, CatalogError> {
     let mut files: BTreeMap<String, Vec<Path>> = BTreeMap::new();
     for file in list_cluster_files(store, cluster, prefix).await? {
         let file = file.location;
-        let uid =
-            file.parts().nth_back(if LogFileRange::parse_path(&file).is_some() { 3 } else { 1 });
+        let uid = file.parts().nth_back(
+            if LogFileRange::parse_history_and_range_from_path(&file).is_some() { 3 } else { 1 },
+        );
         if let Some(uid) = uid.map(|it| it.as_ref().to_owned()) {
             files.entry(uid).or_default().push(file);
         }

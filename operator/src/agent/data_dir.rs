@@ -13,13 +13,13 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::{
-    AgentContext, AgentOutcome, BackupManifest, COPIED_DATA_DIR, CopyDataDirJob, FetchJob,
+    AgentContext, AgentOutcome, BackupManifest, COPIED_DATA_DIR_NAME, CopyDataDirJob, FetchJob,
     StoreError,
-    fetch_error::{FetchError, RawSnapshotError},
+    fetch_error::{BackupFetchError, RawSnapshotError},
     manifest::PLAIN_SNAPSHOT_MANIFEST_VERSION,
     packing::DecryptionKeys,
     raw_snapshot::{
-        DownloadedDatabaseInfo, candidate_store_paths, list_nearby_files,
+        DownloadedDatabaseInfo, candidate_store_paths, list_files_in_folder_or_ancestor,
         validate_and_rewrite_database,
     },
     snapshot,
@@ -35,13 +35,13 @@ use crate::{
 const ETCD_MEMBER_SUBDIR: &str = "member";
 
 /// The maximum wait for the sidecar etcd to serve. Replaying a WAL of several gigabytes is slow.
-const SIDECAR_STARTUP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const ETCD_SIDECAR_STARTUP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 pub(super) async fn copy_data_dir_to_staging(
     job: &CopyDataDirJob,
     context: &AgentContext,
-) -> Result<AgentOutcome, FetchError> {
+) -> Result<AgentOutcome, BackupFetchError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     let candidates = candidate_store_paths(&job.store, &job.folder);
     let store = open_store(&job.store, &candidates[0], context).await?;
@@ -49,7 +49,7 @@ pub(super) async fn copy_data_dir_to_staging(
     info!(%folder, files = files.len(), "copying the data directory");
     for file in &files {
         let below = file.location.prefix_match(&folder).into_iter().flatten();
-        let to: Path = [COPIED_DATA_DIR.into()].into_iter().chain(below).collect();
+        let to: Path = [COPIED_DATA_DIR_NAME.into()].into_iter().chain(below).collect();
         let keys = DecryptionKeys::default();
         copy_file(&store, &file.location, &keys, &staging, to.as_ref(), |_| Ok(())).await?;
     }
@@ -68,24 +68,24 @@ pub(super) async fn copy_data_dir_to_staging(
 async fn find_data_dir(
     store: &Arc<dyn ObjectStore>,
     candidates: &[Path],
-) -> Result<(Path, Vec<ObjectMeta>), FetchError> {
+) -> Result<(Path, Vec<ObjectMeta>), BackupFetchError> {
     for folder in candidates {
         let files = list_data_dir_files(store, folder).await?;
         if !files.is_empty() {
             return Ok((folder.clone(), files));
         }
     }
-    let nearby = list_nearby_files(store, &candidates[0]).await;
+    let nearby = list_files_in_folder_or_ancestor(store, &candidates[0]).await;
     Err(RawSnapshotError::NoDataDir { folder: candidates[0].to_string(), nearby }.into())
 }
 
 async fn list_data_dir_files(
     store: &Arc<dyn ObjectStore>,
     folder: &Path,
-) -> Result<Vec<ObjectMeta>, FetchError> {
+) -> Result<Vec<ObjectMeta>, BackupFetchError> {
     let folder = folder.clone().join(ETCD_MEMBER_SUBDIR);
     let files = store.list(Some(&folder)).try_collect::<Vec<_>>().await;
-    let mut files = files.map_err(|error| FetchError::Read(folder.to_string(), error))?;
+    let mut files = files.map_err(|error| BackupFetchError::Read(folder.to_string(), error))?;
     files.sort_by(|one, other| one.location.cmp(&other.location));
     Ok(files)
 }
@@ -93,15 +93,15 @@ async fn list_data_dir_files(
 /// Creates a snapshot of the etcd data directory `data_dir` in the store `staging`. A sidecar etcd starts on a copy of
 /// the directory, replays its WAL and serves the snapshot. This function downloads the snapshot and applies
 /// `rewrite_options` to it, such as the revision at which the restored cluster starts.
-pub(super) async fn snapshot_from_sidecar_etcd(
+pub(super) async fn stage_snapshot_from_sidecar_etcd(
     job: &FetchJob,
     data_dir: &str,
     rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<BackupManifest, FetchError> {
+) -> Result<BackupManifest, BackupFetchError> {
     let (name, port) = (data_dir.trim().to_owned(), job.served_at.unwrap_or_default());
-    let until = Instant::now() + SIDECAR_STARTUP_TIMEOUT;
+    let until = Instant::now() + ETCD_SIDECAR_STARTUP_TIMEOUT;
     let mut client = loop {
         let attempt = async {
             let client = context.etcd.dial("127.0.0.1", port).await;
@@ -111,16 +111,16 @@ pub(super) async fn snapshot_from_sidecar_etcd(
         };
         match attempt.await {
             Ok(client) => break client,
-            Err(EtcdCallError::WantsLogin) => return Err(FetchError::Locked(name)),
+            Err(EtcdCallError::WantsLogin) => return Err(BackupFetchError::Locked(name)),
             Err(failed) if Instant::now() >= until => {
-                return Err(FetchError::NotServed(name, Box::new(failed)));
+                return Err(BackupFetchError::NotServed(name, Box::new(failed)));
             }
             Err(_) => sleep(CONNECT_RETRY_DELAY).await,
         }
     };
     let read =
         snapshot::download_snapshot(&mut client, staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await;
-    let read = read.map_err(|failed| FetchError::NotRead(name.clone(), failed))?;
+    let read = read.map_err(|failed| BackupFetchError::NotRead(name.clone(), failed))?;
     let found = DownloadedDatabaseInfo {
         path: name.clone(),
         name,

@@ -12,14 +12,14 @@ use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use tracing::info;
 
 use super::{
-    AgentContext, AgentOutcome, BackupManifest, ClusterPath, FetchJob, SNAPSHOT_FILE, StoreError,
-    data_dir,
-    fetch_error::FetchError,
+    AgentContext, AgentOutcome, BackupManifest, ClusterPathInStore, FetchJob, SNAPSHOT_FILE,
+    StoreError, data_dir,
+    fetch_error::BackupFetchError,
     find::{BackupQuery, select_backup},
     packing::DecryptionKeys,
     protocol::{AgentSuccessMessage, RestoredRevisionAndTime},
     raw_snapshot,
-    selection::SelectedBackupAndLog,
+    selection::BackupAndLogToRestore,
     snapshot::{SnapshotError, VerifiedSnapshot},
     staging::{FETCHED_SNAPSHOT_FILE, download_log_files, download_to_staging, rewrite_snapshot},
     store::open_store,
@@ -29,22 +29,22 @@ use crate::{api::restore_target::RestoreTarget, database::RewriteOptions};
 pub(super) async fn fetch_and_prepare_restore(
     job: &FetchJob,
     context: &AgentContext,
-) -> Result<AgentSuccessMessage, FetchError> {
+) -> Result<AgentSuccessMessage, BackupFetchError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     if let Some(cluster) = &job.cluster {
         let (backup, reached) = fetch_cluster_backup(job, cluster, &staging, context).await?;
-        let done = check_quota_and_clear_data_dirs(job, backup, &staging, context).await?;
+        let done = check_db_fits_quota_then_clear_data_dirs(job, backup, &staging, context).await?;
         return Ok(AgentSuccessMessage { done, reached: Some(reached) });
     }
     let to = match job.to {
-        Some(RestoreTarget::Time(time)) => return Err(FetchError::NoTimes(time)),
+        Some(RestoreTarget::Time(time)) => return Err(BackupFetchError::NoTimes(time)),
         Some(RestoreTarget::Revision(to)) => Some(to),
         None => None,
     };
     let edit = RewriteOptions { to, begin_at: job.begin_at, compact: None };
     let backup = match &job.file {
         Some(folder) if job.served_at.is_some() => {
-            data_dir::snapshot_from_sidecar_etcd(job, folder, edit, &staging, context).await?
+            data_dir::stage_snapshot_from_sidecar_etcd(job, folder, edit, &staging, context).await?
         }
         file => {
             let file = file.as_deref().unwrap_or_default();
@@ -52,19 +52,19 @@ pub(super) async fn fetch_and_prepare_restore(
         }
     };
     let revision = to.unwrap_or(backup.revision);
-    let done = check_quota_and_clear_data_dirs(job, backup, &staging, context).await?;
+    let done = check_db_fits_quota_then_clear_data_dirs(job, backup, &staging, context).await?;
     let reached = RestoredRevisionAndTime { revision, time: None, skipped: Vec::new() };
     Ok(AgentSuccessMessage { done, reached: Some(reached) })
 }
 
 /// Checks that the snapshot fits the backend quota, then empties the new member's data directory. Call this only once
 /// the snapshot is complete in `staging`: until then, the old data on the volume may be the only usable copy.
-async fn check_quota_and_clear_data_dirs(
+async fn check_db_fits_quota_then_clear_data_dirs(
     job: &FetchJob,
     backup: BackupManifest,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<AgentOutcome, FetchError> {
+) -> Result<AgentOutcome, BackupFetchError> {
     let volume = (context.folder)(&job.volume).map_err(StoreError::Unusable)?;
     check_database_fits_quota(job, staging, &backup.name).await?;
     // The staging directory is on another disk, so only `etcdutl` needs the space. Had the download failed, the old
@@ -82,24 +82,25 @@ async fn check_quota_and_clear_data_dirs(
 /// cluster will start at that revision.
 async fn fetch_cluster_backup(
     job: &FetchJob,
-    cluster: &ClusterPath,
+    cluster: &ClusterPathInStore,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<(BackupManifest, RestoredRevisionAndTime), FetchError> {
+) -> Result<(BackupManifest, RestoredRevisionAndTime), BackupFetchError> {
     let store =
-        open_store(&job.store, &cluster.store_directory(job.store.prefix()), context).await?;
+        open_store(&job.store, &cluster.directory_in_backup_store(job.store.prefix()), context)
+            .await?;
     let FetchJob { from, by_name, to, .. } = job;
     let (prefix, reader, through_log) = (job.store.prefix(), Some(job.version), job.through_log);
     let keys = &DecryptionKeys::load(&job.identities, &*context.folder).await?;
     let query = BackupQuery { from, by_name: *by_name, to: *to, prefix, reader, through_log, keys };
     let found = select_backup(&store, &query, cluster).await?;
-    let reached = found.restored_state();
-    let SelectedBackupAndLog { stored, log, to, compact, .. } = found;
+    let reached = found.restored_revision_and_time();
+    let BackupAndLogToRestore { stored, log, to, compact, .. } = found;
     let (backup, edit) = (&stored.manifest, RewriteOptions { to, begin_at: job.begin_at, compact });
     let readable = job.version.check_can_restore(&backup.etcd_version);
-    readable.map_err(|why| FetchError::Version(backup.name.clone(), why))?;
+    readable.map_err(|why| BackupFetchError::Version(backup.name.clone(), why))?;
     if backup.authentication == Some(true) && !job.certificates {
-        return Err(FetchError::Authentication(backup.name.clone()));
+        return Err(BackupFetchError::Authentication(backup.name.clone()));
     }
     info!(name = backup.name, cluster = backup.cluster, time = %backup.time, to_revision = to,
         skipped_backups = %reached.skipped.join(","), "fetching the backup");
@@ -109,7 +110,7 @@ async fn fetch_cluster_backup(
             Ok(_) => SnapshotError::Damaged,
             Err(failed) => failed,
         };
-        Err(FetchError::Damaged(backup.name.clone(), failed))
+        Err(BackupFetchError::Damaged(backup.name.clone(), failed))
     };
     let is_changed = edit != RewriteOptions::default();
     let name = if is_changed { FETCHED_SNAPSHOT_FILE } else { SNAPSHOT_FILE };
@@ -129,19 +130,23 @@ async fn check_database_fits_quota(
     job: &FetchJob,
     staging: &Arc<dyn ObjectStore>,
     name: &str,
-) -> Result<(), FetchError> {
+) -> Result<(), BackupFetchError> {
     let Some(quota) = job.quota else { return Ok(()) };
     let written = staging.head(&Path::from(SNAPSHOT_FILE)).await;
-    let size = written.map_err(|error| FetchError::Write(SNAPSHOT_FILE.to_owned(), error))?.size;
+    let size =
+        written.map_err(|error| BackupFetchError::Write(SNAPSHOT_FILE.to_owned(), error))?.size;
     if size < quota {
         return Ok(());
     }
-    Err(FetchError::Quota { name: name.to_owned(), size, quota })
+    Err(BackupFetchError::Quota { name: name.to_owned(), size, quota })
 }
 
 /// Deletes all files in `data_dir`, because `etcdutl` restores only into an empty directory. To avoid data loss, the
 /// caller must make sure that no member has ever run in `data_dir`, or that its data is backed up.
-async fn clear_directory(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Result<(), FetchError> {
+async fn clear_directory(
+    volume: &Arc<dyn ObjectStore>,
+    data_dir: &str,
+) -> Result<(), BackupFetchError> {
     let folder = Path::from(data_dir);
     let cleared = async {
         let files: Vec<_> = volume.list(Some(&folder)).try_collect().await?;
@@ -150,5 +155,5 @@ async fn clear_directory(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Resul
         }
         Ok(())
     };
-    cleared.await.map_err(|error| FetchError::Write(data_dir.to_owned(), error))
+    cleared.await.map_err(|error| BackupFetchError::Write(data_dir.to_owned(), error))
 }

@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use object_store::path::Path;
 
 use super::{
-    BackupManifest, CERTIFICATES_REQUIRED_MESSAGE, StoreError,
+    BackupManifest, RESTORE_NEEDS_CLIENT_CERTS_MESSAGE, StoreError,
     catalog::{CatalogError, StoredBackup, format_backup_list},
-    log::LogReadError,
+    log::ChangeLogReadError,
     packing::{DecryptionKeyError, KeyFileError, UnpackError},
     snapshot::SnapshotError,
 };
@@ -17,7 +17,7 @@ use crate::{
         restore_target::RestoreTarget,
         version::{BackupVersionTooNewError, EtcdVersion},
     },
-    database::{self, RewriteError},
+    database::{self, DatabaseRewriteError},
     error::error_chain_to_string,
     etcd::EtcdCallError,
     restorable::RevisionGap,
@@ -25,7 +25,7 @@ use crate::{
 
 /// An error while fetching a backup for a restore.
 #[derive(Debug, thiserror::Error)]
-pub enum FetchError {
+pub enum BackupFetchError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.
@@ -76,7 +76,7 @@ pub enum FetchError {
     #[error(transparent)]
     Incomplete(#[from] LatestStateNotRestorableError),
     #[error("failed to read change log file {0}")]
-    Log(String, #[source] LogReadError),
+    Log(String, #[source] ChangeLogReadError),
     /// The backup was taken by a newer minor version of etcd than the one that would restore it.
     #[error("backup {} {}: set spec.version to {}", .0, .1, .1.made)]
     Version(String, BackupVersionTooNewError),
@@ -105,12 +105,12 @@ pub enum FetchError {
     },
     /// The backup was taken with etcd authentication enabled, so clients need certificates to log in to the restored
     /// cluster. But the cluster's spec does not require client certificates.
-    #[error("backup {} {CERTIFICATES_REQUIRED_MESSAGE}", .0)]
+    #[error("backup {} {RESTORE_NEEDS_CLIENT_CERTS_MESSAGE}", .0)]
     Authentication(String),
     #[error("backup {0} is corrupt")]
     Damaged(String, #[source] SnapshotError),
     #[error("{}", describe_rewrite_error(.0, .1))]
-    Rewrite(String, #[source] RewriteError),
+    Rewrite(String, #[source] DatabaseRewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
     #[error(
         "data directory {0} cannot be restored, because etcd did not start on a temporary copy of \
@@ -137,7 +137,7 @@ pub enum FetchError {
     Write(String, #[source] object_store::Error),
 }
 
-impl FetchError {
+impl BackupFetchError {
     pub(super) fn from_unpack_error(file: &Path, why: UnpackError) -> Self {
         match why {
             UnpackError::Store(error) => Self::Read(file.to_string(), error),
@@ -180,24 +180,24 @@ fn describe_unreadable_database(name: &str, why: &database::ReadError) -> String
 
 /// Describes why the backup `name` could not be prepared. Each text contains the text of `why`, so that
 /// [`error_chain_to_string`] appends only the causes of `why`.
-fn describe_rewrite_error(name: &str, why: &RewriteError) -> String {
+fn describe_rewrite_error(name: &str, why: &DatabaseRewriteError) -> String {
     match why {
-        RewriteError::Unreadable(why) => {
+        DatabaseRewriteError::Unreadable(why) => {
             describe_unreadable_database(&format!("backup {name}"), why)
         }
-        RewriteError::NotThere { .. } => format!(
+        DatabaseRewriteError::NotThere { .. } => format!(
             "backup {name} cannot be restored as requested, because {why}. Choose a revision in \
              that range"
         ),
-        RewriteError::Leases(_) => format!(
+        DatabaseRewriteError::Leases(_) => format!(
             "backup {name} cannot be restored, because {why}. Restore a backup or revision that \
              has fewer leases"
         ),
-        RewriteError::Later(_) => format!(
+        DatabaseRewriteError::Later(_) => format!(
             "the restore pod {why} named {name}. If a file of archived writes is damaged, restore \
              a revision from before the damage, which loses all later writes. The error was"
         ),
-        RewriteError::Write(_) => format!(
+        DatabaseRewriteError::Write(_) => format!(
             "the restore pod {why} of backup {name} to its emptyDir volume. Check the free disk \
              space on the pod's node. The error was"
         ),
@@ -235,7 +235,7 @@ pub struct NearestRestorableRevisions {
 }
 
 impl NearestRestorableRevisions {
-    pub(super) fn record_restorable_revision(&mut self, revision: i64, target: i64) {
+    pub(super) fn record_revision_if_nearer(&mut self, revision: i64, target: i64) {
         if revision <= target {
             self.before = self.before.max(Some(revision));
         } else {
@@ -299,7 +299,7 @@ impl fmt::Display for LatestStateNotRestorableError {
 pub enum RawSnapshotError {
     #[error(
         "file {file} was not found in the store{}. Check the path in spec.bootstrap.restore.file",
-        describe_nearby_files(.nearby)
+        describe_files_found_instead(.nearby)
     )]
     NotFound {
         file: String,
@@ -315,7 +315,7 @@ pub enum RawSnapshotError {
     #[error(
         "the volume has no etcd data directory at the path {folder}{}. Set \
          spec.bootstrap.restore.dataDir to the directory that contains `member` as a subdirectory",
-        describe_nearby_files(.nearby)
+        describe_files_found_instead(.nearby)
     )]
     NoDataDir {
         folder: String,
@@ -346,7 +346,7 @@ pub enum RawSnapshotError {
     },
 }
 
-fn describe_nearby_files(names: &[String]) -> String {
+fn describe_files_found_instead(names: &[String]) -> String {
     match names {
         [] => ". No other files were found nearby".to_owned(),
         names => format!(". Found instead: {}", names.join(", ")),
@@ -361,15 +361,15 @@ mod tests {
     fn the_cause_of_a_failed_rewrite_is_stated_once() {
         let store_error = || object_store::Error::Generic { store: "test", source: "full".into() };
         for why in [
-            RewriteError::Unreadable(database::ReadError::File(store_error())),
-            RewriteError::Unreadable(database::ReadError::Unknown),
-            RewriteError::NotThere { wanted: 1, first: 2, last: 3 },
-            RewriteError::Leases(1),
-            RewriteError::Later("a gap".into()),
-            RewriteError::Write(store_error()),
+            DatabaseRewriteError::Unreadable(database::ReadError::File(store_error())),
+            DatabaseRewriteError::Unreadable(database::ReadError::Unknown),
+            DatabaseRewriteError::NotThere { wanted: 1, first: 2, last: 3 },
+            DatabaseRewriteError::Leases(1),
+            DatabaseRewriteError::Later("a gap".into()),
+            DatabaseRewriteError::Write(store_error()),
         ] {
             let cause = why.to_string();
-            let error = FetchError::Rewrite("nightly".to_owned(), why);
+            let error = BackupFetchError::Rewrite("nightly".to_owned(), why);
             assert!(error.to_string().contains(&cause), "{error}");
             assert_eq!(error_chain_to_string(&error).matches(&cause).count(), 1, "{error}");
         }

@@ -10,18 +10,21 @@ use jiff::{SignedDuration, Timestamp};
 use object_store::{ObjectStore, path::Path};
 
 use super::{
-    ClusterPath, LATEST_BACKUP,
+    ClusterPathInStore, LATEST_BACKUP,
     catalog::{
         CatalogError, ClusterBackupFiles, MAX_LISTED_BACKUPS, StoredBackup, find_backups_by_name,
         list_files_by_uid, read_manifest, read_manifest_if_valid,
     },
-    fetch_error::{FetchError, NearestRestorableRevisions},
+    fetch_error::{BackupFetchError, NearestRestorableRevisions},
     latest,
-    log::{LogChain, LogEntry, LogFileRange, RevisionHistoryId, build_log_chain, read_entries},
+    log::{
+        BackupLogEntry, ContiguousLogFiles, LogFileRange, RevisionHistoryId, read_entries,
+        select_contiguous_log_files,
+    },
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     selection::{
-        LogFilesByHistory, SelectedBackupAndLog, history_id_of, log_files_for_backup,
-        select_backup_and_following_log_files,
+        BackupAndLogToRestore, ChangeLogFilesByHistoryId, log_files_for_backup,
+        revision_history_id_of, select_backup_and_following_log_files,
     },
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
@@ -30,7 +33,7 @@ use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 ///
 /// The log archiver writes a timestamp at least every five minutes. A longer gap means that the archiver was down and
 /// writes may be missing, so the restore is rejected.
-const MAX_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
+const MAX_CHANGE_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
 #[derive(Clone, Copy)]
 pub(super) struct BackupQuery<'a> {
@@ -59,12 +62,13 @@ impl BackupQuery<'_> {
 pub(super) async fn select_backup(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
-    cluster: &ClusterPath,
-) -> Result<SelectedBackupAndLog, FetchError> {
+    cluster: &ClusterPathInStore,
+) -> Result<BackupAndLogToRestore, BackupFetchError> {
     let clusters = list_files_by_uid(store, cluster, query.prefix).await?;
     let (mut found, mut nearest) = (Vec::new(), NearestRestorableRevisions::default());
     for of_uid in clusters.values() {
-        found.extend(find_matching_backup_and_log(store, query, of_uid, &mut nearest).await?);
+        found
+            .extend(find_matching_backup_and_change_log(store, query, of_uid, &mut nearest).await?);
     }
     match found.len() {
         0 => {
@@ -74,7 +78,7 @@ pub(super) async fn select_backup(
         1 => Ok(found.remove(0)),
         _ => {
             let found = found.into_iter().map(|it| it.stored).collect();
-            Err(FetchError::Several { cluster: cluster.to_string(), found })
+            Err(BackupFetchError::Several { cluster: cluster.to_string(), found })
         }
     }
 }
@@ -83,10 +87,10 @@ pub(super) async fn select_backup(
 async fn backup_not_found_error(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
-    cluster: &ClusterPath,
+    cluster: &ClusterPathInStore,
     mut files: Vec<Path>,
     nearest: NearestRestorableRevisions,
-) -> Result<FetchError, CatalogError> {
+) -> Result<BackupFetchError, CatalogError> {
     files.sort_by(|one, other| other.filename().cmp(&one.filename()));
     files.truncate(MAX_LISTED_BACKUPS);
     let mut others = Vec::new();
@@ -95,23 +99,26 @@ async fn backup_not_found_error(
     }
     let cluster = cluster.to_string();
     if let Some(to) = query.to.filter(|_| !others.is_empty()) {
-        return Ok(FetchError::NoMoment { to, cluster, nearest, others });
+        return Ok(BackupFetchError::NoMoment { to, cluster, nearest, others });
     }
     let others = others.into_iter().map(|it| it.manifest.name).collect();
-    Ok(FetchError::NotFound { name: query.from.to_owned(), cluster, others })
+    Ok(BackupFetchError::NotFound { name: query.from.to_owned(), cluster, others })
 }
 
 /// Searches one cluster's `files` for a backup and change log files that match `query`. Records the restorable
 /// revisions closest to the target in `nearest`, for the error message if nothing matches.
-async fn find_matching_backup_and_log(
+async fn find_matching_backup_and_change_log(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
     files: &ClusterBackupFiles,
     nearest: &mut NearestRestorableRevisions,
-) -> Result<Vec<SelectedBackupAndLog>, FetchError> {
+) -> Result<Vec<BackupAndLogToRestore>, BackupFetchError> {
     let is_named = query.from != LATEST_BACKUP || query.by_name;
     if !is_named && query.to.is_none() && !query.through_log {
-        return Ok(latest::find_latest_state(store, files).await?.into_iter().collect());
+        return Ok(latest::find_backup_and_log_for_latest_state(store, files)
+            .await?
+            .into_iter()
+            .collect());
     }
     let mut backups = Vec::new();
     if is_named {
@@ -124,17 +131,19 @@ async fn find_matching_backup_and_log(
     let (to, time) = match query.to {
         Some(RestoreTarget::Revision(to)) => (to, None),
         Some(RestoreTarget::Time(time)) => {
-            let known =
-                revision_at_time(store, query.keys, &backups, &files.log, time, nearest).await?;
+            let known = find_history_and_revision_at_time(
+                store, query.keys, &backups, &files.log, time, nearest,
+            )
+            .await?;
             let Some((history, to, logged)) = known else { return Ok(Vec::new()) };
-            backups.retain(|it| history_id_of(it) == Some(history));
+            backups.retain(|it| revision_history_id_of(it) == Some(history));
             (to, Some(logged))
         }
         None => {
             let Some(backup) = backups.into_iter().next() else { return Ok(Vec::new()) };
             if query.through_log
                 && let Some(found) =
-                    select_previous_backup_and_log(store, query, &backup, files).await?
+                    select_earlier_backup_and_change_log(store, query, &backup, files).await?
             {
                 return Ok(vec![found]);
             }
@@ -153,7 +162,7 @@ async fn find_matching_backup_and_log(
             let better = found.stored.manifest.revision + 1..=to;
             let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
             let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
-            SelectedBackupAndLog { time: time.or(found.time), skipped, ..found }
+            BackupAndLogToRestore { time: time.or(found.time), skipped, ..found }
         });
     Ok(found.collect())
 }
@@ -161,35 +170,37 @@ async fn find_matching_backup_and_log(
 /// Selects an earlier backup and the change log files that roll it forward to `backup`. Used to test the change log.
 ///
 /// Returns `None` if the log has a gap, or if `query`'s etcd version and keys cannot read the earlier backup.
-async fn select_previous_backup_and_log(
+async fn select_earlier_backup_and_change_log(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
     backup: &StoredBackup,
     files: &ClusterBackupFiles,
-) -> Result<Option<SelectedBackupAndLog>, FetchError> {
-    let (of, history) = (&backup.manifest, history_id_of(backup));
+) -> Result<Option<BackupAndLogToRestore>, BackupFetchError> {
+    let (of, history) = (&backup.manifest, revision_history_id_of(backup));
     for file in &files.manifests {
         let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
         let it = &stored.manifest;
-        let is_before =
-            it.revision < of.revision && history.is_some() && history_id_of(&stored) == history;
+        let is_before = it.revision < of.revision
+            && history.is_some()
+            && revision_history_id_of(&stored) == history;
         let has_same_authentication = it.authentication == of.authentication;
         if !is_before || !query.is_etcd_version_compatible(&stored) || !has_same_authentication {
             continue;
         }
         let log = log_files_for_backup(&stored, &files.log);
-        let LogChain { files, last } = build_log_chain(log, it.revision, of.revision);
+        let ContiguousLogFiles { files, last } =
+            select_contiguous_log_files(log, it.revision, of.revision);
         if last != of.revision {
             return Ok(None);
         }
-        let mut found = SelectedBackupAndLog::with_log_files(stored, files, last);
+        let mut found = BackupAndLogToRestore::with_log_files(stored, files, last);
         found.compact = Some(of.compact_revision);
         // If the earlier backup's key was retired, test this backup on its own instead of failing.
         let is_of_other_keys = found.stored.manifest.recipients != of.recipients;
         let is_locked = is_of_other_keys
             && matches!(
                 found.check_keys_can_decrypt(store, query.keys).await,
-                Err(FetchError::Encrypted(..))
+                Err(BackupFetchError::Encrypted(..))
             );
         return Ok((!is_locked).then_some(found));
     }
@@ -202,20 +213,23 @@ async fn select_previous_backup_and_log(
 ///    ended.
 fn select_backup_for_revision(
     mut backups: Vec<StoredBackup>,
-    log: &LogFilesByHistory,
+    log: &ChangeLogFilesByHistoryId,
     to: i64,
     nearest: &mut NearestRestorableRevisions,
-) -> Vec<SelectedBackupAndLog> {
+) -> Vec<BackupAndLogToRestore> {
     drop_superseded_backups(&mut backups, to);
     backups.sort_by_key(|it| it.manifest.revision);
-    let mut found: BTreeMap<Option<RevisionHistoryId>, SelectedBackupAndLog> = BTreeMap::new();
+    let mut found: BTreeMap<Option<RevisionHistoryId>, BackupAndLogToRestore> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
-        let LogChain { files, last } =
-            build_log_chain(log_files_for_backup(backup, log), backup.manifest.revision, to);
-        nearest.record_restorable_revision(last, to);
-        let history = history_id_of(backup);
+        let ContiguousLogFiles { files, last } = select_contiguous_log_files(
+            log_files_for_backup(backup, log),
+            backup.manifest.revision,
+            to,
+        );
+        nearest.record_revision_if_nearer(last, to);
+        let history = revision_history_id_of(backup);
         if last == to && !found.contains_key(&history) {
-            found.insert(history, SelectedBackupAndLog::with_log_files(backup.clone(), files, to));
+            found.insert(history, BackupAndLogToRestore::with_log_files(backup.clone(), files, to));
         }
     }
     if found.len() > 1 {
@@ -230,9 +244,9 @@ fn select_backup_for_revision(
         let first = backup.manifest.compact_revision.max(1);
         if backup.manifest.revision >= to && first <= to {
             // Roll back the first backup after the target.
-            return vec![SelectedBackupAndLog { to: Some(to), time: None, ..backup.into() }];
+            return vec![BackupAndLogToRestore { to: Some(to), time: None, ..backup.into() }];
         }
-        nearest.record_restorable_revision(first, to);
+        nearest.record_revision_if_nearer(first, to);
     }
     Vec::new()
 }
@@ -242,27 +256,28 @@ fn select_backup_for_revision(
 fn drop_superseded_backups(backups: &mut Vec<StoredBackup>, to: i64) {
     let has_target =
         |it: &&StoredBackup| (it.manifest.compact_revision..=it.manifest.revision).contains(&to);
-    let histories: Vec<_> = backups.iter().filter(has_target).filter_map(history_id_of).collect();
+    let histories: Vec<_> =
+        backups.iter().filter(has_target).filter_map(revision_history_id_of).collect();
     let is_superseded = |own: RevisionHistoryId| {
         histories.iter().any(|it| it.cluster == own.cluster && it.recoveries > own.recoveries)
     };
-    backups.retain(|it| !history_id_of(it).is_some_and(is_superseded));
+    backups.retain(|it| !revision_history_id_of(it).is_some_and(is_superseded));
 }
 
 /// Looks up in the change log which revision the cluster had at `time`.
 ///
 /// Returns `(history, revision, timestamp)` for the log's last timestamp at or before `time`. Returns `None` if the log
 /// does not cover `time`.
-async fn revision_at_time(
+async fn find_history_and_revision_at_time(
     store: &Arc<dyn ObjectStore>,
     keys: &DecryptionKeys,
     backups: &[StoredBackup],
-    log: &LogFilesByHistory,
+    log: &ChangeLogFilesByHistoryId,
     time: Timestamp,
     nearest: &mut NearestRestorableRevisions,
-) -> Result<Option<(RevisionHistoryId, i64, Timestamp)>, FetchError> {
+) -> Result<Option<(RevisionHistoryId, i64, Timestamp)>, BackupFetchError> {
     let started = |history: &RevisionHistoryId| {
-        let own = backups.iter().filter(|it| history_id_of(it) == Some(*history));
+        let own = backups.iter().filter(|it| revision_history_id_of(it) == Some(*history));
         own.map(|it| it.manifest.time).min()
     };
     let histories =
@@ -277,7 +292,7 @@ async fn revision_at_time(
     let mut end = None;
     // File names have whole seconds, so the previous file may end slightly later than its name says.
     for (span, file) in &files[next.saturating_sub(2)..files.len().min(next + 1)] {
-        let Some(known) = last_timestamp_before(store, keys, span, file, time).await? else {
+        let Some(known) = last_time_and_revision_until(store, keys, span, file, time).await? else {
             let before = found.map(|(_, revision)| revision);
             let is_behind_gap = end.is_some_and(|end| before == Some(end) && span.first > end + 1);
             if is_behind_gap || found.is_none() {
@@ -290,7 +305,7 @@ async fn revision_at_time(
         end = Some(span.last);
     }
     let Some((logged, revision)) = found else { return Ok(None) };
-    if time.duration_since(logged) > MAX_LOG_TIMESTAMP_GAP {
+    if time.duration_since(logged) > MAX_CHANGE_LOG_TIMESTAMP_GAP {
         (nearest.before, nearest.after) = (Some(revision), Some(revision + 1));
         return Ok(None);
     }
@@ -299,23 +314,23 @@ async fn revision_at_time(
 
 /// Finds the last timestamp in the change log `file` that is at or before `time`. Returns that timestamp and the
 /// revision that the log had reached by then.
-async fn last_timestamp_before(
+async fn last_time_and_revision_until(
     store: &Arc<dyn ObjectStore>,
     keys: &DecryptionKeys,
     file_range: &LogFileRange,
     file: &Path,
     time: Timestamp,
-) -> Result<Option<(Timestamp, i64)>, FetchError> {
-    let unreadable = |why| FetchError::Log(file.to_string(), why);
+) -> Result<Option<(Timestamp, i64)>, BackupFetchError> {
+    let unreadable = |why| BackupFetchError::Log(file.to_string(), why);
     let opened = decrypt_stream(stream_raw_file(store, file), keys).await;
-    let opened = opened.map_err(|why| FetchError::from_unpack_error(file, why))?;
+    let opened = opened.map_err(|why| BackupFetchError::from_unpack_error(file, why))?;
     let (mut lines, mut last, mut known) = (read_entries(opened), file_range.first - 1, None);
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
         match line {
-            LogEntry::Write(write) => last = write.kv.mod_revision,
-            LogEntry::Time(logged) if logged <= time => known = Some((logged, last)),
-            LogEntry::Time(_) => break,
-            LogEntry::Lease { .. } => {}
+            BackupLogEntry::Write(write) => last = write.kv.mod_revision,
+            BackupLogEntry::Time(logged) if logged <= time => known = Some((logged, last)),
+            BackupLogEntry::Time(_) => break,
+            BackupLogEntry::Lease { .. } => {}
         }
     }
     Ok(known)

@@ -63,7 +63,7 @@ where
     let mut builder = Client::builder(TokioExecutor::new());
     let client = builder.pool_timer(TokioTimer::new()).build::<_, HttpRequestBody>(connector);
     let (has_answered, unknown_since) = (AtomicBool::new(false), OnceLock::new());
-    HttpClient::new(TimeoutClient { client, proxies, has_answered, unknown_since })
+    HttpClient::new(HttpClientWithTimeouts { client, proxies, has_answered, unknown_since })
 }
 
 /// Builds the production HTTP client for backup stores. Proxy settings come from the environment `variables`. For
@@ -80,7 +80,7 @@ pub fn production_http_client(
         Some(Err(error)) => return Err(HttpClientError::Unreadable(error)),
         None => Vec::new(),
     };
-    let config = trust::store_tls_client_config(&store_ca)?;
+    let config = trust::tls_client_config_for_store(&store_ca)?;
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT * 2));
@@ -102,21 +102,21 @@ impl client::HttpConnector for SharedClientConnector {
     }
 }
 
-struct TimeoutClient<C> {
+struct HttpClientWithTimeouts<C> {
     client: Client<C, HttpRequestBody>,
     proxies: Option<ProxyRules>,
     has_answered: AtomicBool,
     unknown_since: OnceLock<Instant>,
 }
 
-impl<C> fmt::Debug for TimeoutClient<C> {
+impl<C> fmt::Debug for HttpClientWithTimeouts<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Bounded")
     }
 }
 
 #[async_trait]
-impl<C> HttpService for TimeoutClient<C>
+impl<C> HttpService for HttpClientWithTimeouts<C>
 where
     C: Connect + Clone + Send + Sync + 'static,
 {
@@ -140,7 +140,7 @@ where
 )]
 struct UntrustedCertificate(#[source] legacy::Error);
 
-impl<C> TimeoutClient<C> {
+impl<C> HttpClientWithTimeouts<C> {
     /// Converts `error` to an `HttpError`, whose kind decides whether the request is retried.
     ///
     /// For TLS errors and persistent DNS failures, it matters whether the store has ever responded:

@@ -12,22 +12,24 @@ use super::{
         CatalogError, ClusterBackupFiles, StoredBackup, list_files_by_uid, read_manifest,
         read_manifest_if_valid,
     },
-    fetch_error::{FetchError, LatestStateNotRestorableError},
+    fetch_error::{BackupFetchError, LatestStateNotRestorableError},
     log::RevisionHistoryId,
     selection::{
-        SelectedBackupAndLog, history_id_of, log_files_for_backup,
+        BackupAndLogToRestore, log_files_for_backup, revision_history_id_of,
         select_backup_and_following_log_files,
     },
 };
-use crate::restorable::{BackupAndVolumeRevisions, RestorableRevisions, RevisionGap};
+use crate::restorable::{RestorableRevisions, RevisionGap, RevisionsInBackupsAndVolumes};
 
 /// Selects the backup and log files that restore the latest state. Returns `None` if the cluster has no backup.
-pub(super) async fn find_latest_state(
+pub(super) async fn find_backup_and_log_for_latest_state(
     store: &Arc<dyn ObjectStore>,
     files: &ClusterBackupFiles,
-) -> Result<Option<SelectedBackupAndLog>, FetchError> {
+) -> Result<Option<BackupAndLogToRestore>, BackupFetchError> {
     let backups = read_backups(store, files).await?;
-    Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
+    Ok((!backups.is_empty())
+        .then(|| select_backup_and_log_for_latest_state(backups, files))
+        .transpose()?)
 }
 
 /// Returns the highest revision that can be restored from the backup store for `job.cluster`.
@@ -42,10 +44,10 @@ pub(super) async fn highest_restorable_revision(
         list_files_by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
     let backups = read_backups(store, &files).await.ok()?;
     backups.first()?;
-    history_id_of(newest_backup_since_last_recovery(&backups))
+    revision_history_id_of(newest_backup_since_last_recovery(&backups))
         .filter(|it| it.recoveries == job.recoveries)?;
-    select_latest_state(backups, &files)
-        .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_state().revision))
+    select_backup_and_log_for_latest_state(backups, &files)
+        .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_revision_and_time().revision))
 }
 
 /// Reads the backup manifests in `files`, newest first. An invalid newest manifest is an error, because that backup may
@@ -63,18 +65,18 @@ async fn read_backups(
 }
 
 /// Selects the backup and log files that reach the highest revision. `backups` must be non-empty and newest first.
-fn select_latest_state(
+fn select_backup_and_log_for_latest_state(
     mut backups: Vec<StoredBackup>,
     files: &ClusterBackupFiles,
-) -> Result<SelectedBackupAndLog, LatestStateNotRestorableError> {
+) -> Result<BackupAndLogToRestore, LatestStateNotRestorableError> {
     let newest = newest_backup_since_last_recovery(&backups).clone();
-    if let Some(known) = last_orphaned_log_revision(&backups, files) {
+    if let Some(known) = last_revision_in_orphaned_log_files(&backups, files) {
         let gap = RevisionGap { restorable: None, known };
         return Err(LatestStateNotRestorableError { gap, backup: None });
     }
     // Without a recorded history, an older backup with a higher revision is from before a quorum recovery.
-    backups.retain(|it| match history_id_of(&newest) {
-        Some(history) => history_id_of(it) == Some(history),
+    backups.retain(|it| match revision_history_id_of(&newest) {
+        Some(history) => revision_history_id_of(it) == Some(history),
         None => it.manifest.revision <= newest.manifest.revision,
     });
     let (complete, missing): (Vec<_>, Vec<_>) =
@@ -82,7 +84,7 @@ fn select_latest_state(
     let revisions =
         |backups: &[StoredBackup]| backups.iter().map(|it| it.manifest.revision).collect();
     let log = log_files_for_backup(&newest, &files.log);
-    let restorable = RestorableRevisions::from_backups_and_volumes(BackupAndVolumeRevisions {
+    let restorable = RestorableRevisions::from_backups_and_volumes(RevisionsInBackupsAndVolumes {
         snapshots: revisions(&complete),
         missing_snapshots: revisions(&missing),
         log: log.iter().map(|(span, _)| (span.first, span.last)).collect(),
@@ -93,10 +95,10 @@ fn select_latest_state(
         later.map(|it| it.manifest.name.clone())
     };
     let base = complete.into_iter().max_by_key(|it| (it.manifest.revision, it.manifest.time));
-    match (restorable.newest_unrestorable_revisions(), base) {
+    match (restorable.gap_after_newest_restorable_revision(), base) {
         (None, Some(base)) => {
             let skipped = missing_after(Some(base.manifest.revision)).collect();
-            Ok(SelectedBackupAndLog {
+            Ok(BackupAndLogToRestore {
                 skipped,
                 ..select_backup_and_following_log_files(base, &files.log)
             })
@@ -113,20 +115,24 @@ fn select_latest_state(
 /// time alone is not enough, because a backup that was requested before a recovery may have been taken after the
 /// recovery.
 fn newest_backup_since_last_recovery(backups: &[StoredBackup]) -> &StoredBackup {
-    let Some(RevisionHistoryId { cluster, .. }) = history_id_of(&backups[0]) else {
+    let Some(RevisionHistoryId { cluster, .. }) = revision_history_id_of(&backups[0]) else {
         return &backups[0];
     };
     let recoveries = |it: &&StoredBackup| {
-        history_id_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
+        revision_history_id_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
     };
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
 /// Returns the highest revision in the orphaned change log files. A file is orphaned if there is no full backup to
 /// replay it onto. Ignores files that end before the newest backup was taken.
-fn last_orphaned_log_revision(backups: &[StoredBackup], files: &ClusterBackupFiles) -> Option<i64> {
+fn last_revision_in_orphaned_log_files(
+    backups: &[StoredBackup],
+    files: &ClusterBackupFiles,
+) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
-    let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));
+    let has_no_backup =
+        |history| backups.iter().all(|it| revision_history_id_of(it) != Some(history));
     let orphans = files.log.iter().filter(|(history, _)| has_no_backup(**history));
     let spans = orphans.flat_map(|(_, files)| files).map(|(span, _)| span);
     spans.filter(|span| span.until > newest).map(|span| span.last).max()
@@ -137,7 +143,8 @@ mod tests {
     use super::*;
     use crate::agent::{
         fixtures::{
-            TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, put_text_file, time_at_hour,
+            TEST_HISTORY_ID, manifest_json, memory_store, put_text_file, test_cluster_backup_dir,
+            time_at_hour,
         },
         log::LogFileRange,
         protocol::RestoredRevisionAndTime,
@@ -164,15 +171,25 @@ mod tests {
                     let manifest =
                         manifest_json(&format!("b{hour}"), time_at_hour(hour), revision, history);
                     let stem = format!("20261220T{hour:02}0000Z-{revision}-b");
-                    put_text_file(&store, &cluster_dir().join(format!("{stem}.json")), manifest)
-                        .await;
+                    put_text_file(
+                        &store,
+                        &test_cluster_backup_dir().join(format!("{stem}.json")),
+                        manifest,
+                    )
+                    .await;
                     if matches!(object, Backup(..)) {
-                        put_text_file(&store, &cluster_dir().join(format!("{stem}.db")), "").await;
+                        put_text_file(
+                            &store,
+                            &test_cluster_backup_dir().join(format!("{stem}.db")),
+                            "",
+                        )
+                        .await;
                     }
                 }
                 Log(hour, first, last) => {
                     let span = LogFileRange { first, last, until: time_at_hour(hour) };
-                    put_text_file(&store, &span.file_path(&cluster_dir(), history), "").await;
+                    put_text_file(&store, &span.file_path(&test_cluster_backup_dir(), history), "")
+                        .await;
                 }
                 Recovery => history.recoveries += 1,
             }
@@ -184,9 +201,10 @@ mod tests {
         let store = store_with(objects).await;
         let cluster = "shop/demo/u".parse().expect("a name");
         let clusters = list_files_by_uid(&store, &cluster, "").await.expect("a listing");
-        let found =
-            find_latest_state(&store, &clusters["u"]).await.map_err(|why| why.to_string())?;
-        Ok(found.expect("a backup").restored_state())
+        let found = find_backup_and_log_for_latest_state(&store, &clusters["u"])
+            .await
+            .map_err(|why| why.to_string())?;
+        Ok(found.expect("a backup").restored_revision_and_time())
     }
 
     #[tokio::test]
@@ -242,8 +260,10 @@ mod tests {
             keys: &Default::default(),
         };
         let cluster = "shop/demo/u".parse().expect("a name");
-        let reached =
-            find::select_backup(&store, &query, &cluster).await.expect("found").restored_state();
+        let reached = find::select_backup(&store, &query, &cluster)
+            .await
+            .expect("found")
+            .restored_revision_and_time();
         assert_eq!((reached.revision, reached.skipped), (22, vec!["b3".to_owned()]));
     }
 

@@ -34,8 +34,8 @@ pub(super) fn manifest_path_for(file: &Path) -> Option<Path> {
 /// Shortens a long `age` public key before it is recorded in a backup's manifest. The agent returns the manifest in its
 /// pod's termination message, which holds only 4 KiB. One whole post-quantum key would take half of that.
 pub(super) fn truncate_public_key(recipient: &str) -> String {
-    const X25519_RECIPIENT_LENGTH: usize = 62;
-    match recipient.trim().split_at_checked(X25519_RECIPIENT_LENGTH) {
+    const AGE_X25519_PUBLIC_KEY_LENGTH: usize = 62;
+    match recipient.trim().split_at_checked(AGE_X25519_PUBLIC_KEY_LENGTH) {
         Some((beginning, rest)) if !rest.is_empty() => format!("{beginning}…"),
         _ => recipient.trim().to_owned(),
     }
@@ -49,7 +49,7 @@ impl BackupManifest {
 
 /// Identifies a cluster in a backup store, as `NAMESPACE/NAME` or `NAMESPACE/NAME/UID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClusterPath {
+pub struct ClusterPathInStore {
     pub namespace: String,
     pub name: String,
     /// The EtcdCluster's UID, which tells apart clusters that had the same name. `None` matches every UID.
@@ -60,7 +60,7 @@ pub struct ClusterPath {
 #[error("expected a cluster as NAMESPACE/NAME or NAMESPACE/NAME/UID, got {0:?}")]
 pub struct InvalidClusterPath(String);
 
-impl FromStr for ClusterPath {
+impl FromStr for ClusterPathInStore {
     type Err = InvalidClusterPath;
 
     fn from_str(text: &str) -> Result<Self, InvalidClusterPath> {
@@ -77,24 +77,25 @@ impl FromStr for ClusterPath {
     }
 }
 
-impl fmt::Display for ClusterPath {
+impl fmt::Display for ClusterPathInStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)?;
         self.uid.as_ref().map_or(Ok(()), |uid| write!(f, "/{uid}"))
     }
 }
 
-impl ClusterPath {
-    pub(super) fn store_directory(&self, prefix: &str) -> Path {
+impl ClusterPathInStore {
+    pub(super) fn directory_in_backup_store(&self, prefix: &str) -> Path {
         let part = |part| PathPart::parse(part).unwrap_or_else(|_| PathPart::from(part));
         self.path_segments(prefix).map(part).collect()
     }
 
     /// Returns the store directories that may hold the cluster's files. The first is the one that this release writes
     /// to. Older releases percent-encoded paths twice, so their directory follows if it differs.
-    pub(super) fn current_and_legacy_dirs(&self, prefix: &str) -> Vec<Path> {
+    pub(super) fn current_and_legacy_backup_dirs(&self, prefix: &str) -> Vec<Path> {
         let escaped: Path = self.path_segments(prefix).collect();
-        let mut folders = vec![self.store_directory(prefix), Path::from(escaped.as_ref())];
+        let mut folders =
+            vec![self.directory_in_backup_store(prefix), Path::from(escaped.as_ref())];
         folders.dedup();
         folders
     }
@@ -140,20 +141,23 @@ mod tests {
 
     #[test]
     fn prefix_is_used_verbatim_and_legacy_escaping_is_recognized() {
-        let name: ClusterPath = "shop/demo/u".parse().expect("a name");
+        let name: ClusterPathInStore = "shop/demo/u".parse().expect("a name");
         for (prefix, earlier) in [
             ("größe", "gr%25C3%25B6%25C3%259Fe"),
             ("Kunde #7 (neu)", "Kunde %25237 (neu)"),
             ("~etcd", "%257Eetcd"),
         ] {
             let folders: Vec<String> =
-                name.current_and_legacy_dirs(prefix).iter().map(Path::to_string).collect();
+                name.current_and_legacy_backup_dirs(prefix).iter().map(Path::to_string).collect();
             let expected = [prefix, earlier].map(|it| format!("{it}/shop/demo/u"));
             assert_eq!(folders, expected);
         }
-        assert_eq!(name.current_and_legacy_dirs("prod/x"), [name.store_directory("prod/x")]);
+        assert_eq!(
+            name.current_and_legacy_backup_dirs("prod/x"),
+            [name.directory_in_backup_store("prod/x")]
+        );
         // An invalid path segment is escaped.
-        assert_eq!(name.store_directory("..").as_ref(), "%2E%2E/shop/demo/u");
+        assert_eq!(name.directory_in_backup_store("..").as_ref(), "%2E%2E/shop/demo/u");
     }
 
     #[test]
@@ -171,10 +175,13 @@ mod tests {
 
     #[test]
     fn files_are_found_by_cluster_and_sort_by_time() {
-        let name: ClusterPath = "shop/demo/3f2a".parse().expect("a name");
+        let name: ClusterPathInStore = "shop/demo/3f2a".parse().expect("a name");
         assert_eq!(name.to_string(), "shop/demo/3f2a");
-        assert_eq!(name.store_directory("/prod//x/").as_ref(), "prod/x/shop/demo/3f2a");
-        assert!("demo".parse::<ClusterPath>().is_err() && "a//b".parse::<ClusterPath>().is_err());
+        assert_eq!(name.directory_in_backup_store("/prod//x/").as_ref(), "prod/x/shop/demo/3f2a");
+        assert!(
+            "demo".parse::<ClusterPathInStore>().is_err()
+                && "a//b".parse::<ClusterPathInStore>().is_err()
+        );
         let at = |text: &str| text.parse::<Timestamp>().expect("a time");
         let (early, late) = (at("2026-12-20T06:00:00Z"), at("2026-12-20T18:00:00Z"));
         let stem = |time, revision| backup_file_stem(time, revision, "b");

@@ -46,20 +46,20 @@ pub use http_error::HttpClientError;
 pub use http_server::{
     HttpServerStarter, RequestHandler, serve_http_connection, start_http_server,
 };
-pub use manifest::ClusterPath;
+pub use manifest::ClusterPathInStore;
 pub use mounted_dir::open_directory;
 pub use protocol::{
-    AgentOutcome, BackupManifest, COPIED_DATA_DIR, EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD,
-    KEYS_MOUNT, LATEST_BACKUP, MISSING_DECRYPTION_KEY_MESSAGE, SNAPSHOT_FILE, STAGING_DIR,
-    STORE_MOUNT,
+    AgentOutcome, BackupManifest, COPIED_DATA_DIR_NAME, EXIT_CODE_NEEDS_FULL_BACKUP,
+    EXIT_NEEDS_NEW_POD, KEYS_MOUNT, LATEST_BACKUP, MISSING_DECRYPTION_KEY_MESSAGE, SNAPSHOT_FILE,
+    STAGING_DIR, STORE_MOUNT,
 };
 pub(crate) use protocol::{
-    AgentSuccessMessage, CA_ENV_VAR, CERTIFICATES_REQUIRED_MESSAGE, CLIENT_CERT_ENV_VAR,
-    CLIENT_KEY_ENV_VAR, LAST_ARCHIVED_REVISION_METRIC, LATEST_RESTORE_TARGET,
+    AgentSuccessMessage, CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR,
+    LAST_ARCHIVED_REVISION_METRIC, LATEST_RESTORE_TARGET, RESTORE_NEEDS_CLIENT_CERTS_MESSAGE,
     TLS_SERVER_NAME_ENV_VAR,
 };
 pub use proxy::{InvalidProxyUrlError, proxy_variables};
-pub use retention::{RetainedBackupTimes, retained_backups};
+pub use retention::{RetainedBackupTimes, times_of_backups_to_keep};
 pub use store::StoreError;
 
 pub use crate::compat::agent::*;
@@ -111,7 +111,7 @@ pub struct BackupJob {
     pub store: Store,
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
-    pub cluster: ClusterPath,
+    pub cluster: ClusterPathInStore,
     /// Creation time of the EtcdCluster. A backup requested within 10 minutes of this time reuses the previous
     /// cluster's stored backup of the same name, if any. That way, EtcdBackup manifests that are re-applied together
     /// with a recreated cluster still refer to their original backups.
@@ -147,7 +147,7 @@ pub struct BackupJob {
     pub opens: Option<String>,
     /// Cluster that the backup named in --opens was taken from, as NAMESPACE/NAME/UID. Defaults to --cluster.
     #[arg(long, requires = "opens")]
-    pub opens_of: Option<ClusterPath>,
+    pub opens_of: Option<ClusterPathInStore>,
     /// A private key file from `age-keygen`, or a directory of such files; may be repeated. If this backup precedes a
     /// restore, the keys are used to check that the data to restore can be decrypted (see --leads-to and --opens). They
     /// have no other use.
@@ -182,7 +182,7 @@ pub struct ArchiveChangeLogJob {
     pub store: Store,
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
-    pub cluster: ClusterPath,
+    pub cluster: ClusterPathInStore,
     /// Number of quorum recoveries of the cluster.
     #[arg(long, default_value_t = 0)]
     pub recoveries: u32,
@@ -208,7 +208,7 @@ pub struct FetchJob {
     pub store: Store,
     /// The cluster whose backup to restore, as NAMESPACE/NAME or NAMESPACE/NAME/UID.
     #[arg(long, required_unless_present = "file", conflicts_with = "file")]
-    pub cluster: Option<ClusterPath>,
+    pub cluster: Option<ClusterPathInStore>,
     /// Path in the store of an `etcdctl snapshot save` snapshot or of a member's `db` file; may be gzip or zip.
     #[arg(long)]
     pub file: Option<String>,
@@ -301,7 +301,7 @@ pub enum AgentError {
     Backup(#[from] backup_error::BackupError),
     /// Fetching a backup or copying a data directory failed.
     #[error(transparent)]
-    Fetch(#[from] fetch_error::FetchError),
+    Fetch(#[from] fetch_error::BackupFetchError),
     /// Archiving the change log failed.
     #[error(transparent)]
     Follow(#[from] archiver::ArchiverError),
@@ -310,7 +310,7 @@ pub enum AgentError {
 impl AgentError {
     fn exit_code(&self) -> u8 {
         match self {
-            Self::Follow(failed) if failed.needs_full_backup() => EXIT_NEEDS_BACKUP,
+            Self::Follow(failed) if failed.needs_full_backup() => EXIT_CODE_NEEDS_FULL_BACKUP,
             Self::Follow(failed) if failed.needs_new_pod() => EXIT_NEEDS_NEW_POD,
             _ => 1,
         }
@@ -386,7 +386,7 @@ impl AgentCommand {
                 };
                 let text = store::with_configuration_hint(text);
                 let AgentError::Backup(why) = failed else { return (code, text) };
-                (code, protocol::append_failure_reason(&text, why.wait_reason()))
+                (code, protocol::append_failure_reason(&text, why.to_backup_wait_reason()))
             }
         }
     }

@@ -13,11 +13,11 @@ use std::{
 use object_store::{ObjectStore, local::LocalFileSystem};
 use tracing::{info, warn};
 
-use super::{BackupJob, ClusterPath, STORE_MOUNT, log::LOG_DIR};
+use super::{BackupJob, ClusterPathInStore, STORE_MOUNT, log::CHANGE_LOG_DIR};
 use crate::error::error_chain_to_string;
 
 /// A partial upload that has not been modified for this long is considered abandoned.
-const ABANDONED_UPLOAD_AGE: Duration = Duration::from_secs(3600);
+const ABANDONED_UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Opens the directory `path` as an object store. Writes to the backup volume (`STORE_MOUNT`) are fsynced, if its file
 /// system supports that.
@@ -55,11 +55,13 @@ impl BackupJob {
 
     fn delete_abandoned_uploads(&self, mount: &Path, now: SystemTime) -> io::Result<()> {
         // Clusters with the same name each have a directory named after their UID.
-        let of_name = ClusterPath { uid: None, ..self.cluster.clone() };
-        let of_name = mount.join(of_name.store_directory(self.store.prefix()).to_string());
+        let of_name = ClusterPathInStore { uid: None, ..self.cluster.clone() };
+        let of_name =
+            mount.join(of_name.directory_in_backup_store(self.store.prefix()).to_string());
         for folder in read_dir_or_empty(&of_name)? {
             let folder = folder.path();
-            let logs = read_dir_or_empty(&folder.join(LOG_DIR))?.into_iter().map(|it| it.path());
+            let logs =
+                read_dir_or_empty(&folder.join(CHANGE_LOG_DIR))?.into_iter().map(|it| it.path());
             for folder in logs.chain([folder]) {
                 let files = read_dir_or_empty(&folder)?;
                 for file in files.iter().filter(|it| is_abandoned_upload(it, now)) {
@@ -91,7 +93,7 @@ fn is_abandoned_upload(file: &DirEntry, now: SystemTime) -> bool {
     });
     let changed = || file.metadata().and_then(|it| it.modified()).ok();
     let age = || now.duration_since(changed()?).ok();
-    is_unfinished && age().is_some_and(|age| age > ABANDONED_UPLOAD_AGE)
+    is_unfinished && age().is_some_and(|age| age > ABANDONED_UPLOAD_TIMEOUT)
 }
 
 #[cfg(test)]
@@ -128,7 +130,7 @@ mod tests {
         let job: BackupJob = parse_job(&format!("{store} --name b --time 2026-12-20T06:00:00Z"));
         job.delete_abandoned_uploads(mount.path(), now).expect("to tidy");
         assert!(left.iter().all(exists), "a recent upload may still be in progress");
-        job.delete_abandoned_uploads(mount.path(), now + 2 * ABANDONED_UPLOAD_AGE)
+        job.delete_abandoned_uploads(mount.path(), now + 2 * ABANDONED_UPLOAD_TIMEOUT)
             .expect("to tidy");
         assert!(!left.iter().any(exists));
         assert!(complete.iter().all(exists));

@@ -16,7 +16,7 @@ pub const MISSING_DECRYPTION_KEY_MESSAGE: &str = "is encrypted, but no decryptio
 
 /// The error text for restoring a backup that uses etcd authentication into a cluster without client certificates.
 /// Callers put the backup's name before this text.
-pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "was taken with etcd authentication \
+pub(crate) const RESTORE_NEEDS_CLIENT_CERTS_MESSAGE: &str = "was taken with etcd authentication \
      enabled. The operator supports authentication only on clusters that require client \
      certificates. Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
 
@@ -33,9 +33,9 @@ pub const KEYS_MOUNT: &str = "/keys";
 /// The name of the snapshot file in the staging directory.
 pub const SNAPSHOT_FILE: &str = "snapshot.db";
 /// The name of the copied data directory in the staging directory.
-pub const COPIED_DATA_DIR: &str = "copied";
+pub const COPIED_DATA_DIR_NAME: &str = "copied";
 /// Exit code of a log archiver that needs a new full backup before it can continue.
-pub const EXIT_NEEDS_BACKUP: u8 = 3;
+pub const EXIT_CODE_NEEDS_FULL_BACKUP: u8 = 3;
 /// Exit code that asks the operator to recreate the agent's pod. A container restart cannot fix a missing or outdated
 /// cloud identity, because the identity is injected only when a pod is created.
 pub const EXIT_NEEDS_NEW_POD: u8 = 4;
@@ -143,7 +143,7 @@ pub(super) fn append_failure_reason(message: &str, reason: BackupWaitReason) -> 
 }
 
 /// Splits an agent's failure message into its text and its reason code. Agents of older releases append no code.
-pub(crate) fn split_failure_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
+pub(crate) fn split_failure_text_and_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
     let Some((text, name)) = message.rsplit_once(FAILURE_REASON_SEPARATOR) else {
         return (message, None);
     };
@@ -159,9 +159,12 @@ mod tests {
     fn the_reason_does_not_depend_on_the_text() {
         let text = "failed to store a\nreason=MemberUnavailable";
         let message = append_failure_reason(text, BackupWaitReason::UploadFailed);
-        assert_eq!(split_failure_reason(&message), (text, Some(BackupWaitReason::UploadFailed)));
-        assert_eq!(split_failure_reason("Evicted: full"), ("Evicted: full", None));
-        let unknown = split_failure_reason("x\nreason=OfANewerBuild");
+        assert_eq!(
+            split_failure_text_and_reason(&message),
+            (text, Some(BackupWaitReason::UploadFailed))
+        );
+        assert_eq!(split_failure_text_and_reason("Evicted: full"), ("Evicted: full", None));
+        let unknown = split_failure_text_and_reason("x\nreason=OfANewerBuild");
         assert_eq!(unknown, ("x", Some(BackupWaitReason::AttemptFailed)));
     }
 }

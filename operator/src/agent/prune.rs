@@ -20,12 +20,12 @@ use super::{
     },
     log::RevisionHistoryId,
     manifest::{MANIFEST_SUFFIX, manifest_path_for},
-    retained_backups,
+    times_of_backups_to_keep,
 };
 use crate::{
     api::Keep,
     error::error_chain_to_string,
-    restorable::{BackupAndVolumeRevisions, RestorableRevisions},
+    restorable::{RestorableRevisions, RevisionsInBackupsAndVolumes},
 };
 
 /// A snapshot without a manifest is deleted once it is this old.
@@ -63,7 +63,7 @@ pub(super) async fn prune_backups(
             outcome.pruned.pop();
             break;
         }
-        if !try_delete(store, &backup.file).await {
+        if !try_delete_file(store, &backup.file).await {
             outcome.pruned.pop();
             failures += 1;
             if failures == MAX_FAILED_DELETES {
@@ -72,10 +72,10 @@ pub(super) async fn prune_backups(
             continue;
         }
         // If this fails, a later run deletes the snapshot as an orphan.
-        try_delete(store, &backup.snapshot_path()).await;
+        try_delete_file(store, &backup.snapshot_path()).await;
     }
     for file in unfinished {
-        if !try_delete(store, &file).await {
+        if !try_delete_file(store, &file).await {
             break;
         }
     }
@@ -83,7 +83,7 @@ pub(super) async fn prune_backups(
 }
 
 /// Deletes `file`, and returns whether it is gone. Logs a failure.
-async fn try_delete(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
+async fn try_delete_file(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
     match store.delete(file).await {
         Ok(()) | Err(object_store::Error::NotFound { .. }) => true,
         Err(error) => {
@@ -111,8 +111,8 @@ async fn find_prunable_files(
     }
     let kept_of = |backups: &[StoredBackup]| {
         let times = backups.iter().map(|it| it.manifest.time).collect();
-        let mut kept = backup_times_after_log_gaps(backups, &files, job);
-        kept.extend(retained_backups(&times, retention));
+        let mut kept = first_backup_times_after_log_gaps(backups, &files, job);
+        kept.extend(times_of_backups_to_keep(&times, retention));
         kept.extend(oldest_needed_backup_time(&times, job));
         kept
     };
@@ -143,7 +143,7 @@ fn oldest_needed_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Op
 ///
 /// These backups must be kept, because the log cannot be replayed across a gap. Only backups in the recovery window
 /// (the last `job.log_hours` hours) are considered.
-fn backup_times_after_log_gaps(
+fn first_backup_times_after_log_gaps(
     backups: &[StoredBackup],
     files: &[ObjectMeta],
     job: &BackupJob,
@@ -165,11 +165,12 @@ fn backup_times_after_log_gaps(
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
         let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
         let snapshots = of_history.iter().map(|it| it.manifest.revision).collect();
-        let restorable = RestorableRevisions::from_backups_and_volumes(BackupAndVolumeRevisions {
-            snapshots,
-            log: spans.collect(),
-            ..BackupAndVolumeRevisions::default()
-        });
+        let restorable =
+            RestorableRevisions::from_backups_and_volumes(RevisionsInBackupsAndVolumes {
+                snapshots,
+                log: spans.collect(),
+                ..RevisionsInBackupsAndVolumes::default()
+            });
         // Point-in-time recovery does not depend on a backup that no log continues.
         let ranges = restorable.ranges.iter();
         let ranges = ranges.filter(|it| it.start() < it.end() || continued.contains(it.end()));
@@ -196,8 +197,8 @@ fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
 mod tests {
     use super::{super::log::LogFileRange, *};
     use crate::agent::fixtures::{
-        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
-        time_at_hour,
+        TEST_HISTORY_ID, manifest_json, memory_store, parse_job, put_text_file,
+        test_cluster_backup_dir, time_at_hour,
     };
 
     #[test]
@@ -222,12 +223,14 @@ mod tests {
             let mut manifest =
                 manifest_json(&revision.to_string(), time_at_hour(hour), revision, TEST_HISTORY_ID);
             manifest["scheduled"] = true.into();
-            let file = cluster_dir().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
+            let file = test_cluster_backup_dir()
+                .join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
             put_text_file(&store, &file, manifest).await;
         }
         // The log has a gap between revisions 22 and 30.
         let span = |first, last| LogFileRange { first, last, until: time_at_hour(5) };
-        let log_file = |first, last| span(first, last).file_path(&cluster_dir(), TEST_HISTORY_ID);
+        let log_file =
+            |first, last| span(first, last).file_path(&test_cluster_backup_dir(), TEST_HISTORY_ID);
         put_text_file(&store, &log_file(11, 22), "x").await;
         put_text_file(&store, &log_file(31, 50), "x").await;
         let job: BackupJob = parse_job("--name n --time 2026-12-20T06:00:00Z --log-hours 24");
@@ -242,7 +245,8 @@ mod tests {
         assert_eq!(prunable(&BackupJob { name: "20".to_owned(), ..job.clone() }).await, ["40"]);
 
         // Backups 30 to 50 have lost their snapshots, so 20 is the only one that can be restored.
-        put_text_file(&store, &cluster_dir().join("20261220T020000Z-20-x.db"), "x").await;
+        put_text_file(&store, &test_cluster_backup_dir().join("20261220T020000Z-20-x.db"), "x")
+            .await;
         assert_eq!(prunable(&job).await, ["40"]);
 
         // Without the second log file, nothing continues backups 30 and 40.

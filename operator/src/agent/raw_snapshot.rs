@@ -16,10 +16,10 @@ use tracing::info;
 
 use super::{
     AgentContext, BackupManifest, FetchJob,
-    fetch_error::{FetchError, RawSnapshotError},
+    fetch_error::{BackupFetchError, RawSnapshotError},
     manifest::PLAIN_SNAPSHOT_MANIFEST_VERSION,
     packing::{DecryptionKeys, unpack_snapshot_file},
-    snapshot::{PAGE_ALIGNMENT_BYTES, SnapshotError, VerifiedSnapshot},
+    snapshot::{DATABASE_SIZE_ALIGNMENT_BYTES, SnapshotError, VerifiedSnapshot},
     staging::{FETCHED_SNAPSHOT_FILE, rewrite_snapshot, write_snapshot_to_staging},
     store::open_store,
 };
@@ -28,7 +28,7 @@ use crate::{
     database::{Database, DatabaseMetadata, RewriteOptions, hash_kv},
 };
 
-const MAX_LISTED_FILES: usize = 5;
+const MAX_FILES_IN_NOT_FOUND_ERROR: usize = 5;
 
 /// Returns the size limit, in bytes, for decompressing a snapshot. Without a limit, a small compressed file could fill
 /// the node's disk.
@@ -36,8 +36,8 @@ const MAX_LISTED_FILES: usize = 5;
 /// The limit is higher than etcd's backend `quota`. A snapshot that exceeds the quota may still fit once the restore
 /// has dropped its free pages.
 fn unpacked_size_limit(quota: Option<u64>) -> u64 {
-    const MIN_UNPACKED_LIMIT_BYTES: u64 = 10 << 30;
-    quota.unwrap_or_default().saturating_mul(2).max(MIN_UNPACKED_LIMIT_BYTES)
+    const MIN_UNPACKED_SIZE_LIMIT_BYTES: u64 = 10 << 30;
+    quota.unwrap_or_default().saturating_mul(2).max(MIN_UNPACKED_SIZE_LIMIT_BYTES)
 }
 
 /// Downloads the user-supplied snapshot `file` into `staging`, and rewrites it for the restore.
@@ -47,7 +47,7 @@ pub(super) async fn fetch_raw_snapshot(
     rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<BackupManifest, FetchError> {
+) -> Result<BackupManifest, BackupFetchError> {
     let paths = candidate_store_paths(&job.store, file);
     let folder: Path = paths[0].parts().take(paths[0].parts().count().saturating_sub(1)).collect();
     let store = open_store(&job.store, &folder, context).await?;
@@ -59,7 +59,7 @@ pub(super) async fn fetch_raw_snapshot(
     let verify = |checked| allow_missing_checksum(checked, path);
     let limit = unpacked_size_limit(job.quota);
     let chunks = unpack_snapshot_file(&store, &found, &header, &keys, limit).await;
-    let chunks = chunks.map_err(|why| FetchError::from_unpack_error(path, why))?;
+    let chunks = chunks.map_err(|why| BackupFetchError::from_unpack_error(path, why))?;
     let checked =
         write_snapshot_to_staging(chunks, path, staging, FETCHED_SNAPSHOT_FILE, verify).await?;
     if checked.is_none() && header != read_meta_pages(&store, &found).await? {
@@ -92,9 +92,9 @@ pub(super) async fn validate_and_rewrite_database(
     database_info: DownloadedDatabaseInfo,
     rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
-) -> Result<BackupManifest, FetchError> {
+) -> Result<BackupManifest, BackupFetchError> {
     let DownloadedDatabaseInfo { name, path, size, modified, sha256 } = database_info;
-    let unreadable = |failed| FetchError::Unreadable(name.clone(), failed);
+    let unreadable = |failed| BackupFetchError::Unreadable(name.clone(), failed);
     let database =
         Database::open(staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await.map_err(unreadable)?;
     let summary = DatabaseMetadata::read(&database).await.map_err(unreadable)?;
@@ -119,7 +119,7 @@ pub(super) async fn validate_and_rewrite_database(
         return Err(RawSnapshotError::Version { file: name, made, reader: job.version }.into());
     }
     if summary.authentication && !job.certificates {
-        return Err(FetchError::Authentication(name));
+        return Err(BackupFetchError::Authentication(name));
     }
     rewrite_snapshot(staging, rewrite_options, &name, None).await?;
     Ok(backup)
@@ -147,7 +147,7 @@ async fn find_snapshot_file(
     store: &Arc<dyn ObjectStore>,
     paths: &[Path],
     folder: &Path,
-) -> Result<ObjectMeta, FetchError> {
+) -> Result<ObjectMeta, BackupFetchError> {
     for path in paths {
         match store.head(path).await {
             Ok(found) if found.size == 0 => {
@@ -155,10 +155,10 @@ async fn find_snapshot_file(
             }
             Ok(found) => return Ok(found),
             Err(object_store::Error::NotFound { .. }) => {}
-            Err(error) => return Err(FetchError::Read(path.to_string(), error)),
+            Err(error) => return Err(BackupFetchError::Read(path.to_string(), error)),
         }
     }
-    let nearby = list_nearby_files(store, folder).await;
+    let nearby = list_files_in_folder_or_ancestor(store, folder).await;
     Err(RawSnapshotError::NotFound { file: paths[0].to_string(), nearby }.into())
 }
 
@@ -167,18 +167,21 @@ async fn find_snapshot_file(
 async fn read_meta_pages(
     store: &Arc<dyn ObjectStore>,
     db_file: &ObjectMeta,
-) -> Result<bytes::Bytes, FetchError> {
+) -> Result<bytes::Bytes, BackupFetchError> {
     const MAX_META_PAGES_BYTES: u64 = 128 << 10;
     let read = store.get_range(&db_file.location, 0..db_file.size.min(MAX_META_PAGES_BYTES)).await;
-    read.map_err(|error| FetchError::Read(db_file.location.to_string(), error))
+    read.map_err(|error| BackupFetchError::Read(db_file.location.to_string(), error))
 }
 
-/// Lists up to `MAX_LISTED_FILES` files under `folder` or its nearest non-empty ancestor, for a "not found" error.
-pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Path) -> Vec<String> {
+/// Lists up to `MAX_FILES_IN_NOT_FOUND_ERROR` files under `folder` or its nearest non-empty ancestor, for a "not found" error.
+pub(super) async fn list_files_in_folder_or_ancestor(
+    store: &Arc<dyn ObjectStore>,
+    folder: &Path,
+) -> Vec<String> {
     let parts: Vec<PathPart<'_>> = folder.parts().collect();
     for depth in (0..=parts.len()).rev() {
         let above: Path = parts[..depth].iter().cloned().collect();
-        let files = store.list(Some(&above)).take(MAX_LISTED_FILES);
+        let files = store.list(Some(&above)).take(MAX_FILES_IN_NOT_FOUND_ERROR);
         let files = files.try_collect::<Vec<_>>().await.unwrap_or_default();
         if !files.is_empty() {
             return files.iter().map(|it| it.location.to_string()).collect();
@@ -192,13 +195,15 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
 fn allow_missing_checksum(
     verification: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,
-) -> Result<Option<VerifiedSnapshot>, FetchError> {
+) -> Result<Option<VerifiedSnapshot>, BackupFetchError> {
     match verification {
         Ok(checked) => Ok(Some(checked)),
         // A member's `db` file consists of whole pages, without a trailing checksum.
-        Err(SnapshotError::Incomplete(size)) if size > 0 && size % PAGE_ALIGNMENT_BYTES == 0 => {
+        Err(SnapshotError::Incomplete(size))
+            if size > 0 && size % DATABASE_SIZE_ALIGNMENT_BYTES == 0 =>
+        {
             Ok(None)
         }
-        Err(failed) => Err(FetchError::Damaged(path.to_string(), failed)),
+        Err(failed) => Err(BackupFetchError::Damaged(path.to_string(), failed)),
     }
 }

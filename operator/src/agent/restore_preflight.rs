@@ -11,7 +11,7 @@ use object_store::ObjectStore;
 use super::{
     AgentContext, AgentOutcome, BackupJob, LATEST_BACKUP, LATEST_RESTORE_TARGET,
     backup_error::BackupError,
-    fetch_error::FetchError,
+    fetch_error::BackupFetchError,
     find::{BackupQuery, select_backup},
     packing::DecryptionKeys,
 };
@@ -19,7 +19,7 @@ use super::{
 /// If `job` is the backup that precedes a restore, checks that the data to restore exists and can be decrypted.
 ///
 /// Returns the backup's own result, `outcome`, if the check passes or no restore is planned.
-pub(super) async fn check_restore_target(
+pub(super) async fn check_planned_restore_is_possible(
     job: &BackupJob,
     context: &AgentContext,
     store: &Arc<dyn ObjectStore>,
@@ -46,7 +46,7 @@ pub(super) async fn check_restore_target(
     };
     match check.await {
         Ok(()) => outcome,
-        Err(why @ (FetchError::Encrypted(..) | FetchError::Keys(_))) => {
+        Err(why @ (BackupFetchError::Encrypted(..) | BackupFetchError::Keys(_))) => {
             Err(BackupError::NoKey(target, why.into()))
         }
         // Reporting an upload failure instead would wrongly imply that the keys match.

@@ -17,7 +17,7 @@ pub type RetainedBackupTimes = BTreeSet<Timestamp>;
 ///
 /// Days and weeks are in UTC. Those without a backup are not counted.
 #[must_use]
-pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackupTimes {
+pub fn times_of_backups_to_keep(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackupTimes {
     let last = times.iter().rev().take(saturating_usize(rule.last).max(1));
     let utc_date = |time: Timestamp| time.to_zoned(TimeZone::UTC).date();
     let days = last_backup_time_per_period(times, rule.daily, utc_date);
@@ -61,7 +61,7 @@ mod tests {
     }
 
     fn retained_times(rule: &Keep) -> Vec<String> {
-        let kept = retained_backups(&four_weeks_of_backups(), rule);
+        let kept = times_of_backups_to_keep(&four_weeks_of_backups(), rule);
         kept.iter().map(|it| it.to_string()).collect()
     }
 
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn newest_backup_is_always_kept() {
         assert_eq!(retained_times(&policy(0, 0, 0)), ["2026-12-21T12:00:00Z"]);
-        assert!(retained_backups(&BTreeSet::new(), &policy(0, 0, 0)).is_empty());
+        assert!(times_of_backups_to_keep(&BTreeSet::new(), &policy(0, 0, 0)).is_empty());
     }
 
     #[test]
@@ -89,9 +89,9 @@ mod tests {
         let mut kept_so_far = BTreeSet::new();
         for time in four_weeks_of_backups() {
             kept_so_far.insert(time);
-            kept_so_far = retained_backups(&kept_so_far, &rule);
+            kept_so_far = times_of_backups_to_keep(&kept_so_far, &rule);
         }
         // Pruning after each backup keeps the same backups as pruning once at the end.
-        assert_eq!(kept_so_far, retained_backups(&four_weeks_of_backups(), &rule));
+        assert_eq!(kept_so_far, times_of_backups_to_keep(&four_weeks_of_backups(), &rule));
     }
 }

@@ -8,8 +8,11 @@ use object_store::{ObjectStore, path::Path};
 
 use super::{
     catalog::{MAX_LISTED_BACKUPS, StoredBackup},
-    fetch_error::FetchError,
-    log::{LogChain, LogFileRangeAndPath, RevisionFingerprint, RevisionHistoryId, build_log_chain},
+    fetch_error::BackupFetchError,
+    log::{
+        ContiguousLogFiles, LogFileRangeAndPath, RevisionHistoryId, RevisionPutsFingerprint,
+        select_contiguous_log_files,
+    },
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     protocol::RestoredRevisionAndTime,
     staging::MAX_CONCURRENT_DOWNLOADS,
@@ -17,7 +20,7 @@ use super::{
 
 /// A full backup, with the log files and target revision needed to restore the requested state.
 #[derive(Clone, Debug)]
-pub(super) struct SelectedBackupAndLog {
+pub(super) struct BackupAndLogToRestore {
     pub(super) stored: StoredBackup,
     pub(super) log: Vec<Path>,
     /// The revision up to which to restore. `None` restores exactly the full backup.
@@ -31,7 +34,7 @@ pub(super) struct SelectedBackupAndLog {
     pub(super) skipped: Vec<String>,
 }
 
-impl SelectedBackupAndLog {
+impl BackupAndLogToRestore {
     /// Returns a selection that restores `backup`, then replays the change log `files` up to `target_revision`.
     pub(super) fn with_log_files(
         backup: StoredBackup,
@@ -47,7 +50,7 @@ impl SelectedBackupAndLog {
         Self { log, to: Some(target_revision), time, ..backup.into() }
     }
 
-    pub(super) fn restored_state(&self) -> RestoredRevisionAndTime {
+    pub(super) fn restored_revision_and_time(&self) -> RestoredRevisionAndTime {
         let revision = self.to.unwrap_or(self.stored.manifest.revision);
         let skipped = self.skipped.iter().take(MAX_LISTED_BACKUPS).cloned().collect();
         RestoredRevisionAndTime { revision, time: self.time, skipped }
@@ -58,10 +61,10 @@ impl SelectedBackupAndLog {
         &self,
         store: &Arc<dyn ObjectStore>,
         keys: &DecryptionKeys,
-    ) -> Result<(), FetchError> {
+    ) -> Result<(), BackupFetchError> {
         let open = async |file: Path| {
             let opened = decrypt_stream(stream_raw_file(store, &file), keys).await;
-            opened.map(drop).map_err(|why| FetchError::from_unpack_error(&file, why))
+            opened.map(drop).map_err(|why| BackupFetchError::from_unpack_error(&file, why))
         };
         let backup = &self.stored.manifest;
         if !backup.recipients.is_empty() {
@@ -69,39 +72,39 @@ impl SelectedBackupAndLog {
             opened.map_err(|why| why.with_backup_name_and_recipients(backup))?;
         }
         let mut log = self.log.clone();
-        log.retain(|it| RevisionFingerprint::from_path(it).is_some());
+        log.retain(|it| RevisionPutsFingerprint::from_path(it).is_some());
         stream::iter(log).map(open).buffered(MAX_CONCURRENT_DOWNLOADS).try_collect().await
     }
 }
 
-impl From<StoredBackup> for SelectedBackupAndLog {
+impl From<StoredBackup> for BackupAndLogToRestore {
     fn from(stored: StoredBackup) -> Self {
         let time = Some(stored.manifest.time);
         Self { stored, log: Vec::new(), to: None, compact: None, time, skipped: Vec::new() }
     }
 }
 
-pub(super) type LogFilesByHistory = BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>>;
+pub(super) type ChangeLogFilesByHistoryId = BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>>;
 
-pub(super) fn history_id_of(backup: &StoredBackup) -> Option<RevisionHistoryId> {
+pub(super) fn revision_history_id_of(backup: &StoredBackup) -> Option<RevisionHistoryId> {
     backup.manifest.history.as_ref()?.parse().ok()
 }
 
 pub(super) fn log_files_for_backup<'a>(
     backup: &StoredBackup,
-    log: &'a LogFilesByHistory,
+    log: &'a ChangeLogFilesByHistoryId,
 ) -> &'a [LogFileRangeAndPath] {
-    history_id_of(backup).and_then(|it| log.get(&it)).map_or(&[], Vec::as_slice)
+    revision_history_id_of(backup).and_then(|it| log.get(&it)).map_or(&[], Vec::as_slice)
 }
 
 /// Selects `backup` plus the change log files after it, up to the first gap in the log.
 pub(super) fn select_backup_and_following_log_files(
     backup: StoredBackup,
-    log: &LogFilesByHistory,
-) -> SelectedBackupAndLog {
+    log: &ChangeLogFilesByHistoryId,
+) -> BackupAndLogToRestore {
     let revision = backup.manifest.revision;
-    let LogChain { files, last } =
-        build_log_chain(log_files_for_backup(&backup, log), revision, i64::MAX);
+    let ContiguousLogFiles { files, last } =
+        select_contiguous_log_files(log_files_for_backup(&backup, log), revision, i64::MAX);
     let to = Some(last).filter(|last| *last > revision);
-    SelectedBackupAndLog { to, ..SelectedBackupAndLog::with_log_files(backup, files, last) }
+    BackupAndLogToRestore { to, ..BackupAndLogToRestore::with_log_files(backup, files, last) }
 }

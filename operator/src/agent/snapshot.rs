@@ -24,7 +24,7 @@ const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const CHECKSUM_BYTES: usize = 32;
 /// Every etcd database's size is a multiple of this many bytes. A snapshot appends a 32-byte checksum, so
 /// `size % 512 == 32` shows that a file has a checksum. `etcdctl` detects the checksum in the same way.
-pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
+pub(super) const DATABASE_SIZE_ALIGNMENT_BYTES: u64 = 512;
 
 /// The minimum part size of a multipart upload. A part is buffered in memory, so only huge files use larger parts.
 const MIN_UPLOAD_PART_BYTES: u64 = 8 << 20;
@@ -75,7 +75,7 @@ impl ChecksumVerifier {
     }
 
     pub(super) fn finish(self) -> Result<VerifiedSnapshot, SnapshotError> {
-        if self.size % PAGE_ALIGNMENT_BYTES != CHECKSUM_BYTES as u64 {
+        if self.size % DATABASE_SIZE_ALIGNMENT_BYTES != CHECKSUM_BYTES as u64 {
             return Err(SnapshotError::Incomplete(self.size));
         }
         let found = self.hash.finalize();

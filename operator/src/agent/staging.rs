@@ -8,15 +8,17 @@ use tracing::info;
 
 use super::{
     SNAPSHOT_FILE,
-    fetch_error::{FetchError, RawSnapshotError},
-    log::{LOG_DIR, StagedLogFile, replay_log},
+    fetch_error::{BackupFetchError, RawSnapshotError},
+    log::{CHANGE_LOG_DIR, StagedLogFile, stream_change_log_for_replay},
     packing::{
         ChunkStream, DecryptionKeys, GZIP_MAGIC, ZIP_MAGIC, decrypt_stream, stream_raw_file,
         unpack_stream,
     },
     snapshot::{self, ChecksumVerifier, SnapshotError, VerifiedSnapshot},
 };
-use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_replay};
+use crate::database::{
+    Database, ReplayStreamFactory, RewriteOptions, rewrite_and_replay_later_writes,
+};
 
 /// The file name of a downloaded snapshot in the staging directory, before it is rewritten for the restore.
 pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
@@ -25,7 +27,7 @@ pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
 ///
 /// A file is checked against this list after it has been unpacked. The gzip and zip entries thus match only nested
 /// archives, such as a gzip file inside a zip file.
-const UNSUPPORTED_FORMATS: [(&[u8], &str); 8] = [
+const UNSUPPORTED_FILE_FORMATS: [(&[u8], &str); 8] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
     (GZIP_MAGIC, "`nested gzip`"),
     (b"-----BEG", "ASCII armor"),
@@ -48,17 +50,17 @@ pub(super) async fn download_log_files(
     files: Vec<Path>,
     keys: &DecryptionKeys,
     staging: &Arc<dyn ObjectStore>,
-) -> Result<Vec<StagedLogFile>, FetchError> {
+) -> Result<Vec<StagedLogFile>, BackupFetchError> {
     if !files.is_empty() {
         info!(files = files.len(), "fetching the change log");
     }
     let download = async |(number, from): (usize, Path)| {
-        let to = Path::from(LOG_DIR).join(number.to_string());
-        let written = |error| FetchError::Write(to.to_string(), error);
+        let to = Path::from(CHANGE_LOG_DIR).join(number.to_string());
+        let written = |error| BackupFetchError::Write(to.to_string(), error);
         let mut writer =
             BufWriter::with_capacity(Arc::clone(staging), to.clone(), DOWNLOAD_BUFFER_BYTES);
         let copied = async {
-            let read = |why| FetchError::from_unpack_error(&from, why);
+            let read = |why| BackupFetchError::from_unpack_error(&from, why);
             let mut chunks =
                 decrypt_stream(stream_raw_file(store, &from), keys).await.map_err(read)?;
             while let Some(chunk) = chunks.try_next().await.map_err(read)? {
@@ -66,7 +68,7 @@ pub(super) async fn download_log_files(
             }
             Ok(())
         };
-        let copied: Result<(), FetchError> = copied.await;
+        let copied: Result<(), BackupFetchError> = copied.await;
         snapshot::finish_or_abort_upload(writer, copied).await.map_err(written)??;
         Ok(StagedLogFile { staged: to, source: from })
     };
@@ -75,8 +77,8 @@ pub(super) async fn download_log_files(
 }
 
 /// Fails if `header`, the first bytes of `file`, indicate an unsupported compression or archive format.
-fn check_supported_format(header: &[u8], file: &Path) -> Result<(), FetchError> {
-    let by_prefix = UNSUPPORTED_FORMATS.iter().find(|(magic, _)| header.starts_with(magic));
+fn check_supported_format(header: &[u8], file: &Path) -> Result<(), BackupFetchError> {
+    let by_prefix = UNSUPPORTED_FILE_FORMATS.iter().find(|(magic, _)| header.starts_with(magic));
     let is_tar = header.get(TAR_MAGIC_OFFSET..).is_some_and(|it| it.starts_with(b"ustar"));
     // Gardener's LZW files have no magic bytes. A database starts with the page number 0.
     let is_lzw = file.extension() == Some("Z") && header.iter().take(8).any(|byte| *byte != 0);
@@ -96,10 +98,10 @@ pub(super) async fn download_to_staging<T>(
     keys: &DecryptionKeys,
     staging: &Arc<dyn ObjectStore>,
     staged_name: &str,
-    verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
-) -> Result<T, FetchError> {
+    verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, BackupFetchError>,
+) -> Result<T, BackupFetchError> {
     let chunks = unpack_stream(stream_raw_file(store, source), keys).await;
-    let chunks = chunks.map_err(|why| FetchError::from_unpack_error(source, why))?;
+    let chunks = chunks.map_err(|why| BackupFetchError::from_unpack_error(source, why))?;
     write_snapshot_to_staging(chunks, source, staging, staged_name, verify).await
 }
 
@@ -111,12 +113,12 @@ pub(super) async fn write_snapshot_to_staging<T>(
     source: &Path,
     staging: &Arc<dyn ObjectStore>,
     staged_name: &str,
-    verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
-) -> Result<T, FetchError> {
-    let written = |error| FetchError::Write(staged_name.to_owned(), error);
+    verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, BackupFetchError>,
+) -> Result<T, BackupFetchError> {
+    let written = |error| BackupFetchError::Write(staged_name.to_owned(), error);
     let mut writer = snapshot::multipart_writer(staging, &Path::from(staged_name), 0);
     let copied = async {
-        let read = |why| FetchError::from_unpack_error(source, why);
+        let read = |why| BackupFetchError::from_unpack_error(source, why);
         let (mut check, mut is_first) = (ChecksumVerifier::default(), true);
         while let Some(chunk) = chunks.try_next().await.map_err(read)? {
             if std::mem::take(&mut is_first) {
@@ -139,23 +141,27 @@ pub(super) async fn rewrite_snapshot(
     options: RewriteOptions,
     backup_name: &str,
     log: Option<(i64, &[StagedLogFile])>,
-) -> Result<(), FetchError> {
+) -> Result<(), BackupFetchError> {
     let (from, to) = (Path::from(FETCHED_SNAPSHOT_FILE), Path::from(SNAPSHOT_FILE));
     let log = log.filter(|(_, files)| !files.is_empty());
     let (after, files) = log.unwrap_or_default();
-    let later = || replay_log(staging, files, after);
-    let later = log.is_some().then_some(&later as &ReplaySource<'_>);
+    let later = || stream_change_log_for_replay(staging, files, after);
+    let later = log.is_some().then_some(&later as &ReplayStreamFactory<'_>);
     let changed = async {
         let database = Database::open(staging, &from).await?;
-        rewrite_with_replay(&database, later, options, staging, &to).await
+        rewrite_and_replay_later_writes(&database, later, options, staging, &to).await
     };
-    let written =
-        changed.await.map_err(|failed| FetchError::Rewrite(backup_name.to_owned(), failed))?;
+    let written = changed
+        .await
+        .map_err(|failed| BackupFetchError::Rewrite(backup_name.to_owned(), failed))?;
     let revision = written.revision;
     info!(start_revision = revision, "prepared the snapshot for the restore");
     let staged: Vec<&Path> = files.iter().map(|it| &it.staged).collect();
     for file in [&from].into_iter().chain(staged) {
-        staging.delete(file).await.map_err(|error| FetchError::Write(file.to_string(), error))?;
+        staging
+            .delete(file)
+            .await
+            .map_err(|error| BackupFetchError::Write(file.to_string(), error))?;
     }
     Ok(())
 }

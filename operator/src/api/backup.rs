@@ -67,7 +67,7 @@ impl<'de> Deserialize<'de> for EtcdBackupSpec {
             store: input.take_field("store"),
             refused: Vec::new(),
         };
-        spec.refused = input.collect_errors(|| spec.validation_errors());
+        spec.refused = input.parse_errors_or_validate(|| spec.validation_errors());
         Ok(spec)
     }
 }
@@ -184,7 +184,7 @@ impl EtcdBackup {
 
     /// Whether this EtcdBackup was recreated from an exported copy of an earlier one. A copy is recognized by its
     /// `asked-at` annotation (the original request time), which is earlier than its creation timestamp.
-    pub(crate) fn is_copy_of_earlier_backup(&self) -> bool {
+    pub(crate) fn is_recreated_from_export(&self) -> bool {
         self.requested_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }
 }

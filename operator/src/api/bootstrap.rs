@@ -106,7 +106,7 @@ impl Restore {
     ///
     /// # Errors
     /// Returns a user-facing message if `to` is neither a revision nor a time.
-    pub fn restore_target(&self) -> Result<Option<RestoreTarget>, String> {
+    pub fn parse_restore_target(&self) -> Result<Option<RestoreTarget>, String> {
         let Some(to) = &self.to else { return Ok(None) };
         let text = to.as_str().map_or_else(|| to.to_string(), str::to_owned);
         let target = text.parse::<RestoreTarget>().map(Some);
@@ -138,7 +138,7 @@ mod tests {
         let to = |to| {
             let restore = json!({"backupRef": {"name": "b"}, "to": to});
             let restore: Restore = serde_json::from_value(restore).expect("any value deserializes");
-            restore.restore_target()
+            restore.parse_restore_target()
         };
         for written in [json!(812_344), json!("812344"), json!(" 812344\n")] {
             assert_eq!(to(written), Ok(Some(RestoreTarget::Revision(812_344))));

@@ -7,7 +7,7 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{PodMetadata, schema, strict_decode::strict_decode_error};
+use super::{PodMetadata, schema, strict_decode::find_strict_decode_problem};
 
 /// The Service spec fields that control routing, which users cannot set.
 const RESERVED_SERVICE_FIELDS: [&str; 4] =
@@ -61,7 +61,7 @@ impl ClientService {
                 ALLOWED_SERVICE_TYPES.join(", ")
             ));
         }
-        if let Some(why) = strict_decode_error::<ServiceSpec>(&json!(self.spec)) {
+        if let Some(why) = find_strict_decode_problem::<ServiceSpec>(&json!(self.spec)) {
             errors.push(format!("{path}.spec: {why}"));
         }
         errors

@@ -186,7 +186,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
             refused: Vec::new(),
             encryption_unclear: false,
         };
-        spec.refused = input.collect_errors(|| spec.validation_errors());
+        spec.refused = input.parse_errors_or_validate(|| spec.validation_errors());
         if spec.refused.is_empty() {
             // Members, backup pods and drills must all read the same scheduling fields.
             spec.pod_template = spec.pod_template.with_spec_fields_moved_to_top_level();
@@ -219,7 +219,7 @@ impl EtcdCluster {
         names.map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 
-    pub(crate) fn shard_lease(&self) -> Option<&str> {
+    pub(crate) fn shard_lease_name(&self) -> Option<&str> {
         self.status.as_ref()?.shard_lease.as_deref()
     }
 
@@ -232,7 +232,7 @@ impl EtcdCluster {
 /// A fingerprint of an EtcdCluster's desired state. It changes when the spec is edited, or when the cluster is paused,
 /// resumed, deleted or recreated.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct DesiredStateVersion {
+pub struct DesiredStateFingerprint {
     pub uid: Option<String>,
     pub generation: Option<i64>,
     /// Whether the cluster has a deletion timestamp.
@@ -241,7 +241,7 @@ pub struct DesiredStateVersion {
     pub paused: bool,
 }
 
-impl DesiredStateVersion {
+impl DesiredStateFingerprint {
     #[must_use]
     pub fn from_cluster(cluster: &EtcdCluster) -> Self {
         let metadata = &cluster.metadata;

@@ -23,7 +23,7 @@ pub struct Encryption {
     pub recipients: Vec<String>,
 }
 
-pub(crate) type Recipient = Box<dyn age::Recipient + Send + Sync>;
+pub(crate) type EncryptionRecipient = Box<dyn age::Recipient + Send + Sync>;
 
 /// The reason why a list of `age` recipients is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -54,11 +54,12 @@ pub enum InvalidRecipients {
 /// Parses a list of `age` public keys. Fails if any of them is invalid.
 pub(crate) fn parse_recipients(
     public_keys: &[String],
-) -> Result<Vec<Recipient>, InvalidRecipients> {
+) -> Result<Vec<EncryptionRecipient>, InvalidRecipients> {
     if !(1..=MAX_RECIPIENTS).contains(&public_keys.len()) {
         return Err(InvalidRecipients::Count(public_keys.len()));
     }
-    let (mut x25519, mut post_quantum): (Vec<Recipient>, Vec<Recipient>) = Default::default();
+    let (mut x25519, mut post_quantum): (Vec<EncryptionRecipient>, Vec<EncryptionRecipient>) =
+        Default::default();
     for (at, text) in public_keys.iter().map(|it| it.trim()).enumerate() {
         #[expect(deprecated, reason = "X25519 is the default key type of `age-keygen`")]
         let parsed = text.parse::<age::x25519::Recipient>();

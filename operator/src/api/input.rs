@@ -19,10 +19,10 @@ use super::SpecError;
 use crate::k8s::{quantity, spec_filter::OversizedSpec};
 
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
-const UNTRIMMED_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
+const FIELDS_THAT_KEEP_WHITESPACE: [&str; 3] = ["key", "prefix", "subPath"];
 
 /// Fields that users may set by giving a scalar to the parent object: `storage: 8Gi` means `storage: {size: 8Gi}`.
-const SCALAR_SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
+const FIELDS_WITH_SCALAR_SHORTHAND: [&str; 2] = ["name", "size"];
 
 /// The largest edit distance at which a field name is taken for a misspelling of another.
 const MAX_TYPO_EDIT_DISTANCE: usize = 2;
@@ -31,7 +31,7 @@ pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
 /// The schema `format` that marks a field as a restore target: an etcd revision or a timestamp. The parser needs this
 /// marker because it treats all other int-or-string fields as quantities.
-pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
+pub(super) const RESTORE_TARGET_SCHEMA_FORMAT: &str = "restore-target";
 
 pub(super) struct ParsedSpec {
     fields: Map<String, Value>,
@@ -63,7 +63,7 @@ fn strip_descriptions(schema: &mut Value) {
 impl ParsedSpec {
     pub(super) fn parse(raw_spec: Value, schema: &Value) -> Self {
         if let Some(over_limit) = OversizedSpec::from_spec(&raw_spec) {
-            let errors = vec![SpecError::for_unparsed_spec(&over_limit.message())];
+            let errors = vec![SpecError::for_spec_too_large_or_deep(&over_limit.message())];
             return Self { fields: Map::new(), errors };
         }
         let mut errors = Vec::new();
@@ -86,12 +86,12 @@ impl ParsedSpec {
     }
 
     /// Returns the errors found during parsing. If there were none, runs `validate` and returns its errors.
-    pub(super) fn collect_errors(
+    pub(super) fn parse_errors_or_validate(
         self,
         validate: impl FnOnce() -> Vec<SpecError>,
     ) -> Vec<SpecError> {
         if self.errors.is_empty() {
-            SpecError::truncate_with_summary(validate())
+            SpecError::truncate_and_count_omitted(validate())
         } else {
             self.errors
         }
@@ -119,7 +119,7 @@ impl SpecParser<'_> {
             Some("array") => self.parse_array(value, schema, path),
             Some("integer") => self.parse_integer(&value, schema, path),
             Some("boolean") => self.parse_bool(&value, path),
-            _ if schema["format"] == RESTORE_TARGET_FORMAT => {
+            _ if schema["format"] == RESTORE_TARGET_SCHEMA_FORMAT => {
                 self.parse_string(as_integer(&value).map_or(value, Value::from), schema, path)
             }
             _ if schema["x-kubernetes-int-or-string"] == true => self.parse_quantity(&value, path),
@@ -139,7 +139,7 @@ impl SpecParser<'_> {
             Value::Bool(false) => return None,
             Value::Bool(true) => Map::new(),
             bare => {
-                let shorthand = SCALAR_SHORTHAND_FIELDS.into_iter().find(|name| has(name));
+                let shorthand = FIELDS_WITH_SCALAR_SHORTHAND.into_iter().find(|name| has(name));
                 let Some(name) = shorthand.filter(|_| is_scalar_shorthand_allowed(&bare, path))
                 else {
                     let names: Vec<_> = known.into_iter().flat_map(Map::keys).cloned().collect();
@@ -153,7 +153,10 @@ impl SpecParser<'_> {
         let before = SpecError::total_error_count(self.0);
         let mut read = Map::new();
         for (name, value) in drop_defaults_of_miscapitalized_fields(written, schema) {
-            let Some((name, schema)) = self.resolve_field(name, schema, path) else { continue };
+            let Some((name, schema)) = self.resolve_field_name_and_schema(name, schema, path)
+            else {
+                continue;
+            };
             let path = format!("{path}.{name}");
             // String values in maps, such as labels and annotations, are kept verbatim.
             let is_verbatim = !has(&name) && value.is_string() && schema["type"] == "string";
@@ -171,7 +174,7 @@ impl SpecParser<'_> {
     }
 
     /// Looks up the field `name` in `schema`, ignoring case. Returns its correct name and schema, or records an error.
-    fn resolve_field<'s>(
+    fn resolve_field_name_and_schema<'s>(
         &mut self,
         name: String,
         schema: &'s Value,
@@ -236,7 +239,8 @@ impl SpecParser<'_> {
     }
 
     fn parse_quantity(&mut self, value: &Value, path: &str) -> Option<Value> {
-        let text = value.as_str().map_or_else(|| value.to_string(), quantity::normalize_spelling);
+        let text =
+            value.as_str().map_or_else(|| value.to_string(), quantity::normalize_quantity_spelling);
         if quantity::to_thousandths(&Quantity(text.clone())).is_some() {
             return Some(Value::String(text));
         }
@@ -255,7 +259,8 @@ impl SpecParser<'_> {
 
     fn parse_string(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
         let choices = schema["enum"].as_array();
-        let is_verbatim = UNTRIMMED_FIELDS.iter().any(|it| path.ends_with(&format!(".{it}")));
+        let is_verbatim =
+            FIELDS_THAT_KEEP_WHITESPACE.iter().any(|it| path.ends_with(&format!(".{it}")));
         let text = match value {
             // YAML parses `off` and `no` as `false`.
             Value::Bool(false) if choices.is_some() => "Disabled".to_owned(),
@@ -332,8 +337,9 @@ fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
         };
         return number.trim().parse::<i64>().ok()?.checked_mul(scale);
     }
-    let amount =
-        quantity::to_thousandths(&Quantity(quantity::normalize_spelling(&text.replace('_', ""))))?;
+    let amount = quantity::to_thousandths(&Quantity(quantity::normalize_quantity_spelling(
+        &text.replace('_', ""),
+    )))?;
     i64::try_from(amount / 1000).ok().filter(|_| amount % 1000 == 0)
 }
 
@@ -516,7 +522,7 @@ mod tests {
             let restore = json!({"cluster": "shop/demo", "store": store, "to": to});
             let spec = parse_cluster_spec(json!({"bootstrap": {"restore": restore}}));
             assert!(spec.refused.is_empty(), "{to}: {:?}", spec.refused);
-            let target = spec.bootstrap.expect("a bootstrap").restore.restore_target();
+            let target = spec.bootstrap.expect("a bootstrap").restore.parse_restore_target();
             target.map(|it| it.expect("a target").to_string())
         };
         let utc = "2026-12-20T10:03:00Z";

@@ -53,7 +53,9 @@ pub(crate) fn is_restore_being_reverted(status: &EtcdClusterStatus) -> bool {
 }
 
 /// Why the last attempt of a restore failed, according to the conditions.
-pub(crate) fn reported_restore_failure(status: &EtcdClusterStatus) -> Option<String> {
+pub(crate) fn restore_failure_message_from_conditions(
+    status: &EtcdClusterStatus,
+) -> Option<String> {
     let degraded =
         status.conditions.iter().find(|it| it.type_ == DEGRADED && it.status == "True")?;
     let failure =
@@ -63,7 +65,7 @@ pub(crate) fn reported_restore_failure(status: &EtcdClusterStatus) -> Option<Str
 }
 
 /// Whether any condition message mentions the `recover-quorum` annotation, which approves a quorum recovery.
-pub(crate) fn mentions_quorum_recovery(status: &EtcdClusterStatus) -> bool {
+pub(crate) fn mentions_recover_quorum_annotation(status: &EtcdClusterStatus) -> bool {
     status.conditions.iter().any(|it| it.message.contains("etcd.etcd.io/recover-quorum"))
 }
 
@@ -109,8 +111,12 @@ mod tests {
         let advice = "recover from demo-1: `kubectl annotate etcdcluster demo etcd.etcd.io/recover-quorum=c/1`";
         let read = |kind: &str, message: &str| {
             let status = with_condition(kind, message);
-            let failure = reported_restore_failure(&status);
-            (failure, is_restore_being_reverted(&status), mentions_quorum_recovery(&status))
+            let failure = restore_failure_message_from_conditions(&status);
+            (
+                failure,
+                is_restore_being_reverted(&status),
+                mentions_recover_quorum_annotation(&status),
+            )
         };
         assert_eq!(read(DEGRADED, failed), (Some("no bucket".into()), false, false));
         assert_eq!(read(PROGRESSING, reverting), (None, true, false));

@@ -75,7 +75,7 @@ impl MaintenanceWindow {
     /// # Errors
     /// Fails if the schedule, duration or time zone is invalid.
     pub(crate) fn state_at(&self, now: Timestamp) -> Result<MaintenanceWindowState, InvalidWindow> {
-        let (schedule, length, zone) = self.parse_fields()?;
+        let (schedule, length, zone) = self.parse_schedule_duration_and_zone()?;
         // `Schedule` has no time zone support, so evaluate it on local wall-clock time as if that were UTC.
         let wall = |time: Timestamp| {
             zone.to_datetime(time).to_zoned(TimeZone::UTC).map_or(time, |it| it.timestamp())
@@ -101,7 +101,7 @@ impl MaintenanceWindow {
         })
     }
 
-    pub(super) fn parse_fields(
+    pub(super) fn parse_schedule_duration_and_zone(
         &self,
     ) -> Result<(Schedule, SignedDuration, TimeZone), InvalidWindow> {
         let Self { schedule, duration, time_zone } = self;

@@ -57,7 +57,7 @@ pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
 pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
 pub use cluster::{
-    DesiredStateVersion, EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, MAX_CLUSTER_SIZE,
+    DesiredStateFingerprint, EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, MAX_CLUSTER_SIZE,
     PAUSED_ANNOTATION,
 };
 pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
@@ -67,7 +67,8 @@ pub(crate) use conditions::{
 };
 pub use defragmentation::Defragmentation;
 pub(crate) use encryption::{
-    ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, contains_age_secret_key, parse_recipients,
+    ENCRYPTED_SUFFIX, EncryptionRecipient, SECRET_KEY_PREFIX, contains_age_secret_key,
+    parse_recipients,
 };
 pub use encryption::{Encryption, InvalidRecipients};
 pub(crate) use flags::{extra_wal_disk_bytes, render_flags};
@@ -99,7 +100,7 @@ pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 pub(crate) const CRD_REVISION: u32 = 38;
 
 /// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
-pub(crate) fn crd_revision(crd: &impl ResourceExt) -> u32 {
+pub(crate) fn crd_schema_revision(crd: &impl ResourceExt) -> u32 {
     let written = crd.annotations().get(CRD_REVISION_ANNOTATION);
     written.and_then(|it| it.parse().ok()).unwrap_or(1)
 }
@@ -134,7 +135,7 @@ fn prepare_crd_for_installation(mut crd: CustomResourceDefinition) -> CustomReso
 
 /// Returns the strict `spec` schema of each resource, in the order of [`crds`]. The installed CRDs are more permissive.
 #[must_use]
-pub fn spec_schemas() -> [Value; 3] {
+pub fn strict_spec_schemas() -> [Value; 3] {
     [EtcdCluster::crd(), EtcdBackup::crd(), EtcdUser::crd()].map(|crd| {
         let mut crd = serde_json::json!(crd);
         crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].take()

@@ -120,7 +120,7 @@ impl EtcdOptions {
     /// Returns the options that are set, as key-value pairs for etcd's configuration file. Omits the options whose key
     /// differs between etcd versions; [`member_config`](crate::resources::member_config) adds those.
     #[must_use]
-    pub fn config_entries(&self) -> Vec<(&'static str, String)> {
+    pub fn config_file_entries(&self) -> Vec<(&'static str, String)> {
         let number = |value: Option<i64>| value.map(|value| value.to_string());
         // etcd 3.5 has no default compaction mode when it reads a configuration file: without one, it fails to start or
         // keeps all history.

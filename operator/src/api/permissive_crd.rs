@@ -6,12 +6,12 @@
 //! The API server still rejects a `spec` in these cases:
 //! - An EtcdCluster's `size` is not an integer. The scale subresource needs one.
 //! - An EtcdCluster has a scalar where an object is expected.
-//! - The previous operator release could not parse the EtcdBackup or EtcdUser (see [`enforced_schema_keywords`]).
+//! - The previous operator release could not parse the EtcdBackup or EtcdUser (see [`schema_keywords_kept_in_crd`]).
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
 
-use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
+use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_SCHEMA_FORMAT};
 
 /// Schema keywords that make the API server reject values.
 const VALIDATION_KEYWORDS: [&str; 13] = [
@@ -32,7 +32,7 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
 
 /// An object that has one of these fields may also be written as a scalar. For example, `clusterRef: demo` is short for
 /// `clusterRef: {name: demo}`.
-const FIELDS_INDICATING_SCALAR_SHORTHAND: [&str; 5] =
+const FIELDS_OF_OBJECTS_WITH_SHORTHAND: [&str; 5] =
     ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// The `spec` fields whose defaults stay in the installed CRD, because `kubectl get` and `kubectl scale` need a value.
@@ -46,7 +46,7 @@ const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 /// They make the API server reject objects that an older operator cannot parse, such as one with the shorthand
 /// `clusterRef: demo`. Otherwise, after a rollback, one such object would stop the older operator from listing any
 /// objects of that kind.
-fn enforced_schema_keywords(kind: &str) -> &'static [&'static str] {
+fn schema_keywords_kept_in_crd(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
         "EtcdBackup" => &["type", "required", "enum"],
@@ -62,7 +62,7 @@ pub(super) fn relax_crd_validation(
     definition: CustomResourceDefinition,
 ) -> CustomResourceDefinition {
     let mut relaxed = json!(definition);
-    let retained = enforced_schema_keywords(&definition.spec.names.kind);
+    let retained = schema_keywords_kept_in_crd(&definition.spec.names.kind);
     for version in relaxed["spec"]["versions"].as_array_mut().into_iter().flatten() {
         let scales = version["subresources"]["scale"].is_object();
         let schema = &mut version["schema"]["openAPIV3Schema"];
@@ -121,8 +121,8 @@ fn relax_schema(schema: &mut Value, kept_keywords: &[&str]) {
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
     let is_type_removed = !kept_keywords.contains(&"type")
-        && (!is_group || FIELDS_INDICATING_SCALAR_SHORTHAND.iter().any(has));
-    append_type_hint(schema, is_type_removed);
+        && (!is_group || FIELDS_OF_OBJECTS_WITH_SHORTHAND.iter().any(has));
+    append_type_hint_to_description(schema, is_type_removed);
     let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !kept_keywords.contains(keyword));
     dropped.for_each(|keyword| drop(schema.remove(*keyword)));
     if is_type_removed {
@@ -161,7 +161,7 @@ fn strip_defaults(schema: &mut Value) {
 ///
 /// `is_type_removed` says that the permissive CRD omits this field's `type`, so that `kubectl explain` shows only
 /// `<Object>`. In that case the hint is added even if the field has no description.
-fn append_type_hint(schema: &mut Map<String, Value>, is_type_removed: bool) {
+fn append_type_hint_to_description(schema: &mut Map<String, Value>, is_type_removed: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);
     let values = values.map(|all| all.iter().filter_map(Value::as_str).collect::<Vec<_>>());
@@ -190,7 +190,9 @@ fn normalize_schema_formats(schema: &mut Value) {
         Value::Object(fields) => {
             match fields.get("format").and_then(Value::as_str) {
                 Some("uint32" | "uint64") => drop(fields.insert("format".into(), json!("int64"))),
-                Some(QUANTITY_FORMAT | RESTORE_TARGET_FORMAT) => drop(fields.remove("format")),
+                Some(QUANTITY_FORMAT | RESTORE_TARGET_SCHEMA_FORMAT) => {
+                    drop(fields.remove("format"))
+                }
                 _ => {}
             }
             fields.values_mut().for_each(normalize_schema_formats);

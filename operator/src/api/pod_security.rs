@@ -17,25 +17,25 @@ type FieldSecurityRule = (&'static str, fn(&Value) -> bool, &'static str);
 const REMOVE_SETTING_ADVICE: &str = "remove it";
 const SECURITY_PROFILE_TYPE_ADVICE: &str = "use RuntimeDefault or Localhost";
 
-const POD_RULES: [FieldSecurityRule; 4] = [
+const POD_SPEC_SECURITY_RULES: [FieldSecurityRule; 4] = [
     ("hostNetwork", is_false, REMOVE_SETTING_ADVICE),
     ("hostPID", is_false, REMOVE_SETTING_ADVICE),
     ("hostIPC", is_false, REMOVE_SETTING_ADVICE),
-    ("nodeName", is_empty, "use nodeSelector or affinity"),
+    ("nodeName", is_empty_string, "use nodeSelector or affinity"),
 ];
 
 const CONTAINER_RULES: [FieldSecurityRule; 11] = [
     ("ports[].hostPort", |it| *it == 0, REMOVE_SETTING_ADVICE),
-    ("livenessProbe.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("livenessProbe.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("readinessProbe.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("readinessProbe.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("startupProbe.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("startupProbe.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("lifecycle.postStart.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("lifecycle.postStart.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("lifecycle.preStop.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
-    ("lifecycle.preStop.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("livenessProbe.httpGet.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("livenessProbe.tcpSocket.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("readinessProbe.httpGet.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("readinessProbe.tcpSocket.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("startupProbe.httpGet.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("startupProbe.tcpSocket.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("lifecycle.postStart.httpGet.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("lifecycle.postStart.tcpSocket.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("lifecycle.preStop.httpGet.host", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("lifecycle.preStop.tcpSocket.host", is_empty_string, REMOVE_SETTING_ADVICE),
 ];
 
 /// The rules for the security context of the pod and of each container.
@@ -46,11 +46,11 @@ const SECURITY_CONTEXT_RULES: [FieldSecurityRule; 13] = [
     ("runAsNonRoot", |it| *it == true, "set it to true"),
     ("capabilities.add[]", |it| is_one_of(it, &BASELINE_CAPABILITIES), REMOVE_SETTING_ADVICE),
     ("procMount", |it| is_one_of(it, &["", "Default"]), REMOVE_SETTING_ADVICE),
-    ("seccompProfile.type", is_confined_profile, SECURITY_PROFILE_TYPE_ADVICE),
-    ("appArmorProfile.type", is_confined_profile, SECURITY_PROFILE_TYPE_ADVICE),
+    ("seccompProfile.type", is_runtime_default_or_localhost, SECURITY_PROFILE_TYPE_ADVICE),
+    ("appArmorProfile.type", is_runtime_default_or_localhost, SECURITY_PROFILE_TYPE_ADVICE),
     ("seLinuxOptions.type", |it| is_one_of(it, &BASELINE_SELINUX_TYPES), REMOVE_SETTING_ADVICE),
-    ("seLinuxOptions.user", is_empty, REMOVE_SETTING_ADVICE),
-    ("seLinuxOptions.role", is_empty, REMOVE_SETTING_ADVICE),
+    ("seLinuxOptions.user", is_empty_string, REMOVE_SETTING_ADVICE),
+    ("seLinuxOptions.role", is_empty_string, REMOVE_SETTING_ADVICE),
     ("sysctls[].name", |it| is_one_of(it, &BASELINE_SYSCTLS), "remove that sysctl"),
     ("windowsOptions.hostProcess", is_false, REMOVE_SETTING_ADVICE),
 ];
@@ -134,7 +134,7 @@ impl PodTemplate {
                 "choose a PriorityClass that is not reserved for the system",
             );
         }
-        reject_forbidden_field_values(&self.spec, path, &POD_RULES, reject);
+        reject_forbidden_field_values(&self.spec, path, &POD_SPEC_SECURITY_RULES, reject);
         check_security_context(&self.spec, path, reject);
         for (path, container) in self.all_containers() {
             reject_forbidden_field_values(container, &path, &CONTAINER_RULES, reject);
@@ -204,24 +204,24 @@ fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut ReportV
 /// Directives must be rejected because they could remove the operator's security settings from a pod. Rejecting unknown
 /// fields is not enough, because that validation ignores fields with empty values.
 fn find_patch_directive(object: &Map<String, Value>) -> Option<&String> {
-    fn find_directive_in_value(value: &Value) -> Option<&String> {
+    fn find_patch_directive_in_value(value: &Value) -> Option<&String> {
         match value {
             Value::Object(fields) => find_patch_directive(fields),
-            Value::Array(items) => items.iter().find_map(find_directive_in_value),
+            Value::Array(items) => items.iter().find_map(find_patch_directive_in_value),
             _ => None,
         }
     }
     object
         .keys()
         .find(|it| it.starts_with('$'))
-        .or_else(|| object.values().find_map(find_directive_in_value))
+        .or_else(|| object.values().find_map(find_patch_directive_in_value))
 }
 
 fn is_false(value: &Value) -> bool {
     *value == false
 }
 
-fn is_empty(value: &Value) -> bool {
+fn is_empty_string(value: &Value) -> bool {
     *value == ""
 }
 
@@ -229,7 +229,7 @@ fn is_one_of(value: &Value, allowed: &[&str]) -> bool {
     value.as_str().is_some_and(|it| allowed.contains(&it))
 }
 
-fn is_confined_profile(value: &Value) -> bool {
+fn is_runtime_default_or_localhost(value: &Value) -> bool {
     is_one_of(value, &["RuntimeDefault", "Localhost"])
 }
 

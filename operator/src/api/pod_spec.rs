@@ -14,7 +14,7 @@ use super::{
     PodTemplate,
     field_selector::select_fields,
     mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT},
-    strict_decode::strict_decode_error,
+    strict_decode::find_strict_decode_problem,
 };
 
 const ETCD_CONTAINER: &str = "etcd";
@@ -118,11 +118,11 @@ impl PodTemplate {
                  choose another name"
             ));
         }
-        errors.extend(self.pod_spec_error().map(|why| format!("{prefix}: {why}")));
+        errors.extend(self.find_pod_spec_problem().map(|why| format!("{prefix}: {why}")));
         errors
     }
 
-    fn pod_spec_error(&self) -> Option<String> {
+    fn find_pod_spec_problem(&self) -> Option<String> {
         let mut spec = json!(self.spec);
         if spec["containers"].is_null() {
             spec["containers"] = json!([]);
@@ -130,7 +130,7 @@ impl PodTemplate {
         if self.sidecars().any(|it| it["image"].is_null() || it["name"].is_null()) {
             return Some("every sidecar container needs a name and an image".to_owned());
         }
-        strict_decode_error::<PodSpec>(&spec)
+        find_strict_decode_problem::<PodSpec>(&spec)
     }
 
     fn sidecars(&self) -> impl Iterator<Item = &Value> {

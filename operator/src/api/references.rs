@@ -10,7 +10,7 @@ use super::{
 const MAX_OBJECT_NAME_LENGTH: usize = 253;
 
 /// The fields of a PodSpec that name an object, apart from those of its containers.
-const POD_REFERENCE_FIELDS: [&str; 12] = [
+const POD_FIELDS_REFERRING_TO_OBJECTS: [&str; 12] = [
     "serviceAccountName",
     "serviceAccount",
     "runtimeClassName",
@@ -33,12 +33,12 @@ const CONTAINER_REFERENCE_FIELDS: [&str; 4] = [
 ];
 
 /// A spec field that refers to a Kubernetes object, as (field path, object name).
-pub(super) type ObjectNameField<'a> = (String, &'a str);
+pub(super) type FieldPathAndObjectName<'a> = (String, &'a str);
 
 /// Returns an error for each reference whose name is not a valid Kubernetes object name. Empty names are skipped,
 /// because they mean that an optional reference is unset.
 pub(super) fn object_name_errors<'a>(
-    references: impl IntoIterator<Item = ObjectNameField<'a>>,
+    references: impl IntoIterator<Item = FieldPathAndObjectName<'a>>,
 ) -> Vec<SpecError> {
     let invalid = references.into_iter().filter(|(_, it)| !it.is_empty() && !is_object_name(it));
     let errors = invalid.map(|(path, name)| {
@@ -63,19 +63,22 @@ fn is_object_name(name: &str) -> bool {
     name.len() <= MAX_OBJECT_NAME_LENGTH && name.split('.').all(is_label)
 }
 
-fn object_name_field<'a>(path: &str, name: Option<&'a String>) -> Option<ObjectNameField<'a>> {
+fn pair_field_path_with_object_name<'a>(
+    path: &str,
+    name: Option<&'a String>,
+) -> Option<FieldPathAndObjectName<'a>> {
     name.map(|name| (path.to_owned(), name.as_str()))
 }
 
-fn secret_reference<'a>(
+fn secret_name_field<'a>(
     path: &str,
     secret: Option<&'a SecretReference>,
-) -> Option<ObjectNameField<'a>> {
+) -> Option<FieldPathAndObjectName<'a>> {
     secret.map(|it| (format!("{path}.name"), it.name.as_str()))
 }
 
 impl EtcdClusterSpec {
-    pub(crate) fn invalid_object_name_errors(&self) -> Vec<SpecError> {
+    pub(crate) fn find_invalid_object_names(&self) -> Vec<SpecError> {
         let (tls, backup) = (self.tls.as_ref(), self.backup.as_ref());
         let restore = self.bootstrap.as_ref().map(|it| &it.restore);
         let issuer = tls.and_then(|it| it.issuer_ref.as_ref()).map(|it| &it.name);
@@ -84,24 +87,28 @@ impl EtcdClusterSpec {
         let restore_keys = restore.and_then(|it| it.identity_secret_ref.as_ref());
         let join = self.bootstrap.as_ref().and_then(|it| it.join.as_ref()?.secret_ref.as_ref());
         let single = [
-            object_name_field(
+            pair_field_path_with_object_name(
                 "spec.storage.storageClassName",
                 self.storage.storage_class_name.as_ref(),
             ),
-            secret_reference("spec.tls.secretRef", tls.and_then(|it| it.secret_ref.as_ref())),
-            object_name_field("spec.tls.issuerRef.name", issuer),
-            secret_reference("spec.backup.identitySecretRef", backup_keys),
-            object_name_field("spec.bootstrap.restore.backupRef.name", source),
-            secret_reference("spec.bootstrap.restore.identitySecretRef", restore_keys),
-            secret_reference("spec.bootstrap.join.secretRef", join),
+            secret_name_field("spec.tls.secretRef", tls.and_then(|it| it.secret_ref.as_ref())),
+            pair_field_path_with_object_name("spec.tls.issuerRef.name", issuer),
+            secret_name_field("spec.backup.identitySecretRef", backup_keys),
+            pair_field_path_with_object_name("spec.bootstrap.restore.backupRef.name", source),
+            secret_name_field("spec.bootstrap.restore.identitySecretRef", restore_keys),
+            secret_name_field("spec.bootstrap.join.secretRef", join),
         ];
-        let stores = self.stores().flat_map(|(path, store)| store.references(path));
+        let stores = self
+            .backup_stores_with_field_paths()
+            .flat_map(|(path, store)| store.object_references(path));
         let all = single.into_iter().flatten().chain(stores);
         object_name_errors(all.chain(self.pod_template.references()))
     }
 
     /// Returns every store in the spec, with its path.
-    pub(super) fn stores(&self) -> impl Iterator<Item = (&'static str, &Store)> {
+    pub(super) fn backup_stores_with_field_paths(
+        &self,
+    ) -> impl Iterator<Item = (&'static str, &Store)> {
         let backup = self.backup.as_ref().map(|it| ("spec.backup.store", &it.store));
         let restore = self.bootstrap.as_ref().and_then(|it| it.restore.store.as_ref());
         backup.into_iter().chain(restore.map(|it| ("spec.bootstrap.restore.store", it)))
@@ -113,15 +120,15 @@ impl PodTemplate {
     ///
     /// Call [`Self::with_spec_fields_moved_to_top_level`] first, because this method does not look for
     /// `priorityClassName` or `imagePullSecrets` in `podTemplate.spec`.
-    fn references(&self) -> Vec<ObjectNameField<'_>> {
+    fn references(&self) -> Vec<FieldPathAndObjectName<'_>> {
         let (path, spec_path) = ("spec.podTemplate", "spec.podTemplate.spec");
         let class = self.priority_class_name.as_ref();
-        let class = object_name_field("spec.podTemplate.priorityClassName", class);
+        let class = pair_field_path_with_object_name("spec.podTemplate.priorityClassName", class);
         let secrets = self.image_pull_secrets.iter().enumerate();
         let secrets = secrets
             .map(|(at, it)| (format!("{path}.imagePullSecrets[{at}].name"), it.name.as_str()));
         let mut fields = Vec::new();
-        for pattern in POD_REFERENCE_FIELDS {
+        for pattern in POD_FIELDS_REFERRING_TO_OBJECTS {
             fields.extend(select_fields(&self.spec, spec_path, pattern));
         }
         for (path, container) in self.all_containers() {
@@ -137,7 +144,7 @@ impl PodTemplate {
 impl Store {
     /// Returns this backup store's fields that name a Secret, ServiceAccount or PVC. `path` is the store's own field
     /// path, and becomes the prefix of the returned fields' paths.
-    pub(super) fn references(&self, path: &str) -> Vec<ObjectNameField<'_>> {
+    pub(super) fn object_references(&self, path: &str) -> Vec<FieldPathAndObjectName<'_>> {
         let names = [
             (
                 "s3.credentialsSecretRef.name",
@@ -153,20 +160,26 @@ impl Store {
             ),
             ("volume.claimName", self.volume.as_ref().map(|it| &it.claim_name)),
         ];
-        let names = names
-            .into_iter()
-            .filter_map(|(field, name)| object_name_field(&format!("{path}.{field}"), name));
-        names.chain(self.service_account_references(path)).collect()
+        let names = names.into_iter().filter_map(|(field, name)| {
+            pair_field_path_with_object_name(&format!("{path}.{field}"), name)
+        });
+        names.chain(self.service_account_name_fields(path)).collect()
     }
 
-    pub(super) fn service_account_references(&self, path: &str) -> Vec<ObjectNameField<'_>> {
+    pub(super) fn service_account_name_fields(
+        &self,
+        path: &str,
+    ) -> Vec<FieldPathAndObjectName<'_>> {
         let names = [
             ("s3", self.s3.as_ref().and_then(|it| it.service_account_name.as_ref())),
             ("gcs", self.gcs.as_ref().and_then(|it| it.service_account_name.as_ref())),
             ("azure", self.azure.as_ref().and_then(|it| it.service_account_name.as_ref())),
         ];
         let field = |kind: &str| format!("{path}.{kind}.serviceAccountName");
-        names.into_iter().filter_map(|(kind, name)| object_name_field(&field(kind), name)).collect()
+        names
+            .into_iter()
+            .filter_map(|(kind, name)| pair_field_path_with_object_name(&field(kind), name))
+            .collect()
     }
 }
 
@@ -180,7 +193,7 @@ mod tests {
     fn errors(spec: Value) -> String {
         let spec: EtcdClusterSpec = serde_json::from_value(spec).unwrap();
         assert_eq!(spec.refused, [], "the rule must not make a running cluster's spec invalid");
-        spec.invalid_object_name_errors().join("; ")
+        spec.find_invalid_object_names().join("; ")
     }
 
     #[test]

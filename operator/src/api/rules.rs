@@ -8,7 +8,7 @@ use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
     EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, SecretReference, SpecError,
     Store, TlsOptions, contains_age_secret_key,
-    flags::{conflicting_flags_error, flag_error},
+    flags::{conflicting_flags_error, find_flag_problem},
     google_token_audiences, parse_recipients,
     references::object_name_errors,
 };
@@ -32,7 +32,7 @@ impl EtcdClusterSpec {
                 "spec.storage.metadata sets the label or annotation {key}, which is reserved: choose another key"
             )
         });
-        let tls = self.tls.iter().filter_map(TlsOptions::validation_error);
+        let tls = self.tls.iter().filter_map(TlsOptions::find_validation_problem);
         let maintenance = self.maintenance.iter().flat_map(Maintenance::validation_errors);
         let service = self.client_service.iter().flat_map(ClientService::validation_errors);
         let backup = self.backup.iter().flat_map(BackupOptions::validation_errors);
@@ -50,7 +50,7 @@ impl EtcdClusterSpec {
         .concat()
     }
 
-    pub(crate) fn pod_label_count_error(&self) -> Option<SpecError> {
+    pub(crate) fn check_pod_label_count(&self) -> Option<SpecError> {
         let path = "spec.podTemplate.metadata.labels";
         (self.pod_template.metadata.labels.len() > MAX_POD_LABELS).then(|| {
             SpecError::new(
@@ -65,7 +65,7 @@ impl EtcdBackupSpec {
     pub(super) fn validation_errors(&self) -> Vec<SpecError> {
         let messages = self.store.iter().flat_map(|it| it.validation_errors("spec.store"));
         let cluster = [("spec.clusterRef.name".to_owned(), self.cluster_ref.name.as_str())];
-        let store = self.store.iter().flat_map(|it| it.references("spec.store"));
+        let store = self.store.iter().flat_map(|it| it.object_references("spec.store"));
         let names = object_name_errors(cluster.into_iter().chain(store));
         [names, SpecError::from_messages("spec.store", messages)].concat()
     }
@@ -87,7 +87,8 @@ impl EtcdUserSpec {
 impl EtcdOptions {
     fn validation_errors(&self) -> impl Iterator<Item = String> {
         let flags = self.flags.iter();
-        let invalid = flags.filter_map(|(name, value)| Some((name, flag_error(name, value)?)));
+        let invalid =
+            flags.filter_map(|(name, value)| Some((name, find_flag_problem(name, value)?)));
         let invalid = invalid.map(|(name, why)| format!("spec.options.flags.{name} {why}"));
         let conflict =
             conflicting_flags_error(&self.flags).map(|why| format!("spec.options.flags: {why}"));
@@ -111,7 +112,7 @@ impl EtcdOptions {
 }
 
 impl TlsOptions {
-    fn validation_error(&self) -> Option<String> {
+    fn find_validation_problem(&self) -> Option<String> {
         let both = self.secret_ref.is_some() && self.issuer_ref.is_some();
         both.then(|| {
             "spec.tls.secretRef and spec.tls.issuerRef are mutually exclusive: set one of them"
@@ -123,7 +124,8 @@ impl TlsOptions {
 impl Maintenance {
     fn validation_errors(&self) -> ValidationErrors {
         let windows = self.windows.iter().enumerate();
-        let invalid = windows.filter_map(|(at, it)| Some((at, it.parse_fields().err()?)));
+        let invalid =
+            windows.filter_map(|(at, it)| Some((at, it.parse_schedule_duration_and_zone().err()?)));
         invalid.map(|(at, why)| format!("spec.maintenance.windows[{at}].{why}")).collect()
     }
 }
@@ -133,7 +135,10 @@ impl BackupOptions {
         let mut errors = self.store.validation_errors("spec.backup.store");
         let keys = self.encryption.as_ref().and_then(|it| parse_recipients(&it.recipients).err());
         errors.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
-        errors.extend(pasted_private_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
+        errors.extend(error_if_secret_name_is_private_key(
+            self.identity_secret_ref.as_ref(),
+            "spec.backup",
+        ));
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = self.max_age.as_ref().filter(|it| !is_age(it)) {
             let why = format!("spec.backup.maxAge is {age:?}: write a duration such as 13h or 90m");
@@ -161,7 +166,10 @@ impl BackupOptions {
 }
 
 /// Returns an error message if `identitySecretRef` contains a private key instead of the name of a Secret.
-fn pasted_private_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
+fn error_if_secret_name_is_private_key(
+    secret: Option<&SecretReference>,
+    path: &str,
+) -> Option<String> {
     secret.filter(|it| contains_age_secret_key(&it.name)).map(|_| {
         format!(
             "{path}.identitySecretRef contains an age secret key instead of the name of a Secret. The \
@@ -188,8 +196,10 @@ impl Bootstrap {
 impl Restore {
     fn validation_errors(&self) -> ValidationErrors {
         let path = "spec.bootstrap.restore";
-        let mut errors =
-            Vec::from_iter(pasted_private_key_error(self.identity_secret_ref.as_ref(), path));
+        let mut errors = Vec::from_iter(error_if_secret_name_is_private_key(
+            self.identity_secret_ref.as_ref(),
+            path,
+        ));
         let Self { backup_ref, cluster, file, data_dir, .. } = self;
         let fields = [backup_ref.is_some(), cluster.is_some(), file.is_some(), data_dir.is_some()];
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;
@@ -228,7 +238,7 @@ impl Restore {
 }
 
 impl Store {
-    fn credentials_error(&self) -> Option<&'static str> {
+    fn find_credentials_problem(&self) -> Option<&'static str> {
         let named = self.credentials().is_some() || self.service_account_name().is_some();
         let google = self.gcs.as_ref().filter(|it| it.service_account_name.is_some());
         let provider =
@@ -268,7 +278,7 @@ impl Store {
             errors
                 .push(format!("{path} must have exactly one of s3, gcs, azure and volume{named}"));
         }
-        errors.extend(self.credentials_error().map(|what| format!("{path} {what}")));
+        errors.extend(self.find_credentials_problem().map(|what| format!("{path} {what}")));
         let s3 = self.s3.as_ref().and_then(|it| it.endpoint.as_ref());
         let azure = self.azure.as_ref().and_then(|it| it.endpoint.as_ref());
         let is_url = |text: &str| text.starts_with("http://") || text.starts_with("https://");

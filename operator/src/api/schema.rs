@@ -6,7 +6,7 @@
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 
-use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
+use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_SCHEMA_FORMAT};
 
 /// Schema of a Kubernetes quantity, such as `8Gi`.
 pub(super) fn quantity_schema(_: &mut SchemaGenerator) -> Schema {
@@ -34,7 +34,7 @@ pub(super) fn restore_target_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
         "x-kubernetes-int-or-string": true,
-        "format": RESTORE_TARGET_FORMAT,
+        "format": RESTORE_TARGET_SCHEMA_FORMAT,
     })
 }
 

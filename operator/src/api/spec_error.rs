@@ -35,7 +35,7 @@ impl SpecError {
 
     /// Creates the error for a spec that is too large or too deeply nested to parse. The error counts as affecting
     /// backups, because the operator cannot read how long to keep them.
-    pub(super) fn for_unparsed_spec(message: &str) -> Self {
+    pub(super) fn for_spec_too_large_or_deep(message: &str) -> Self {
         Self { affects_backups: true, ..Self::new("spec", message) }
     }
 
@@ -43,11 +43,13 @@ impl SpecError {
         path: &str,
         messages: impl IntoIterator<Item = String>,
     ) -> Vec<Self> {
-        Self::truncate_with_summary(messages.into_iter().map(|message| Self::new(path, &message)))
+        Self::truncate_and_count_omitted(
+            messages.into_iter().map(|message| Self::new(path, &message)),
+        )
     }
 
     /// Returns the first `MAX_LISTED_ERRORS` errors, and summarizes any others as "N more errors".
-    pub(crate) fn truncate_with_summary(errors: impl IntoIterator<Item = Self>) -> Vec<Self> {
+    pub(crate) fn truncate_and_count_omitted(errors: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut list = Vec::new();
         errors.into_iter().for_each(|error| error.append_to_capped_list(&mut list));
         list
@@ -69,7 +71,7 @@ impl SpecError {
     }
 
     /// Joins error messages into one text, in which each error starts a new sentence.
-    pub(crate) fn join(errors: &[impl Borrow<str>]) -> String {
+    pub(crate) fn join_as_sentences(errors: &[impl Borrow<str>]) -> String {
         let mut text = String::new();
         for error in errors {
             if !text.is_empty() {

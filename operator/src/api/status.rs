@@ -139,7 +139,7 @@ impl EtcdClusterStatus {
     }
 
     /// Whether the cluster has started: it has a cluster ID and is no longer waiting for its first member to respond.
-    pub(crate) fn has_started(&self) -> bool {
+    pub(crate) fn has_cluster_started(&self) -> bool {
         self.cluster_id.is_some() && !self.is_awaiting_first_members()
     }
 
@@ -152,7 +152,7 @@ impl EtcdClusterStatus {
 
     /// Returns a copy of the status without the field `members[].beganAgain`, because older CRDs do not define that
     /// field. Returns `None` if the field is not set on any member.
-    pub(crate) fn without_member_rebootstrap_flags(&self) -> Option<Self> {
+    pub(crate) fn without_began_again_fields(&self) -> Option<Self> {
         self.members.iter().find(|it| it.began_again)?;
         let members =
             self.members.iter().map(|it| MemberStatus { began_again: false, ..it.clone() });
@@ -162,7 +162,8 @@ impl EtcdClusterStatus {
     /// Clears all fields that the first operator release did not have, so that the status fits that release's CRD.
     #[must_use]
     pub fn pruned_for_oldest_crd(self) -> Self {
-        let members = self.members.into_iter().map(MemberStatus::pruned_for_oldest_crd);
+        let members =
+            self.members.into_iter().map(MemberStatus::without_fields_unknown_to_oldest_crd);
         Self {
             settled_recoveries: 0,
             unused_approvals: 0,
@@ -227,7 +228,7 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    fn pruned_for_oldest_crd(self) -> Self {
+    fn without_fields_unknown_to_oldest_crd(self) -> Self {
         Self { endpoints: Vec::new(), began_again: false, ..self }
     }
 }

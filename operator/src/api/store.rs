@@ -208,7 +208,8 @@ impl Store {
     pub fn credentials(&self) -> Option<(&str, &'static [SecretKeyMapping])> {
         let s3 = self.s3.as_ref().map(|it| (&it.credentials_secret_ref, S3_CREDENTIALS));
         let gcs = self.gcs.as_ref().map(|it| (&it.credentials_secret_ref, GCS_CREDENTIALS));
-        let azure = self.azure.as_ref().map(|it| (&it.credentials_secret_ref, AZURE_CREDENTIALS));
+        let azure =
+            self.azure.as_ref().map(|it| (&it.credentials_secret_ref, AZURE_SECRET_KEY_MAPPINGS));
         let (secret, keys) = s3.or(gcs).or(azure).filter(|(secret, _)| !secret.is_none())?;
         let keys = self.service_account_name().map_or(keys, |_| WORKLOAD_IDENTITY_SECRET_MAPPINGS);
         Some((secret.name.as_str(), keys))
@@ -294,22 +295,22 @@ const fn secret_key_mapping(
 
 /// Passes the optional `HTTPS_PROXY` key of the store's Secret to the backup pod. The proxy URL is kept in the Secret
 /// because it may contain a password.
-const PROXY_URL_SECRET_MAPPING: SecretKeyMapping =
+const PROXY_URL_SECRET_KEY_MAPPING: SecretKeyMapping =
     secret_key_mapping("HTTPS_PROXY", STORE_PROXY_ENV_VAR, true);
 
-const WORKLOAD_IDENTITY_SECRET_MAPPINGS: &[SecretKeyMapping] = &[PROXY_URL_SECRET_MAPPING];
+const WORKLOAD_IDENTITY_SECRET_MAPPINGS: &[SecretKeyMapping] = &[PROXY_URL_SECRET_KEY_MAPPING];
 const S3_CREDENTIALS: &[SecretKeyMapping] = &[
     secret_key_mapping("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY_ID", false),
     secret_key_mapping("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY", false),
     secret_key_mapping("AWS_SESSION_TOKEN", "AWS_SESSION_TOKEN", true),
-    PROXY_URL_SECRET_MAPPING,
+    PROXY_URL_SECRET_KEY_MAPPING,
 ];
 const GCS_CREDENTIALS: &[SecretKeyMapping] = &[
     secret_key_mapping("service-account.json", "GOOGLE_SERVICE_ACCOUNT_KEY", false),
-    PROXY_URL_SECRET_MAPPING,
+    PROXY_URL_SECRET_KEY_MAPPING,
 ];
-const AZURE_CREDENTIALS: &[SecretKeyMapping] = &[
+const AZURE_SECRET_KEY_MAPPINGS: &[SecretKeyMapping] = &[
     secret_key_mapping("AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT", false),
     secret_key_mapping("AZURE_STORAGE_KEY", "AZURE_STORAGE_KEY", false),
-    PROXY_URL_SECRET_MAPPING,
+    PROXY_URL_SECRET_KEY_MAPPING,
 ];

@@ -6,7 +6,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 /// Returns an error message if `input` does not deserialize as `T`, or has a field that `T` lacks.
-pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
+pub(super) fn find_strict_decode_problem<T: Serialize + DeserializeOwned>(
     input: &Value,
 ) -> Option<String> {
     match serde_json::from_value::<T>(input.clone()) {
@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn unknown_field_is_reported_by_path() {
-        let why = |spec: Value| strict_decode_error::<PodSpec>(&spec).unwrap_or_default();
+        let why = |spec: Value| find_strict_decode_problem::<PodSpec>(&spec).unwrap_or_default();
         let good =
             json!({"containers": [{"name": "a", "args": [], "env": [{"name": "A", "value": ""}]}]});
         assert_eq!(why(good), "");

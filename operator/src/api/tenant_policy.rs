@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     EtcdBackup, EtcdCluster, IssuerReference, SpecError, Store, field_selector::select_fields,
-    pod_security::ReportViolationFn, references::ObjectNameField,
+    pod_security::ReportViolationFn, references::FieldPathAndObjectName,
 };
 
 const CERT_MANAGER_GROUP: &str = "cert-manager.io";
@@ -47,8 +47,8 @@ impl TenantPolicy {
             let names = found.into_iter().filter_map(|(path, name)| Some((path, name.as_str()?)));
             self.check_service_accounts(names.collect(), namespace, reject);
         }
-        for (path, store) in spec.stores() {
-            self.check_service_accounts(store.service_account_references(path), namespace, reject);
+        for (path, store) in spec.backup_stores_with_field_paths() {
+            self.check_service_accounts(store.service_account_name_fields(path), namespace, reject);
         }
         let addresses = spec.client_service.as_ref().and_then(|it| it.spec.get("externalIPs"));
         if addresses.and_then(Value::as_array).is_some_and(|it| !it.is_empty()) {
@@ -80,7 +80,7 @@ impl TenantPolicy {
         let reject: &mut ReportViolationFn<'_> =
             &mut |path, setting, advice| add_violation(errors, path, setting, advice);
         self.check_service_accounts(
-            store.service_account_references("spec.store"),
+            store.service_account_name_fields("spec.store"),
             namespace,
             reject,
         );
@@ -96,12 +96,12 @@ impl TenantPolicy {
             let reject: &mut ReportViolationFn<'_> =
                 &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
             self.check_service_accounts(
-                store.service_account_references("the backup's store"),
+                store.service_account_name_fields("the backup's store"),
                 namespace,
                 reject,
             );
         }
-        if errors.is_empty() { Ok(()) } else { Err(SpecError::join(&errors)) }
+        if errors.is_empty() { Ok(()) } else { Err(SpecError::join_as_sentences(&errors)) }
     }
 
     /// Whether the policy limits which hosts `spec.bootstrap.join` may name. If so, each host must be in the cluster's
@@ -121,7 +121,7 @@ impl TenantPolicy {
 
     fn check_service_accounts(
         &self,
-        references: Vec<ObjectNameField<'_>>,
+        references: Vec<FieldPathAndObjectName<'_>>,
         namespace: &str,
         reject: &mut ReportViolationFn<'_>,
     ) {

@@ -75,7 +75,7 @@ impl<'de> Deserialize<'de> for EtcdUserSpec {
             permissions: input.take_field("permissions").unwrap_or_default(),
             refused: Vec::new(),
         };
-        spec.refused = input.collect_errors(|| spec.validation_errors());
+        spec.refused = input.parse_errors_or_validate(|| spec.validation_errors());
         Ok(spec)
     }
 }

@@ -100,7 +100,7 @@ pub enum VersionChangeError {
     },
     /// The requested version has a known bug that can lose members or data.
     #[error(transparent)]
-    Faulty(#[from] KnownBugError),
+    Faulty(#[from] BuggyEtcdVersionError),
 }
 
 /// Error for an etcd version with a known bug that can lose members or data.
@@ -109,7 +109,7 @@ pub enum VersionChangeError {
     "etcd {version} has a known bug: {fault}. To avoid the bug, set spec.version to {least} \
     or later"
 )]
-pub struct KnownBugError {
+pub struct BuggyEtcdVersionError {
     version: EtcdVersion,
     fault: &'static str,
     pub(crate) least: EtcdVersion,
@@ -127,13 +127,13 @@ impl VersionChangeError {
 
 /// The newest and oldest etcd versions that a cluster's members last reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RunningVersions {
+pub struct RunningVersionRange {
     pub latest: EtcdVersion,
     /// The oldest version that any member runs. Its minor release determines etcd's cluster version.
     pub earliest: EtcdVersion,
 }
 
-impl RunningVersions {
+impl RunningVersionRange {
     /// Whether every member runs a later minor release than `to`. If so, etcd must downgrade the databases before the
     /// members can run `to`.
     #[must_use]
@@ -143,7 +143,7 @@ impl RunningVersions {
 
     /// Checks that the cluster can move to version `to`. etcd upgrades and downgrades one minor release at a time (see
     /// "Upgrading etcd clusters" and "Downgrading etcd clusters" in its documentation).
-    pub fn check_change_to(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
+    pub fn check_version_change_to(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
         let Self { latest, earliest } = self;
         if [latest, earliest].contains(&to) {
             return Ok(());
@@ -220,9 +220,9 @@ impl EtcdVersion {
     }
 
     /// Checks that a cluster can be upgraded or downgraded from this version to `to`. If its members run different
-    /// versions, use [`RunningVersions`] instead. The `_recovered` parameter has no effect.
+    /// versions, use [`RunningVersionRange`] instead. The `_recovered` parameter has no effect.
     pub fn check_change_to(self, to: Self, _recovered: bool) -> Result<(), VersionChangeError> {
-        RunningVersions { latest: self, earliest: self }.check_change_to(to)
+        RunningVersionRange { latest: self, earliest: self }.check_version_change_to(to)
     }
 
     fn minor_release_info(self) -> Option<&'static MinorRelease> {
@@ -239,11 +239,11 @@ impl EtcdVersion {
     }
 
     /// Checks that this version has no known bug that can lose members or data.
-    pub fn check_known_bugs(self) -> Result<(), KnownBugError> {
+    pub fn check_known_bugs(self) -> Result<(), BuggyEtcdVersionError> {
         let faulty = self.minor_release_info().filter(|release| self.patch < release.least);
         let Some(release) = faulty else { return Ok(()) };
         let least = Self { patch: release.least, ..self };
-        Err(KnownBugError { version: self, fault: release.fault, least })
+        Err(BuggyEtcdVersionError { version: self, fault: release.fault, least })
     }
 
     /// If this version has the vulnerability GHSA-xg4h-6gfc-h4m8, returns the first patch release that fixes it. The
@@ -337,7 +337,8 @@ mod tests {
     /// Checks a move to `to` for members that run `earliest` and `latest`, and returns the condition reason on failure.
     fn check_path(earliest: &str, latest: &str, to: &str) -> Result<(), &'static str> {
         let (earliest, latest) = (parse_version(earliest), parse_version(latest));
-        let path = RunningVersions { latest, earliest }.check_change_to(parse_version(to));
+        let path =
+            RunningVersionRange { latest, earliest }.check_version_change_to(parse_version(to));
         path.map_err(VersionChangeError::condition_reason)
     }
 

@@ -1,7 +1,7 @@
 //! Derives the token audiences for Google Workload Identity Federation from a provider name.
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct TokenAudiences {
+pub(crate) struct GoogleTokenAudiences {
     /// The audience of the projected ServiceAccount token.
     pub(crate) of_token: String,
     /// The `audience` to send to Google's Security Token Service when exchanging the ServiceAccount token.
@@ -11,7 +11,7 @@ pub(crate) struct TokenAudiences {
 /// Returns the token audiences needed to authenticate to Google, or `None` if `provider` is malformed. `provider` is
 /// the resource name or URL of a workload identity provider. It may also name a GKE cluster, because a GKE cluster acts
 /// as a provider in its project's workload identity pool.
-pub(crate) fn google_token_audiences(provider: &str) -> Option<TokenAudiences> {
+pub(crate) fn google_token_audiences(provider: &str) -> Option<GoogleTokenAudiences> {
     let provider = provider.trim();
     let name = &provider[provider.find("projects/")?..];
     let parts: Vec<&str> = name.split('/').collect();
@@ -22,9 +22,9 @@ pub(crate) fn google_token_audiences(provider: &str) -> Option<TokenAudiences> {
             let name = format!("projects/{project}/locations/{location}/clusters/{cluster}");
             let cluster = format!("https://container.googleapis.com/v1/{name}");
             let of_exchange = format!("identitynamespace:{pool}:{cluster}");
-            Some(TokenAudiences { of_token: pool, of_exchange })
+            Some(GoogleTokenAudiences { of_token: pool, of_exchange })
         }
-        [_, _, _, _, "workloadIdentityPools", _, "providers", _] => Some(TokenAudiences {
+        [_, _, _, _, "workloadIdentityPools", _, "providers", _] => Some(GoogleTokenAudiences {
             of_token: format!("https://iam.googleapis.com/{name}"),
             of_exchange: format!("//iam.googleapis.com/{name}"),
         }),

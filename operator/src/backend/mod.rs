@@ -53,7 +53,7 @@ pub trait Dial: Send + Sync {
 
     /// Sends an HTTP GET over TLS and returns the body, like [`Self::page`]. The operator uses this method to check the
     /// members of a cluster that it joins. The default implementation always fails.
-    fn page_over_tls(
+    fn http_get_over_tls(
         &self,
         host: &str,
         port: u16,
@@ -149,7 +149,7 @@ impl Dial for TcpDial {
         })
     }
 
-    fn page_over_tls(
+    fn http_get_over_tls(
         &self,
         host: &str,
         port: u16,

@@ -10,14 +10,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::ContinuousStatus,
-    observe::{BackupsView, ContinuousBackupView, LogArchiverPodView},
+    observe::{ContinuousBackupView, LogArchiverPodView, ObservedBackupState},
 };
 
 /// The minimum time for which continuous backup must stall before the stall is reported. The actual limit is this value
 /// or twice the upload interval, whichever is longer.
 const MIN_ARCHIVER_STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-fn archiver_stall_timeout(backups: &BackupsView) -> SignedDuration {
+fn archiver_stall_timeout(backups: &ObservedBackupState) -> SignedDuration {
     let interval = backups.options.continuous.as_ref().and_then(|it| it.interval_seconds());
     MIN_ARCHIVER_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
@@ -25,8 +25,8 @@ fn archiver_stall_timeout(backups: &BackupsView) -> SignedDuration {
 /// Returns the status, reason and message that continuous backup contributes to the `BackedUp` condition. The status is
 /// false if the archiving of writes has fallen behind, and true if point-in-time recovery is available. Returns `None`
 /// if continuous backup is disabled or still starting.
-pub(super) fn continuous_backup_condition(
-    backups: &BackupsView,
+pub(super) fn continuous_backup_status_reason_message(
+    backups: &ObservedBackupState,
     now: Timestamp,
 ) -> Option<(bool, &'static str, String)> {
     let options = backups.options.continuous.as_ref()?;
@@ -66,7 +66,7 @@ pub(super) fn continuous_backup_condition(
     Some((true, "Continuous", message))
 }
 
-pub(super) fn continuous_backup_status(backups: &BackupsView) -> Option<ContinuousStatus> {
+pub(super) fn continuous_backup_status(backups: &ObservedBackupState) -> Option<ContinuousStatus> {
     backups.options.continuous.as_ref()?;
     let archiver = backups.log.follower.as_ref();
     let following = archiver.is_some_and(|it| it.silent_since.is_none());
@@ -93,15 +93,15 @@ mod tests {
         format!("2026-12-20T{text}Z").parse().expect("a time")
     }
 
-    fn backups(archiver: LogArchiverPodView, known: ContinuousStatus) -> BackupsView {
+    fn backups(archiver: LogArchiverPodView, known: ContinuousStatus) -> ObservedBackupState {
         let continuous = Some(Continuous::default());
         let (name, time) = (Some("b".to_owned()), Some(at("06:00:00")));
-        BackupsView {
+        ObservedBackupState {
             options: BackupOptions { continuous, ..BackupOptions::default() },
             since: Some(at("01:00:00")),
             latest: Some(LatestBackup { name, time, ..LatestBackup::default() }),
             log: ContinuousBackupView { follower: Some(archiver), known, ..Default::default() },
-            ..BackupsView::default()
+            ..ObservedBackupState::default()
         }
     }
 
@@ -115,7 +115,7 @@ mod tests {
         let follows = backups(LogArchiverPodView::default(), ContinuousStatus::default());
         let known = continuous_backup_status(&follows).expect("continuous backup is enabled");
         assert_eq!((known.following, known.since.as_ref()), (true, Some(&Time(at("06:00:00")))));
-        let condition = |backups: &BackupsView, now| {
+        let condition = |backups: &ObservedBackupState, now| {
             backed_up_condition(backups, at(now)).map(|(holds, reason, _)| (holds, reason))
         };
         assert_eq!(condition(&follows, "07:00:00"), Some((true, "Continuous")));
@@ -145,8 +145,8 @@ mod tests {
 
     #[test]
     fn a_new_pod_does_not_reset_the_time_without_stored_writes() {
-        let reason = |backups: &BackupsView| {
-            continuous_backup_condition(backups, at("07:05:00")).map(|it| it.1)
+        let reason = |backups: &ObservedBackupState| {
+            continuous_backup_status_reason_message(backups, at("07:05:00")).map(|it| it.1)
         };
         let mut recreated = backups(stalled_archiver("07:04:30"), ContinuousStatus::default());
         assert_eq!(reason(&recreated), None);

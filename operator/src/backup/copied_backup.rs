@@ -7,10 +7,10 @@
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt;
 
-use super::SCHEDULED_ANNOTATION;
+use super::SCHEDULED_BACKUP_ANNOTATION;
 use crate::{
     api::{EtcdBackup, EtcdCluster},
-    observe::{BEFORE_UPGRADE_ANNOTATION, BeforeRestoreAnnotation},
+    observe::{PRE_UPGRADE_BACKUP_ANNOTATION, ParsedBeforeRestoreAnnotation},
 };
 
 /// The label that Velero puts on every object that it restores.
@@ -27,21 +27,22 @@ pub(crate) fn is_copy_from_earlier_cluster(
     cluster: &EtcdCluster,
     cluster_id: Option<&String>,
 ) -> bool {
-    if backup.is_copy_of_earlier_backup() || backup.labels().contains_key(VELERO_RESTORE_LABEL) {
+    if backup.is_recreated_from_export() || backup.labels().contains_key(VELERO_RESTORE_LABEL) {
         return true;
     }
     let annotation = |key| backup.annotations().get(key);
-    if let Some(restore) = BeforeRestoreAnnotation::from_backup(backup) {
+    if let Some(restore) = ParsedBeforeRestoreAnnotation::from_backup(backup) {
         return cluster_id.is_none_or(|id| id != restore.cluster_id);
     }
     let name = backup.name_any();
-    if annotation(BEFORE_UPGRADE_ANNOTATION).is_some() {
+    if annotation(PRE_UPGRADE_BACKUP_ANNOTATION).is_some() {
         let uid = cluster.uid().unwrap_or_default();
         let own = uid.get(..4).unwrap_or(&uid);
         return !name.split('-').any(|part| part == own);
     }
     let Some(since) = cluster.creation_timestamp().map(|it| it.0) else { return false };
-    let scheduled = annotation(SCHEDULED_ANNOTATION).and_then(|it| it.parse::<Timestamp>().ok());
+    let scheduled =
+        annotation(SCHEDULED_BACKUP_ANNOTATION).and_then(|it| it.parse::<Timestamp>().ok());
     let in_name = || parse_time_from_name(&name, &cluster.name_any());
     let time =
         scheduled.or_else(|| in_name()?.saturating_add(MAX_TIME_ZONE_OFFSET_BEHIND_UTC).ok());
@@ -59,7 +60,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::observe::BEFORE_RESTORE_ANNOTATION;
+    use crate::observe::PRE_RESTORE_BACKUP_ANNOTATION;
 
     /// Calls `is_copy_from_earlier_cluster` for a cluster that was created at noon and has the etcd cluster ID c1.
     fn is_earlier_backup(name: &str, metadata: Value) -> bool {
@@ -83,7 +84,7 @@ mod tests {
 
     #[test]
     fn scheduled_time_is_compared_with_cluster_creation() {
-        let at = |time| with_annotation(SCHEDULED_ANNOTATION, time);
+        let at = |time| with_annotation(SCHEDULED_BACKUP_ANNOTATION, time);
         assert!(is_earlier_backup("demo-20261220-0600", at("2026-12-20T06:00:00Z")));
         assert!(!is_earlier_backup("demo-20261220-1800", at("2026-12-20T18:00:00Z")));
         // The annotation was not copied.
@@ -95,9 +96,9 @@ mod tests {
 
     #[test]
     fn automatic_backups_of_another_cluster_are_detected() {
-        assert!(is_earlier_backup("x", with_annotation(BEFORE_RESTORE_ANNOTATION, "c0/b")));
-        assert!(!is_earlier_backup("x", with_annotation(BEFORE_RESTORE_ANNOTATION, "c1/b")));
-        let upgrade = || with_annotation(BEFORE_UPGRADE_ANNOTATION, "3.6.17");
+        assert!(is_earlier_backup("x", with_annotation(PRE_RESTORE_BACKUP_ANNOTATION, "c0/b")));
+        assert!(!is_earlier_backup("x", with_annotation(PRE_RESTORE_BACKUP_ANNOTATION, "c1/b")));
+        let upgrade = || with_annotation(PRE_UPGRADE_BACKUP_ANNOTATION, "3.6.17");
         assert!(is_earlier_backup("demo-to-3-6-ffff", upgrade()));
         assert!(!is_earlier_backup("demo-to-3-6-ab12-2", upgrade()));
     }

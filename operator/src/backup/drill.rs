@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::Schedule;
 use crate::{
     api::DrillStatus,
-    observe::{BackupsView, DrillCluster},
+    observe::{DrillCluster, ObservedBackupState},
 };
 
 /// Errors do not fail a restore test (drill) until it has run this long, because the backup store may be briefly down.
@@ -32,21 +32,21 @@ pub enum DrillStep {
 /// Returns the next step of the cluster's restore test (drill), and the drill status to write.
 #[must_use]
 pub fn plan_drill(
-    backups: &BackupsView,
+    backups: &ObservedBackupState,
     cluster: Option<&DrillCluster>,
     now: Timestamp,
 ) -> (DrillStep, DrillStatus) {
     let status = backups.drill.clone();
     let Some(cluster) = cluster else {
         let latest = backups.latest.as_ref().and_then(|it| it.name.clone());
-        let (Some(time), Some(backup)) = (due_drill_time(backups, now), latest) else {
+        let (Some(time), Some(backup)) = (scheduled_time_of_due_drill(backups, now), latest) else {
             return (DrillStep::Wait, status);
         };
         let status = DrillStatus { scheduled: Some(Time(time)), ..status };
         return (DrillStep::Begin { backup }, status);
     };
     // The operator may have crashed after creating the cluster and before recording that in the status.
-    let started = due_drill_time(backups, cluster.created).map(Time);
+    let started = scheduled_time_of_due_drill(backups, cluster.created).map(Time);
     let status = DrillStatus { scheduled: started.or(status.scheduled), ..status };
     let is_recorded = status.backup.as_ref() == Some(&cluster.backup)
         && status.ended.as_ref().is_some_and(|it| it.0 >= cluster.created);
@@ -54,13 +54,15 @@ pub fn plan_drill(
         let step = if cluster.terminating { DrillStep::Wait } else { DrillStep::CleanUp };
         return (step, status);
     }
-    let Some(result) = drill_result(cluster, now) else { return (DrillStep::Wait, status) };
-    (DrillStep::Wait, finished_drill_status(status, &cluster.backup, result, now))
+    let Some(result) = drill_verdict_if_finished(cluster, now) else {
+        return (DrillStep::Wait, status);
+    };
+    (DrillStep::Wait, status_for_finished_drill(status, &cluster.backup, result, now))
 }
 
 /// Returns the status of a finished restore test (drill). `result` is `Ok(warning)` for a pass or `Err(reason)`.
 #[must_use]
-pub fn finished_drill_status(
+pub fn status_for_finished_drill(
     status: DrillStatus,
     backup: &str,
     result: Result<Option<String>, String>,
@@ -75,7 +77,10 @@ pub fn finished_drill_status(
     }
 }
 
-fn drill_result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<String>, String>> {
+fn drill_verdict_if_finished(
+    cluster: &DrillCluster,
+    now: Timestamp,
+) -> Option<Result<Option<String>, String>> {
     let age = now.duration_since(cluster.created);
     let given_up = match &cluster.trouble {
         Some(error) => (age >= DRILL_ERROR_GRACE_PERIOD).then(|| Err(error.clone())),
@@ -87,7 +92,7 @@ fn drill_result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<
 }
 
 /// Returns the scheduled time of the restore test (drill) that is due at `now`, or `None` if no drill is due.
-fn due_drill_time(backups: &BackupsView, now: Timestamp) -> Option<Timestamp> {
+fn scheduled_time_of_due_drill(backups: &ObservedBackupState, now: Timestamp) -> Option<Timestamp> {
     let schedule: Schedule = backups.options.drill.as_ref()?.parse().ok()?;
     let last = backups.drill.scheduled.as_ref().map(|it| it.0).or(backups.since)?;
     schedule.last_at_or_before(now).filter(|time| *time > last)
@@ -102,13 +107,13 @@ mod tests {
         format!("2026-12-20T{text}Z").parse().expect("a time")
     }
 
-    fn backups(drill: DrillStatus) -> BackupsView {
-        BackupsView {
+    fn backups(drill: DrillStatus) -> ObservedBackupState {
+        ObservedBackupState {
             options: BackupOptions { drill: Some("0 3 * * *".to_owned()), ..Default::default() },
             since: Some(at("01:00:00")),
             latest: Some(LatestBackup { name: Some("b".to_owned()), ..LatestBackup::default() }),
             drill,
-            ..BackupsView::default()
+            ..ObservedBackupState::default()
         }
     }
 

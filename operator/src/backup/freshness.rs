@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{Schedule, continuous};
 use crate::{
     api::{BackupStatus, DrillStatus, schedule::describe_cron_error},
-    observe::BackupsView,
+    observe::ObservedBackupState,
 };
 
 /// How long `BackedUp` stays true after two scheduled backups in a row were missed. Ignored if `spec.backup.maxAge` is
@@ -19,7 +19,10 @@ const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1)
 type BackedUpCondition = (bool, &'static str, String);
 
 /// Returns when a backup taken at `taken_at` becomes too old for the `BackedUp` condition, or `None` if it never does.
-fn time_when_backup_becomes_stale(backups: &BackupsView, taken_at: Timestamp) -> Option<Timestamp> {
+fn time_when_backup_becomes_stale(
+    backups: &ObservedBackupState,
+    taken_at: Timestamp,
+) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
         // Validation rejects values that do not parse.
         let age = age.parse::<Span>().ok()?;
@@ -34,7 +37,7 @@ fn time_when_backup_becomes_stale(backups: &BackupsView, taken_at: Timestamp) ->
 /// Returns the `BackedUp` condition as (status, reason, message), or `None` if no backups or drills are scheduled.
 #[must_use]
 pub fn backed_up_condition(
-    backups: &BackupsView,
+    backups: &ObservedBackupState,
     now: Timestamp,
 ) -> Option<(bool, &'static str, String)> {
     let options = &backups.options;
@@ -61,15 +64,16 @@ pub fn backed_up_condition(
         Some(missing @ (false, ..)) => return Some(missing),
         fresh => fresh,
     };
-    let fresh = match continuous::continuous_backup_condition(backups, now) {
+    let fresh = match continuous::continuous_backup_status_reason_message(backups, now) {
         Some(behind @ (false, ..)) => return Some(behind),
         continuous => continuous.or(fresh),
     };
-    drill_failed_condition(backups).or_else(|| Some(with_drill_warning(backups, fresh?)))
+    condition_for_failed_drill(backups)
+        .or_else(|| Some(with_restore_drill_warning(backups, fresh?)))
 }
 
-fn with_drill_warning(
-    backups: &BackupsView,
+fn with_restore_drill_warning(
+    backups: &ObservedBackupState,
     (is_backed_up, reason, mut message): BackedUpCondition,
 ) -> BackedUpCondition {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
@@ -80,7 +84,7 @@ fn with_drill_warning(
     (is_backed_up, reason, message)
 }
 
-fn drill_failed_condition(backups: &BackupsView) -> Option<BackedUpCondition> {
+fn condition_for_failed_drill(backups: &ObservedBackupState) -> Option<BackedUpCondition> {
     let drill = &backups.drill;
     backups.options.drill.as_ref()?;
     let backup = drill.backup.as_ref().filter(|_| drill.passed == Some(false))?;
@@ -89,7 +93,7 @@ fn drill_failed_condition(backups: &BackupsView) -> Option<BackedUpCondition> {
     Some((false, "DrillFailed", message))
 }
 
-fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUpCondition> {
+fn freshness_condition(backups: &ObservedBackupState, now: Timestamp) -> Option<BackedUpCondition> {
     let latest = backups.latest.clone().unwrap_or_default();
     let last = latest.time.or(backups.since)?;
     let until = time_when_backup_becomes_stale(backups, last)?;
@@ -115,7 +119,7 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
 }
 
 #[must_use]
-pub fn backup_status(backups: &BackupsView) -> BackupStatus {
+pub fn backup_status(backups: &ObservedBackupState) -> BackupStatus {
     let latest = backups.latest.clone().unwrap_or_default();
     let scheduled = backups.scheduled;
     let schedule = backups.options.schedule.as_deref().map(str::parse::<Schedule>);
@@ -146,7 +150,7 @@ mod tests {
         max_age: Option<&str>,
         now: &str,
     ) -> Option<(bool, &'static str)> {
-        let backups = |latest| BackupsView {
+        let backups = |latest| ObservedBackupState {
             options: BackupOptions {
                 schedule: schedule.map(str::to_owned),
                 max_age: max_age.map(str::to_owned),
@@ -154,7 +158,7 @@ mod tests {
             },
             since: Some(at("2026-12-18T00:00:00Z")),
             latest,
-            ..BackupsView::default()
+            ..ObservedBackupState::default()
         };
         let (name, time) = (Some("b".to_owned()), Some(at("2026-12-18T09:00:00Z")));
         let latest = LatestBackup { name, time, ..LatestBackup::default() };
@@ -184,7 +188,7 @@ mod tests {
         let now = "2026-12-18T10:00:00Z";
         assert_eq!(condition_at(Some("0 2 31 6 *"), None, now), Some((false, "InvalidSchedule")));
         assert_eq!(condition_at(Some("0 2 29 2 *"), None, now), Some((true, "Fresh")));
-        let mut backups = BackupsView::default();
+        let mut backups = ObservedBackupState::default();
         backups.options.drill = Some("0 0 30 2 *".to_owned());
         let (_, _, message) = backed_up_condition(&backups, at(now)).expect("a condition");
         assert!(message.starts_with("spec.backup.drill \"0 0 30 2 *\" never fires"), "{message}");

@@ -12,13 +12,13 @@ mod schedule;
 
 pub(crate) use attempt::is_obsolete_upgrade_backup;
 pub use attempt::{
-    BackupAttempt, BackupStep, ObservedBackup, blocked_backup_step, next_backup_step,
+    BackupAttempt, BackupReconcilePlan, ObservedBackup, next_backup_step, step_for_blocked_backup,
 };
 pub(crate) use copied_backup::is_copy_from_earlier_cluster;
-pub use drill::{DrillStep, finished_drill_status, plan_drill};
+pub use drill::{DrillStep, plan_drill, status_for_finished_drill};
 pub use freshness::{backed_up_condition, backup_status};
-pub(crate) use schedule::SCHEDULED_ANNOTATION;
-pub use schedule::{DueBackup, Schedule, due_backup};
+pub(crate) use schedule::SCHEDULED_BACKUP_ANNOTATION;
+pub use schedule::{DueBackup, Schedule, find_due_scheduled_backup};
 
 pub use crate::compat::backup::*;
 pub use crate::observe::DrillCluster;

@@ -3,10 +3,10 @@
 use jiff::{Timestamp, tz::TimeZone};
 
 pub use crate::api::schedule::Schedule;
-use crate::observe::BackupsView;
+use crate::observe::ObservedBackupState;
 
 /// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
-pub(crate) const SCHEDULED_ANNOTATION: &str = "etcd.etcd.io/scheduled";
+pub(crate) const SCHEDULED_BACKUP_ANNOTATION: &str = "etcd.etcd.io/scheduled";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueBackup {
@@ -18,7 +18,11 @@ pub struct DueBackup {
 
 /// Returns the scheduled backup that is due, if any. If several scheduled times were missed, only one backup is due.
 #[must_use]
-pub fn due_backup(cluster: &str, backups: &BackupsView, now: Timestamp) -> Option<DueBackup> {
+pub fn find_due_scheduled_backup(
+    cluster: &str,
+    backups: &ObservedBackupState,
+    now: Timestamp,
+) -> Option<DueBackup> {
     let schedule: Schedule = backups.options.schedule.as_ref()?.parse().ok()?;
     let last = backups.scheduled.or(backups.since)?;
     let time = schedule.last_at_or_before(now).filter(|time| *time > last)?;
@@ -35,17 +39,18 @@ mod tests {
         text.parse().expect("a time")
     }
 
-    fn backups(schedule: &str, scheduled: Option<&str>) -> BackupsView {
-        BackupsView {
+    fn backups(schedule: &str, scheduled: Option<&str>) -> ObservedBackupState {
+        ObservedBackupState {
             options: BackupOptions { schedule: Some(schedule.to_owned()), ..Default::default() },
             since: Some(at("2026-12-20T05:10:00Z")),
             scheduled: scheduled.map(at),
-            ..BackupsView::default()
+            ..ObservedBackupState::default()
         }
     }
 
     fn due_at(schedule: &str, scheduled: Option<&str>, now: &str) -> Option<String> {
-        due_backup("demo", &backups(schedule, scheduled), at(now)).map(|due| due.name)
+        find_due_scheduled_backup("demo", &backups(schedule, scheduled), at(now))
+            .map(|due| due.name)
     }
 
     #[test]

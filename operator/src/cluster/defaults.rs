@@ -7,7 +7,7 @@ use crate::api::{AutoCompactionMode, EtcdOptions, extra_wal_disk_bytes, version:
 
 /// Selects the default values for etcd options that the spec omits. Fixed when the cluster is created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum EtcdOptionDefaults {
+pub enum EtcdDefaultsProfile {
     /// etcd's own defaults: no compaction, and a 2 GiB quota.
     #[default]
     Etcd,
@@ -36,7 +36,7 @@ const WAL_RESERVED_BYTES: i128 = 512 << 20;
 const MAX_DEFAULT_QUOTA_BYTES: i128 = 8 << 30;
 const MIN_DEFAULT_QUOTA_BYTES: i128 = 16 << 20;
 
-impl EtcdOptionDefaults {
+impl EtcdDefaultsProfile {
     /// Returns the annotation value that identifies this set of defaults, or `None` for [`Self::Etcd`].
     #[must_use]
     pub fn to_annotation_value(self) -> Option<&'static str> {
@@ -136,15 +136,15 @@ mod tests {
             compact_hash_check: Some(false),
             ..EtcdOptions::default()
         };
-        assert_eq!(EtcdOptionDefaults::Lasting.fill_in_etcd_options(&explicit, 1 << 30), explicit);
+        assert_eq!(EtcdDefaultsProfile::Lasting.fill_in_etcd_options(&explicit, 1 << 30), explicit);
         let auto_compaction_mode = Some(AutoCompactionMode::Revision);
         let by_revision = EtcdOptions { auto_compaction_mode, ..EtcdOptions::default() };
-        let history = |defaults: EtcdOptionDefaults| {
+        let history = |defaults: EtcdDefaultsProfile| {
             defaults.fill_in_etcd_options(&by_revision, 1 << 30).auto_compaction_retention
         };
-        assert_eq!(history(EtcdOptionDefaults::Lasting), None, "`Lasting` keeps all revisions");
-        assert_eq!(history(EtcdOptionDefaults::Bounded).as_deref(), Some("10000"));
+        assert_eq!(history(EtcdDefaultsProfile::Lasting), None, "`Lasting` keeps all revisions");
+        assert_eq!(history(EtcdDefaultsProfile::Bounded).as_deref(), Some("10000"));
         let nothing = EtcdOptions::default();
-        assert_eq!(EtcdOptionDefaults::Etcd.fill_in_etcd_options(&nothing, 1 << 30), nothing);
+        assert_eq!(EtcdDefaultsProfile::Etcd.fill_in_etcd_options(&nothing, 1 << 30), nothing);
     }
 }

@@ -4,7 +4,7 @@ use k8s_openapi::{
     api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity,
 };
 
-use super::{defaults::EtcdOptionDefaults, identity::ClusterIdentity};
+use super::{defaults::EtcdDefaultsProfile, identity::ClusterIdentity};
 use crate::api::{
     ClientService, Defragmentation, EtcdOptions, IssuerReference, Maintenance,
     NetworkPolicyOptions, PeerConnections, PodMetadata, PodTemplate, RetentionPolicy,
@@ -40,7 +40,7 @@ pub struct Desired {
     pub resources: ResourceRequirements,
     pub options: EtcdOptions,
     /// The defaults for etcd options that the spec omits.
-    pub defaults: EtcdOptionDefaults,
+    pub defaults: EtcdDefaultsProfile,
     pub defragmentation: Defragmentation,
     /// Maintenance windows that restrict when healthy members may be disrupted, or `None` for no restriction.
     pub maintenance: Option<Maintenance>,
@@ -52,7 +52,7 @@ pub struct Desired {
     pub fenced: Vec<String>,
     /// Client TLS settings, or `None` if TLS is disabled.
     pub tls: Option<DesiredTls>,
-    pub peers: PeerListeners,
+    pub peers: PeerListenerTlsMode,
     /// Name of the ConfigMap with the CAs that members trust, if they use TLS.
     pub accepted: Option<String>,
     /// Whether the etcd cluster has, or is about to have, members that this operator does not run.
@@ -170,7 +170,7 @@ pub struct DesiredTls {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum PeerListeners {
+pub enum PeerListenerTlsMode {
     /// Plaintext only.
     #[default]
     Plain,
@@ -180,7 +180,7 @@ pub enum PeerListeners {
     Secure,
 }
 
-impl PeerListeners {
+impl PeerListenerTlsMode {
     /// Returns the listeners that members need, given how `peers` connect now and whether TLS is desired (`wants_tls`).
     #[must_use]
     pub fn for_tls_migration(peers: PeerConnections, wants_tls: bool) -> Self {

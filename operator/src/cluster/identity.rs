@@ -119,8 +119,8 @@ impl ClusterIdentity {
     /// - contains control or shell characters, which would be unsafe to paste into a terminal.
     #[must_use]
     pub fn external_member_name(&self, id: u64, name: &str) -> String {
-        let is_taken =
-            self.ordinal_of_name(name).is_some() || self.parse_recovery_number(name).is_some();
+        let is_taken = self.ordinal_of_name(name).is_some()
+            || self.parse_recovery_number_from_name(name).is_some();
         let is_unsafe = name.chars().any(|it| it.is_control() || "`$;|&".contains(it));
         if name.is_empty() || is_taken || is_unsafe { format!("{id:x}") } else { name.to_owned() }
     }
@@ -128,13 +128,13 @@ impl ClusterIdentity {
     /// Returns the temporary etcd name that a member uses while it recovers a lost quorum with `force-new-cluster`.
     /// `recovery_number` numbers the cluster's quorum recoveries, so that each one uses a different name.
     #[must_use]
-    pub fn recovery_member_name(&self, ordinal: u32, recovery_number: u32) -> String {
+    pub fn member_name_during_quorum_recovery(&self, ordinal: u32, recovery_number: u32) -> String {
         format!("{}.recovery-{recovery_number}", self.member_name(ordinal))
     }
 
-    /// Parses the recovery number from a name built by [`ClusterIdentity::recovery_member_name`].
+    /// Parses the recovery number from a name built by [`ClusterIdentity::member_name_during_quorum_recovery`].
     #[must_use]
-    pub fn parse_recovery_number(&self, name: &str) -> Option<u32> {
+    pub fn parse_recovery_number_from_name(&self, name: &str) -> Option<u32> {
         let (member, recovery) = name.split_once(".recovery-")?;
         self.ordinal_of_name(member)?;
         recovery.parse().ok()
@@ -223,15 +223,15 @@ impl ClusterIdentity {
     /// Name of the temporary EtcdCluster used for drills (restore tests) of this cluster's backups.
     #[must_use]
     pub fn drill_cluster_name(&self) -> String {
-        const SUFFIX: &str = "-drill";
-        let kept = self.name.len().min(MAX_CLUSTER_NAME_LENGTH - SUFFIX.len());
-        format!("{}{SUFFIX}", self.name[..kept].trim_end_matches('-'))
+        const DRILL_CLUSTER_NAME_SUFFIX: &str = "-drill";
+        let kept = self.name.len().min(MAX_CLUSTER_NAME_LENGTH - DRILL_CLUSTER_NAME_SUFFIX.len());
+        format!("{}{DRILL_CLUSTER_NAME_SUFFIX}", self.name[..kept].trim_end_matches('-'))
     }
 
     /// Name of the pod's data volume and of the `volumeClaimTemplate`. The name includes part of the cluster's UID, so
     /// a recreated cluster does not accidentally use or delete its predecessor's PVCs.
     #[must_use]
-    pub fn volume_name(&self) -> String {
+    pub fn data_volume_name(&self) -> String {
         let own = || format!("data-{}", self.short_uid());
         self.volumes.clone().unwrap_or_else(own)
     }
@@ -239,7 +239,7 @@ impl ClusterIdentity {
     /// Name of a member's PersistentVolumeClaim, as the StatefulSet controller composes it.
     #[must_use]
     pub fn pvc_name(&self, ordinal: u32) -> String {
-        format!("{}-{}", self.volume_name(), self.member_name(ordinal))
+        format!("{}-{}", self.data_volume_name(), self.member_name(ordinal))
     }
 
     /// The member's stable DNS name.
@@ -324,7 +324,7 @@ impl ClusterIdentity {
 
     /// Whether these are the IDs that etcd assigns when member 0 bootstraps a cluster on its own.
     #[must_use]
-    pub fn is_single_member_bootstrap(&self, member_id: u64, cluster_id: u64) -> bool {
+    pub fn are_ids_from_single_member_bootstrap(&self, member_id: u64, cluster_id: u64) -> bool {
         // etcd derives both IDs from the peer URL at bootstrap. TLS may have been switched on or off since then, so try
         // both forms of the URL.
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
@@ -338,7 +338,7 @@ impl ClusterIdentity {
     /// `replaced_cluster_id` and `backup` are appended to the UID, so that each restore gets new etcd IDs and data
     /// directories.
     #[must_use]
-    pub fn restore_cluster_token(
+    pub fn cluster_token_for_restore(
         &self,
         backup: &str,
         replaced_cluster_id: Option<&String>,
@@ -353,12 +353,13 @@ impl ClusterIdentity {
     /// `replaced_cluster_id` is the etcd cluster ID before an in-place restore, or `None` for a restore into a new
     /// cluster.
     #[must_use]
-    pub fn restored_cluster_and_member_id(
+    pub fn cluster_and_member_id_after_restore(
         &self,
         backup: &str,
         replaced_cluster_id: Option<&String>,
     ) -> (u64, u64) {
-        let member = self.member_id(0, &self.restore_cluster_token(backup, replaced_cluster_id));
+        let member =
+            self.member_id(0, &self.cluster_token_for_restore(backup, replaced_cluster_id));
         (compute_etcd_cluster_id(vec![member]), member)
     }
 }
@@ -366,7 +367,7 @@ impl ClusterIdentity {
 /// Returns the DNS domain that the members use, read from `status.endpoints`, or `None` before bootstrap. Members keep
 /// their original DNS names, so the operator must prefer this domain to the one in its own configuration.
 #[must_use]
-pub fn domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
+pub fn dns_domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
     let status = cluster.status.as_ref()?;
     status.cluster_id.as_ref()?;
     domain_from_url(status.endpoints.first()?)
@@ -450,8 +451,11 @@ mod tests {
         assert_eq!(id.ordinal_of_url("http://10.0.0.1:2380"), None);
         assert_eq!(id.ordinal_of_name("demo-07"), None);
         assert_eq!(id.ordinal_of_name("demo-x"), None);
-        assert_eq!(id.parse_recovery_number(&id.recovery_member_name(2, 7)), Some(7));
-        assert_eq!(id.parse_recovery_number("demo-2"), None);
+        assert_eq!(
+            id.parse_recovery_number_from_name(&id.member_name_during_quorum_recovery(2, 7)),
+            Some(7)
+        );
+        assert_eq!(id.parse_recovery_number_from_name("demo-2"), None);
     }
 
     #[test]
@@ -482,9 +486,9 @@ mod tests {
     fn in_place_restore_gets_new_ids() {
         let (id, earlier) = (demo_identity(), "c1".to_owned());
         let new = (id.bootstrap_cluster_id(1), id.bootstrap_member_id(0));
-        assert_eq!(id.restored_cluster_and_member_id("b", None), new);
-        let one = id.restored_cluster_and_member_id("b", Some(&earlier));
-        let other = id.restored_cluster_and_member_id("c", Some(&earlier));
+        assert_eq!(id.cluster_and_member_id_after_restore("b", None), new);
+        let one = id.cluster_and_member_id_after_restore("b", Some(&earlier));
+        let other = id.cluster_and_member_id_after_restore("c", Some(&earlier));
         assert!(one != new && one.0 != other.0 && one.1 != other.1);
     }
 

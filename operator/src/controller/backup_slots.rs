@@ -11,18 +11,18 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::queue::{Priority, WorkQueue};
+use super::queue::{ReconcilePriority, WorkQueue};
 use crate::cluster::identity::ClusterKey;
 
 /// How long a backup counts towards the limit on concurrent scheduled backups. Without this timeout, an unschedulable
 /// backup pod would keep its slot for hours.
-const BACKUP_SLOT_TIMEOUT: Duration = Duration::from_secs(600);
+const BACKUP_CONCURRENCY_SLOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Limits one namespace to a quarter of the slots for concurrent scheduled backups.
-const NAMESPACE_SLOT_LIMIT_DIVISOR: usize = 4;
+const TOTAL_TO_NAMESPACE_SLOT_RATIO: usize = 4;
 
 /// The operator-wide slots that limit how many scheduled backups run at once. Clones share the same slots.
 #[derive(Clone)]
-pub(super) struct BackupSlots {
+pub(super) struct ScheduledBackupLimiter {
     limit: usize,
     state: Arc<Mutex<BackupSlotsState>>,
 }
@@ -35,7 +35,7 @@ struct BackupSlotsState {
     in_line: BTreeSet<ClusterKey>,
 }
 
-impl BackupSlots {
+impl ScheduledBackupLimiter {
     pub(super) fn new(limit: usize) -> Self {
         Self { limit, state: Arc::default() }
     }
@@ -44,9 +44,9 @@ impl BackupSlots {
     ///
     /// A cluster that has to wait is added to `queue` for a reconcile when its turn comes. A cluster needs only one
     /// slot, because its backups run one at a time.
-    pub(super) fn request(&self, cluster: &ClusterKey, queue: &WorkQueue) -> bool {
+    pub(super) fn try_acquire_or_enqueue(&self, cluster: &ClusterKey, queue: &WorkQueue) -> bool {
         let mut state = self.lock();
-        state.taken.retain(|_, since| since.elapsed() < BACKUP_SLOT_TIMEOUT);
+        state.taken.retain(|_, since| since.elapsed() < BACKUP_CONCURRENCY_SLOT_TIMEOUT);
         if !state.taken.contains_key(cluster) && state.in_line.insert(cluster.clone()) {
             state.line.push((cluster.clone(), queue.clone()));
         }
@@ -77,7 +77,7 @@ impl BackupSlotsState {
         for (namespace, _) in taken.keys() {
             *by_namespace.entry(namespace.clone()).or_default() += 1;
         }
-        let share = limit.div_ceil(NAMESPACE_SLOT_LIMIT_DIVISOR);
+        let share = limit.div_ceil(TOTAL_TO_NAMESPACE_SLOT_RATIO);
         line.retain(|(cluster, queue)| {
             if taken.len() >= limit || by_namespace.get(&cluster.0).is_some_and(|it| *it >= share) {
                 return true;
@@ -86,7 +86,7 @@ impl BackupSlotsState {
             taken.insert(cluster.clone(), Instant::now());
             in_line.remove(cluster);
             if requester != Some(cluster) {
-                queue.request(cluster, Priority::Background);
+                queue.request_reconcile(cluster, ReconcilePriority::Background);
             }
             false
         });
@@ -99,15 +99,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn slots_are_limited_and_granted_in_order() {
-        let (slots, queue) = (BackupSlots::new(8), WorkQueue::default());
+        let (slots, queue) = (ScheduledBackupLimiter::new(8), WorkQueue::default());
         let key = |namespace: u32, name: u32| (namespace.to_string(), name.to_string());
-        let request = |namespace, name| slots.request(&key(namespace, name), &queue);
+        let request = |namespace, name| slots.try_acquire_or_enqueue(&key(namespace, name), &queue);
         assert_eq!((0..3).filter(|name| request(0, *name)).count(), 2);
         assert_eq!((1..9).filter(|namespace| request(*namespace, 0)).count(), 6);
         slots.release(&key(1, 0));
         assert_eq!(queue.cluster_count(), 1, "the next cluster in line is woken");
         assert!(!request(8, 0) && !request(0, 2) && request(7, 0));
-        tokio::time::advance(BACKUP_SLOT_TIMEOUT).await;
+        tokio::time::advance(BACKUP_CONCURRENCY_SLOT_TIMEOUT).await;
         assert!(request(8, 0) && request(0, 2));
     }
 }

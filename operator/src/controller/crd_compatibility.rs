@@ -17,15 +17,15 @@ const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct CrdCompatibility {
     /// When a status write last failed because the installed CRD lacks fields added after the operator's first release.
-    post_first_release_fields: LastStatusRejectionTime,
+    post_first_release_fields: LastRejectedStatusWriteTime,
     /// The last time that a status write failed because the installed CRD lacks one of these newer fields:
     /// `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals`.
-    restore_fields: LastStatusRejectionTime,
+    restore_fields: LastRejectedStatusWriteTime,
 }
 
 impl CrdCompatibility {
     /// Whether the installed CRD is from the operator's first release, judging by a recently rejected status write.
-    pub(super) fn is_first_release_crd(&self) -> bool {
+    pub(super) fn is_crd_from_first_operator_release(&self) -> bool {
         self.post_first_release_fields.is_recent()
     }
 
@@ -45,13 +45,13 @@ impl CrdCompatibility {
         let without_restore = status.clone().without_restore_fields();
         let (refused, reduced) = if without_restore != *status {
             (&self.restore_fields, without_restore)
-        } else if let Some(reduced) = status.without_member_rebootstrap_flags() {
+        } else if let Some(reduced) = status.without_began_again_fields() {
             // `beganAgain` is rarely set. Recording this rejection would strip supported fields from every cluster.
             return reduced;
         } else {
             (&self.post_first_release_fields, status.clone().pruned_for_oldest_crd())
         };
-        if refused.record_rejection() {
+        if refused.record_rejection_and_check_if_first() {
             warn!(
                 "the CRD is older than this operator, so some status fields are omitted. Install \
                  the new CRD with \
@@ -63,15 +63,15 @@ impl CrdCompatibility {
 }
 
 #[derive(Default)]
-struct LastStatusRejectionTime(Mutex<Option<Instant>>);
+struct LastRejectedStatusWriteTime(Mutex<Option<Instant>>);
 
-impl LastStatusRejectionTime {
+impl LastRejectedStatusWriteTime {
     fn is_recent(&self) -> bool {
         self.lock().is_some_and(|at| at.elapsed() < CRD_RECHECK_INTERVAL)
     }
 
     /// Records a rejection, and returns whether it is the first one.
-    fn record_rejection(&self) -> bool {
+    fn record_rejection_and_check_if_first(&self) -> bool {
         self.lock().replace(Instant::now()).is_none()
     }
 

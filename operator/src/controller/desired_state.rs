@@ -27,7 +27,7 @@ pub(crate) async fn load_desired_state(
     let objects = stores.cluster_objects_using_pvc_index(&indexes.claims, &identity, cluster);
     let live = fetch_uncached_objects(&objects.live, cluster, &identity, kube).await;
     let live = live.map_err(ReconcileFailed::Objects)?;
-    let users = indexes.users_within_limit(&identity);
+    let users = indexes.etcd_users_within_cluster_limit(&identity);
     let facts = DesiredStateInputs {
         setup,
         live: &live,

@@ -14,14 +14,14 @@ use kube::{
 /// events. The new recorder does not know the earlier events, so a repeated event starts a new event series.
 const MAX_EVENTS_PER_RECORDER: usize = 1024;
 
-pub(super) struct BoundedRecorder {
+pub(super) struct BoundedEventRecorder {
     client: Client,
     reporter: Reporter,
     /// The `Recorder` in use, and the number of events that it has been used for.
     current: Mutex<(Recorder, usize)>,
 }
 
-impl BoundedRecorder {
+impl BoundedEventRecorder {
     pub(super) fn new(client: Client, reporter: Reporter) -> Self {
         let current = Mutex::new((Recorder::new(client.clone(), reporter.clone()), 0));
         Self { client, reporter, current }
@@ -60,7 +60,7 @@ mod tests {
             *counter.lock().unwrap() += usize::from(request.method() == Method::POST);
             ready(Ok::<_, Infallible>(Response::new(Body::from(b"{}".to_vec()))))
         });
-        let events = BoundedRecorder::new(Client::new(server, "n"), "operator".into());
+        let events = BoundedEventRecorder::new(Client::new(server, "n"), "operator".into());
         let (reason, action) = ("Tested".to_owned(), "Reconcile".to_owned());
         let event = Event { type_: EventType::Normal, reason, note: None, action, secondary: None };
         for _ in 0..=MAX_EVENTS_PER_RECORDER {

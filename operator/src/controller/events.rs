@@ -17,7 +17,7 @@ use crate::{
 
 const MAX_PUBLISH_ATTEMPTS: usize = 5;
 
-pub(super) async fn report_action(
+pub(super) async fn log_action_and_publish_event(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
     desired: &Desired,
@@ -28,7 +28,7 @@ pub(super) async fn report_action(
     let namespace = &identity.namespace;
     info!(namespace, cluster = identity.name, member, %action, "changed the cluster");
     let pod = member.map(|member| pod_reference(identity, &member));
-    let (reason, note) = (action.event_reason(), action.describe_finished(identity));
+    let (reason, note) = (action.event_reason(), action.describe_as_finished(identity));
     publish_event(context, cluster, EventType::Normal, reason, note, pod).await;
 }
 
@@ -87,7 +87,7 @@ pub(super) async fn report_removed_pod_template_fields(
 ) {
     let about = cluster.object_ref(&());
     for field in fields {
-        let note = removed_field_message(field);
+        let note = message_for_removed_template_field(field);
         let (namespace, name) = (about.namespace.as_deref(), about.name.as_deref());
         warn!(namespace, cluster = name, "{note}");
         let template = ObjectReference {
@@ -103,7 +103,7 @@ pub(super) async fn report_removed_pod_template_fields(
     }
 }
 
-fn removed_field_message(field: &str) -> String {
+fn message_for_removed_template_field(field: &str) -> String {
     let top = field.split('.').next().unwrap_or_default();
     let place = if POD_TEMPLATE_FIELDS.contains(&top) {
         format!("set it in spec.podTemplate.{top} of the EtcdCluster")
@@ -179,9 +179,9 @@ mod tests {
 
     #[test]
     fn removed_field_message_names_the_spec_field() {
-        let note = removed_field_message("nodeSelector.disk");
+        let note = message_for_removed_template_field("nodeSelector.disk");
         assert!(note.contains("set it in spec.podTemplate.nodeSelector"));
-        let note = removed_field_message("hostAliases");
+        let note = message_for_removed_template_field("hostAliases");
         assert!(note.contains("removed hostAliases") && note.contains("in spec.podTemplate.spec "));
     }
 

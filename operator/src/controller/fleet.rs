@@ -12,14 +12,14 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::reconcile_state::ReconcileRound;
 use crate::{
-    backup::{Schedule, due_backup},
-    execute::{ActionOutcome, DeferReason},
-    memory::RestartedMember,
+    backup::{Schedule, find_due_scheduled_backup},
+    execute::{ActionDeferralReason, ActionOutcome},
+    memory::RestartedMemberAwaitingHealth,
     observe::{Observed, PodView},
     plan::{
         Action, BackupReason, Plan, RestartReason, Task, is_rolling_restart, must_defer_maintenance,
     },
-    resources::stateful_set::RENDERING_VERSION,
+    resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION,
 };
 
 /// How much each additional cluster widens the window over which scheduled backups are staggered. For example, the
@@ -31,13 +31,13 @@ const MAX_BACKUP_START_JITTER: Duration = Duration::from_secs(600);
 /// the restart took the member down. A longer gap means that the member was already broken.
 const MAX_GAP_BETWEEN_OUTAGE_AND_RESTART: SignedDuration = SignedDuration::from_secs(60);
 
-fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
+fn is_replacement_pod_ready(member: &RestartedMemberAwaitingHealth, observed: &Observed) -> bool {
     observed.pods.get(&member.ordinal).is_some_and(|pod| pod.uid != member.old_pod_uid && pod.ready)
 }
 
 /// A pending restart of a healthy member, whose pod is outdated after an operator upgrade.
-pub(super) struct PlannedRestart {
-    member: RestartedMember,
+pub(super) struct PendingRestartAfterOperatorUpgrade {
+    member: RestartedMemberAwaitingHealth,
     is_slot_new: bool,
 }
 
@@ -51,27 +51,27 @@ impl ReconcileRound<'_> {
         let template = Some(&desired.template_hash);
         let outdated = || observed.pods.values().filter(|pod| pod.template.as_ref() != template);
         let is_edited = observed.status.observed_generation != desired.generation
-            || outdated().any(|pod| pod.rendering >= RENDERING_VERSION);
+            || outdated().any(|pod| pod.rendering >= POD_TEMPLATE_RENDERER_VERSION);
         let is_outdated = outdated().next().is_some();
         let was_edited =
-            memory.track_user_edit_during_rollout(self.cluster, is_outdated, is_edited);
+            memory.track_whether_user_edit_is_pending(self.cluster, is_outdated, is_edited);
         // After a change by the user, a member that stays down says nothing about the release.
         let is_exempt = is_edited || was_edited || desired.paused || desired.deleting;
         let (key, rollout) = (desired.identity.key(), &memory.rollout);
         let now = self.context.backend.clock.now();
         let needs_slot =
             is_outdated && !is_exempt && !must_defer_maintenance(desired, observed, now);
-        let restarted = rollout.restarted_member(&key).filter(|_| !is_exempt);
+        let restarted = rollout.member_recovering_from_restart(&key).filter(|_| !is_exempt);
         match restarted {
-            Some(member) if has_recovered(&member, observed) => {
-                rollout.record_member_recovered(&key, needs_slot)
+            Some(member) if is_replacement_pod_ready(&member, observed) => {
+                rollout.record_restarted_member_healthy(&key, needs_slot)
             }
             Some(member) if self.should_member_run(member.ordinal) => {}
             None if needs_slot => {
                 if let Some((member, restarted)) = self.find_restart_by_previous_operator(observed)
                 {
                     let downtime = now.duration_since(restarted).try_into().unwrap_or_default();
-                    rollout.record_restart_by_previous_operator(&key, member, downtime);
+                    rollout.record_restart_by_previous_process(&key, member, downtime);
                 }
             }
             _ => rollout.release_slot(&key),
@@ -88,7 +88,7 @@ impl ReconcileRound<'_> {
     fn find_restart_by_previous_operator(
         &self,
         observed: &Observed,
-    ) -> Option<(RestartedMember, Timestamp)> {
+    ) -> Option<(RestartedMemberAwaitingHealth, Timestamp)> {
         // A restarted member last responded just before its new pod was created. A member that was already broken would
         // have stopped responding much earlier.
         let is_down_since_restart = |ordinal: u32, pod: &PodView| {
@@ -103,31 +103,44 @@ impl ReconcileRound<'_> {
                 && self.should_member_run(**ordinal)
                 && is_down_since_restart(**ordinal, pod) == Some(true)
         })?;
-        Some((RestartedMember { ordinal: *ordinal, old_pod_uid: String::new() }, pod.created?))
+        Some((
+            RestartedMemberAwaitingHealth { ordinal: *ordinal, old_pod_uid: String::new() },
+            pod.created?,
+        ))
     }
 
     /// Takes a rollout slot if `plan` restarts a healthy member. These slots limit how many clusters restart at once
     /// after an operator upgrade. The caller must have just checked that a slot is free.
-    pub(super) fn reserve_rollout_slot(&self, plan: &Plan) -> Option<PlannedRestart> {
+    pub(super) fn reserve_rollout_slot(
+        &self,
+        plan: &Plan,
+    ) -> Option<PendingRestartAfterOperatorUpgrade> {
         let action = plan.action.as_ref().filter(|_| is_rolling_restart(plan))?;
         let Action::RestartPod { ordinal, uid, why: RestartReason::Outdated } = action else {
             return None;
         };
-        let is_slot_new = self.context.memory.rollout.reserve_slot(&self.desired.identity.key());
-        let member = RestartedMember { ordinal: *ordinal, old_pod_uid: uid.clone() };
-        Some(PlannedRestart { member, is_slot_new })
+        let is_slot_new =
+            self.context.memory.rollout.reserve_slot_if_not_held(&self.desired.identity.key());
+        let member = RestartedMemberAwaitingHealth { ordinal: *ordinal, old_pod_uid: uid.clone() };
+        Some(PendingRestartAfterOperatorUpgrade { member, is_slot_new })
     }
 
     /// Records the outcome of a member restart after an operator upgrade. Only a few clusters may restart members at
     /// once, and each holds a rollout slot. If this cluster has just taken its slot but the restart was blocked, for
     /// example by a PDB or webhook, the slot is released for other clusters.
-    pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
+    pub(super) fn record_fleet_restart_outcome(
+        &self,
+        restart: PendingRestartAfterOperatorUpgrade,
+        outcome: &ActionOutcome,
+    ) {
         let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
         // The cluster keeps its slot while the member is leaving the client Service.
-        let is_draining =
-            matches!(outcome, ActionOutcome::NotNow { why: DeferReason::Draining { .. }, .. });
+        let is_draining = matches!(
+            outcome,
+            ActionOutcome::NotNow { why: ActionDeferralReason::Draining { .. }, .. }
+        );
         if matches!(outcome, ActionOutcome::Done(_)) {
-            rollout.set_restarted_member(&key, Some(restart.member));
+            rollout.assign_slot_with_restarted_member(&key, Some(restart.member));
         } else if restart.is_slot_new && !is_draining {
             rollout.release_slot(&key);
         }
@@ -141,8 +154,9 @@ impl ReconcileRound<'_> {
         let needs_slot = observed.status.members.iter().any(|it| it.healthy);
         plan.tasks.retain(|task| match task {
             Task::BackUp { why: BackupReason::Schedule(time), .. } => {
-                self.backup_start_time(*time) <= context.backend.clock.now()
-                    && (!needs_slot || context.backup_slots.request(&key, &context.queue))
+                self.jittered_backup_start_time(*time) <= context.backend.clock.now()
+                    && (!needs_slot
+                        || context.backup_slots.try_acquire_or_enqueue(&key, &context.queue))
             }
             _ => true,
         });
@@ -151,15 +165,16 @@ impl ReconcileRound<'_> {
     /// Returns the time until the next scheduled backup starts. `None` if none is scheduled, or one is already queued.
     pub(super) fn time_until_scheduled_backup(&self, observed: &Observed) -> Option<Duration> {
         let (backups, now) = (observed.backups.as_ref()?, self.context.backend.clock.now());
-        let due = due_backup(&self.desired.identity.name, backups, now).map(|it| it.time);
+        let due =
+            find_due_scheduled_backup(&self.desired.identity.name, backups, now).map(|it| it.time);
         let time = due.or_else(|| self.backup_schedule()?.next_after(now))?;
-        self.backup_start_time(time).duration_since(now).try_into().ok()
+        self.jittered_backup_start_time(time).duration_since(now).try_into().ok()
     }
 
     /// Returns the start time of the backup that is due at `scheduled`. To spread the load, each cluster adds a
     /// different delay. The maximum delay grows with the number of clusters, up to half the time until the next
     /// scheduled backup.
-    fn backup_start_time(&self, scheduled: Timestamp) -> Timestamp {
+    fn jittered_backup_start_time(&self, scheduled: Timestamp) -> Timestamp {
         let others = self.context.queue.cluster_count().saturating_sub(1);
         let spread =
             BACKUP_START_JITTER_PER_CLUSTER.mul_f64(others as f64).min(MAX_BACKUP_START_JITTER);

@@ -28,8 +28,8 @@ use tracing::{debug, info, warn};
 use crate::{
     backend::{Backend, Clock},
     error::error_chain_to_string,
-    k8s::lease_guard::LeaseGuard,
-    metrics::{Metrics, OperatorState},
+    k8s::lease_guard::LeaderLeaseGuard,
+    metrics::{Metrics, OperatorReadinessState},
 };
 
 /// The leader election Lease expires if it is not renewed for this long. The duration is short so that a standby
@@ -60,14 +60,14 @@ const DEFAULT_LEASE_TIMINGS: LeaseTimings = LeaseTimings {
 };
 
 /// Lease timings for a slow API server, where the default timings would never elect a leader. Similar to client-go's.
-const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
+const LEASE_TIMINGS_FOR_SLOW_API_SERVER: LeaseTimings = LeaseTimings {
     duration: Duration::from_secs(20),
     renew_every: Duration::from_secs(5),
     renew_within: Duration::from_secs(17),
     request: Duration::from_secs(5),
 };
 
-/// The Lease request latency at which the operator switches to [`SLOW_API_TIMINGS`]. It switches back once the latency
+/// The Lease request latency at which the operator switches to [`LEASE_TIMINGS_FOR_SLOW_API_SERVER`]. It switches back once the latency
 /// drops to a quarter of this value.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
@@ -110,8 +110,8 @@ pub(crate) struct HeldLease {
 }
 
 impl HeldLease {
-    pub(crate) fn leadership_guard(&self) -> LeaseGuard {
-        LeaseGuard::from_deadline(self.until.subscribe())
+    pub(crate) fn leadership_guard(&self) -> LeaderLeaseGuard {
+        LeaderLeaseGuard::from_deadline(self.until.subscribe())
     }
 }
 
@@ -147,7 +147,11 @@ impl LeaderElector {
     }
 
     fn current_timings(&self) -> LeaseTimings {
-        if self.is_slow.load(Ordering::Relaxed) { SLOW_API_TIMINGS } else { DEFAULT_LEASE_TIMINGS }
+        if self.is_slow.load(Ordering::Relaxed) {
+            LEASE_TIMINGS_FOR_SLOW_API_SERVER
+        } else {
+            DEFAULT_LEASE_TIMINGS
+        }
     }
 
     pub(crate) async fn acquire(&self) -> HeldLease {
@@ -158,16 +162,17 @@ impl LeaderElector {
             match self.try_acquire(&mut seen, timings).await {
                 Ok(Some(object)) => {
                     let (until, _) = watch::channel(sent + timings.renew_within);
-                    self.metrics.set_operator_state(OperatorState::Leading);
+                    self.metrics.set_operator_state(OperatorReadinessState::Leading);
                     return HeldLease { object, timings, until };
                 }
                 Ok(None) => {
                     last_failure.clear();
-                    self.metrics.set_operator_state(OperatorState::StandingBy);
+                    self.metrics.set_operator_state(OperatorReadinessState::StandingBy);
                 }
                 Err(failed) => {
                     let failure = error_chain_to_string(&failed);
-                    self.metrics.set_operator_state(OperatorState::Unable(failure.clone()));
+                    self.metrics
+                        .set_operator_state(OperatorReadinessState::Unable(failure.clone()));
                     if failure != last_failure {
                         let lease = &self.config.name;
                         warn!(
@@ -240,7 +245,7 @@ impl LeaderElector {
             }
             info!(lease = self.config.name, holder, "the previous leader's lease has expired");
         }
-        self.set_holder(object.spec.get_or_insert_default(), timings, !ours);
+        self.set_self_as_lease_holder(object.spec.get_or_insert_default(), timings, !ours);
         conflict_to_none(self.replace_lease(&object, timings.request).await)
     }
 
@@ -256,7 +261,7 @@ impl LeaderElector {
             held.until.send_modify(|until| *until = shorter.min(*until));
             let until = *held.until.borrow();
             let mut object = held.object.clone();
-            self.set_holder(object.spec.get_or_insert_default(), timings, false);
+            self.set_self_as_lease_holder(object.spec.get_or_insert_default(), timings, false);
             let left = timings.request.min(until - sent);
             match self.replace_lease(&object, left).await {
                 Ok(object) => {
@@ -304,7 +309,7 @@ impl LeaderElector {
 
     async fn create_lease(&self, timings: LeaseTimings) -> Result<Object, LeaseRequestError> {
         let mut spec = LeaseSpec::default();
-        self.set_holder(&mut spec, timings, true);
+        self.set_self_as_lease_holder(&mut spec, timings, true);
         let object = Object {
             metadata: ObjectMeta { name: Some(self.config.name.clone()), ..ObjectMeta::default() },
             spec: Some(spec),
@@ -339,7 +344,12 @@ impl LeaderElector {
     }
 
     /// Writes this operator into `spec` as the holder. The timestamps are informational; no decision depends on them.
-    fn set_holder(&self, spec: &mut LeaseSpec, timings: LeaseTimings, is_new_holder: bool) {
+    fn set_self_as_lease_holder(
+        &self,
+        spec: &mut LeaseSpec,
+        timings: LeaseTimings,
+        is_new_holder: bool,
+    ) {
         let now = self.now();
         spec.holder_identity = Some(self.config.identity.clone());
         spec.lease_duration_seconds = i32::try_from(timings.duration.as_secs()).ok();

@@ -7,11 +7,11 @@ use jiff::Timestamp;
 
 use crate::{
     api::PeerConnections,
-    cluster::desired::PeerListeners,
+    cluster::desired::PeerListenerTlsMode,
     etcd::Member,
     observe::Observed,
     plan::{
-        effective_spec::{EffectiveSpec, choose_spec},
+        effective_spec::{SpecSourceForNewPods, choose_effective_spec},
         is_downgrade_prepared,
     },
     report,
@@ -20,18 +20,20 @@ use crate::{
 
 /// Compares `known`, the assumed DNS domain, peer TLS mode and etcd release of the members, with what was observed.
 /// Returns the corrected values if they differ, or `None` if the assumptions hold.
-pub(crate) fn detect_member_config_change(
+pub(crate) fn corrected_member_config_if_changed(
     known: &CurrentMemberConfig,
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<CurrentMemberConfig> {
-    let held = match choose_spec(desired, observed, now) {
-        EffectiveSpec::PendingOn(release) if known.held.is_none() => Some(release),
+    let held = match choose_effective_spec(desired, observed, now) {
+        SpecSourceForNewPods::PendingOn(release) if known.held.is_none() => Some(release),
         _ => None,
     };
-    let (addresses, is_prepared) =
-        (detect_address_change(desired, observed), is_downgrade_prepared(desired, observed));
+    let (addresses, is_prepared) = (
+        actual_domain_and_peer_tls_if_different(desired, observed),
+        is_downgrade_prepared(desired, observed),
+    );
     let known_ones = (known.domain.as_str(), known.peers);
     let (domain, peers) = addresses.map_or(known_ones, |(domain, peers)| (domain, Some(peers)));
     (addresses.is_some() || is_prepared || held.is_some()).then(|| CurrentMemberConfig {
@@ -45,12 +47,13 @@ pub(crate) fn detect_member_config_change(
 /// Returns the DNS domain and peer TLS mode that the members actually use, if either differs from `desired`. Both are
 /// part of a peer URL. With wrong values, the operator would not recognize its own members, and would give wrong peer
 /// URLs to a joining member.
-fn detect_address_change<'a>(
+fn actual_domain_and_peer_tls_if_different<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
 ) -> Option<(&'a str, PeerConnections)> {
-    let (identity, peers) = (&desired.identity, report::peer_connections(desired, observed));
-    let differs = PeerListeners::for_tls_migration(peers, desired.tls.is_some()) != desired.peers
+    let (identity, peers) = (&desired.identity, report::current_peer_tls_mode(desired, observed));
+    let differs = PeerListenerTlsMode::for_tls_migration(peers, desired.tls.is_some())
+        != desired.peers
         || (peers == PeerConnections::Secure) != identity.secure_peers;
     let is_ours = |member: &Member| identity.ordinal_of_member(&member.peer_urls).is_some();
     let unrecognized = observed.membership.members().filter(|members| !members.iter().any(is_ours));

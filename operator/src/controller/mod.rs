@@ -46,18 +46,21 @@ use crate::{
     api::{EtcdCluster, TenantPolicy},
     backend::{Backend, BoxFuture},
     cluster::identity::DEFAULT_DOMAIN,
-    k8s::{lease_guard::LeaseGuard, spec_filter::with_spec_filter, timeout::with_body_timeouts},
-    memory::{FleetRollout, RolloutLimits},
-    metrics::{Metrics, OperatorState},
+    k8s::{
+        lease_guard::LeaderLeaseGuard, spec_filter::with_oversized_spec_filter,
+        timeout::with_body_timeouts,
+    },
+    memory::{FleetRolloutLimiter, RolloutLimits},
+    metrics::{Metrics, OperatorReadinessState},
 };
-use backup_slots::BackupSlots;
+use backup_slots::ScheduledBackupLimiter;
 use context::ReconcileContext;
 use leader_election::{LeaderElectionConfig, LeaderElector};
 
 pub use crate::compat::controller::*;
 pub(crate) use certificates::read_current_certificates;
 pub(crate) use desired_state::load_desired_state;
-pub(crate) use member_setup::detect_member_config_change;
+pub(crate) use member_setup::corrected_member_config_if_changed;
 pub use reconcile_failed::ReconcileFailed;
 pub use shard::ShardSelectors;
 pub(crate) use watches::MANAGED_BY_SELECTOR;
@@ -174,7 +177,8 @@ type ShutdownFuture = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
 
 async fn run_until_shutdown(backend: Backend, options: Options, shutdown: ShutdownFuture) {
     let shutdown = shutdown.shared();
-    let backend = Backend { kube: with_spec_filter(&with_body_timeouts(&backend.kube)), ..backend };
+    let backend =
+        Backend { kube: with_oversized_spec_filter(&with_body_timeouts(&backend.kube)), ..backend };
     for place in options.split_by_namespace() {
         tokio::select! {
             () = wait_for_crd(&backend, &place) => {}
@@ -187,8 +191,8 @@ async fn run_until_shutdown(backend: Backend, options: Options, shutdown: Shutdo
             run_with_leader_election(&backend, &options, &lease, shutdown).await;
         }
         None => {
-            options.metrics.set_operator_state(OperatorState::Leading);
-            run_controllers(&backend, &options, LeaseGuard::disabled(), shutdown).await;
+            options.metrics.set_operator_state(OperatorReadinessState::Leading);
+            run_controllers(&backend, &options, LeaderLeaseGuard::disabled(), shutdown).await;
         }
     }
 }
@@ -199,7 +203,7 @@ async fn wait_for_crd(backend: &Backend, options: &Options) {
     let (mut last_error, mut pause) = (String::new(), STARTUP_RETRY_DELAY);
     while let Err(error) = clusters.list_metadata(&probe).await {
         let why = crate::error::error_chain_to_string(&StartupError::from(error));
-        options.metrics.set_operator_state(OperatorState::Unable(why.clone()));
+        options.metrics.set_operator_state(OperatorReadinessState::Unable(why.clone()));
         if why != last_error {
             warn!("{why}; retrying");
             last_error = why;
@@ -207,7 +211,7 @@ async fn wait_for_crd(backend: &Backend, options: &Options) {
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(MAX_STARTUP_RETRY_DELAY);
     }
-    options.metrics.set_operator_state(OperatorState::Starting);
+    options.metrics.set_operator_state(OperatorReadinessState::Starting);
 }
 
 /// Runs the controllers whenever this operator holds the Lease. Losing the Lease cancels all work in progress.
@@ -232,7 +236,7 @@ async fn run_with_leader_election<F>(
                 return lease.release(held).await;
             }
             lost = lease.renew_until_lost(&mut held) => {
-                options.metrics.set_operator_state(OperatorState::Unable(lost.to_string()));
+                options.metrics.set_operator_state(OperatorReadinessState::Unable(lost.to_string()));
                 warn!(reason = %lost, "lost leadership");
             }
         }
@@ -242,7 +246,7 @@ async fn run_with_leader_election<F>(
 async fn run_controllers<F>(
     backend: &Backend,
     options: &Options,
-    lease: LeaseGuard,
+    lease: LeaderLeaseGuard,
     shutdown: Shared<F>,
 ) where
     F: Future<Output = ()> + Send + Sync + 'static,
@@ -252,8 +256,8 @@ async fn run_controllers<F>(
         places.map(|place| (watches::watch_clusters(&backend.kube, &place), place)).collect();
     let caches = places.iter().map(|(watches, _)| watches.clusters.clone());
     options.metrics.set_cluster_stores(caches.collect());
-    let rollout = FleetRollout::new(options.rollout);
-    let backup_slots = BackupSlots::new(options.max_concurrent_backups);
+    let rollout = FleetRolloutLimiter::new(options.rollout);
+    let backup_slots = ScheduledBackupLimiter::new(options.max_concurrent_backups);
     let term = SharedControllerState { backend, lease, rollout, backup_slots };
     let work = places.into_iter().map(|(watches, place)| {
         worker::run_controllers_in_namespace(&term, place, watches, shutdown.clone())

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::{
     ReconcileFailed,
-    member_setup::detect_member_config_change,
-    reconcile_state::{NextRoundTiming, ReconcileRound},
+    member_setup::corrected_member_config_if_changed,
+    reconcile_state::{NextReconcileTiming, ReconcileRound},
 };
 use crate::{
     api::RetentionPolicy,
@@ -20,21 +20,22 @@ use crate::{
         ClusterObjects, KubernetesObserver, LiveObjects, Observed, RestoreView, list_live_pods,
         observe_members_and_authorize_join,
     },
-    plan::LEARNER_TIMEOUT,
-    resources::backup::archiver_pod::pod_hash,
+    plan::LEARNER_NO_PROGRESS_TIMEOUT,
+    resources::backup::archiver_pod::read_pod_hash_annotation,
 };
 
 /// Returns `true` if the API server rejected the write, and records the rejection in `observed` for the status. A
 /// rejection does not end the reconcile. Possible causes are a new admission policy or a webhook that is down.
-fn record_write_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
-    let rejection = written.as_ref().err().and_then(WriteFailed::non_transient_error_details);
+fn record_write_if_rejected(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
+    let rejection =
+        written.as_ref().err().and_then(WriteFailed::request_and_message_if_not_transient);
     let is_refused = rejection.is_some();
     observed.refused_write = observed.refused_write.take().or(rejection);
     is_refused
 }
 
 /// The state that one reconcile round observed, and when the observation started.
-pub(super) struct Observation {
+pub(super) struct ReconcileObservation {
     pub(super) observed: Observed,
     pub(super) live: LiveObjects,
     pub(super) began: Instant,
@@ -48,11 +49,11 @@ impl ReconcileRound<'_> {
     pub(super) async fn observe_cluster(
         &mut self,
         mut objects: ClusterObjects,
-    ) -> Result<ControlFlow<NextRoundTiming, Observation>, ReconcileFailed> {
+    ) -> Result<ControlFlow<NextReconcileTiming, ReconcileObservation>, ReconcileFailed> {
         let began = Instant::now();
-        let has_live_pods = self.add_remembered_state(&mut objects.observed);
+        let has_live_pods = self.copy_remembered_state_into(&mut objects.observed);
         if !self.desired.deleting {
-            self.apply_retention_policy(&mut objects).await?;
+            self.apply_pvc_retention_policy(&mut objects).await?;
             let can_create_pods = self.read_uncached_kubernetes_state(&mut objects).await?;
             if can_create_pods {
                 self.trigger_pod_creation(&mut objects).await?;
@@ -60,9 +61,9 @@ impl ReconcileRound<'_> {
         }
         let ClusterObjects { observed, live } = objects;
         let observed = self.observe_members(observed).await;
-        Ok(match self.keep_observation_if_current(observed, has_live_pods).await {
-            Some(observed) => ControlFlow::Continue(Observation { observed, live, began }),
-            None => ControlFlow::Break(NextRoundTiming::Now),
+        Ok(match self.discard_observation_if_stale(observed, has_live_pods).await {
+            Some(observed) => ControlFlow::Continue(ReconcileObservation { observed, live, began }),
+            None => ControlFlow::Break(NextReconcileTiming::Now),
         })
     }
 
@@ -70,12 +71,15 @@ impl ReconcileRound<'_> {
     ///
     /// Also copies the pods, if the previous round read them directly from the API server. Returns whether it copied
     /// pods.
-    fn add_remembered_state(&mut self, observed: &mut Observed) -> bool {
+    fn copy_remembered_state_into(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
         if !observed.status.join.users.is_empty() {
             // An EtcdUser takes over the joined cluster's user of its name, so deleting it later revokes the access.
-            let own =
-                self.context.indexes.users_within_limit(&self.desired.identity).unwrap_or_default();
+            let own = self
+                .context
+                .indexes
+                .etcd_users_within_cluster_limit(&self.desired.identity)
+                .unwrap_or_default();
             let is_own =
                 |name: &String| own.iter().any(|it| it.metadata.name.as_ref() == Some(name));
             observed.status.join.users.retain(|name| !is_own(name));
@@ -98,11 +102,11 @@ impl ReconcileRound<'_> {
             self.connections,
         )
         .await;
-        context.memory.cache_corruption_verdict(self.cluster, &observed.corruption);
+        context.memory.store_corruption_verdict(self.cluster, &observed.corruption);
         observed.is_compacting =
-            context.memory.track_and_detect_compaction(self.cluster, &observed.databases);
+            context.memory.track_sizes_and_detect_compaction(self.cluster, &observed.databases);
         let host = observed.others.host.as_mut();
-        if let Some(host) = host.filter(|_| context.old_crd.is_first_release_crd()) {
+        if let Some(host) = host.filter(|_| context.old_crd.is_crd_from_first_operator_release()) {
             // The older CRD has no field in which to record the external members' endpoints.
             let why = "the CustomResourceDefinition etcdclusters.etcd.etcd.io is from an earlier \
                  release: apply this release's CRD first";
@@ -114,7 +118,7 @@ impl ReconcileRound<'_> {
     /// Returns `observed`, or `None` if the cluster must be observed again because the pod cache was stale or an
     /// assumed member setting (such as the DNS domain) was wrong. Saves the correct values for the retry.
     /// `has_live_pods` means that the pods in `observed` came directly from the API server, not from the cache.
-    async fn keep_observation_if_current(
+    async fn discard_observation_if_stale(
         &mut self,
         observed: Observed,
         has_live_pods: bool,
@@ -122,7 +126,7 @@ impl ReconcileRound<'_> {
         let (context, desired) = (self.context, self.desired);
         let now = context.backend.clock.now();
         if let Some(setup) =
-            detect_member_config_change(&self.progress.setup, desired, &observed, now)
+            corrected_member_config_if_changed(&self.progress.setup, desired, &observed, now)
         {
             self.progress.setup = setup;
             self.progress.certificates = None;
@@ -143,19 +147,20 @@ impl ReconcileRound<'_> {
     ///
     /// A user may set `Retain` and delete the cluster right away. Kubernetes would then delete any PVC that the cluster
     /// still owns. So this runs before any slow step, and applies `Retain` even while the cluster is paused.
-    async fn apply_retention_policy(
+    async fn apply_pvc_retention_policy(
         &self,
         objects: &mut ClusterObjects,
     ) -> Result<(), ReconcileFailed> {
         let (context, executor) = (self.context, self.executor());
         let keeps = self.desired.retention == RetentionPolicy::Retain;
-        objects.observed.refused_write = context.memory.recently_rejected_write(self.cluster);
+        objects.observed.refused_write =
+            context.memory.recently_rejected_write_and_error(self.cluster);
         if objects.observed.refused_write.is_none() && (keeps || !self.desired.paused) {
             // After a failed status write, the stored status would revert the newer annotations.
-            let annotated = context.memory.annotated_status(self.cluster);
+            let annotated = context.memory.unwritten_status_recorded_on_pvcs(self.cluster);
             let status = annotated.as_ref().unwrap_or(&objects.observed.status);
             let owned = executor.reconcile_pvc_ownership(&objects.live, status).await;
-            if !record_write_rejection(&mut objects.observed, &owned) {
+            if !record_write_if_rejected(&mut objects.observed, &owned) {
                 owned?;
             }
             if let Some(write) = &objects.observed.refused_write {
@@ -179,7 +184,7 @@ impl ReconcileRound<'_> {
             cluster: self.cluster,
             desired: self.desired,
             has_image: context.options.agent_image.is_some(),
-            learner_timeout: LEARNER_TIMEOUT,
+            learner_timeout: LEARNER_NO_PROGRESS_TIMEOUT,
             is_ours: &|object| context.memory.was_recently_applied(self.cluster, object),
         };
         let can_create_pods =
@@ -197,7 +202,7 @@ impl ReconcileRound<'_> {
         }
         let archiver = self.executor().desired_archiver_pod(&objects.observed);
         if let Some(backups) = &mut objects.observed.backups {
-            backups.log.made_from = archiver.as_ref().and_then(pod_hash);
+            backups.log.made_from = archiver.as_ref().and_then(read_pod_hash_annotation);
         }
         Ok(can_create_pods)
     }
@@ -210,7 +215,7 @@ impl ReconcileRound<'_> {
         if let Some(set) = objects.live.stateful_set.as_ref().filter(|_| !self.desired.paused) {
             let result =
                 self.executor().resync_stateful_set(set, self.context.backend.clock.now()).await;
-            if !record_write_rejection(&mut objects.observed, &result) {
+            if !record_write_if_rejected(&mut objects.observed, &result) {
                 result?;
             }
         }

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::{ReconcileContext, ReconcileFailed};
 use crate::{
-    api::{EtcdCluster, crd_revision},
-    report::BOOTSTRAP_PRUNED_REASON,
+    api::{EtcdCluster, crd_schema_revision},
+    report::BOOTSTRAP_FIELD_PRUNED_REASON,
     validate::InvalidSpec,
 };
 
@@ -18,27 +18,32 @@ use crate::{
 /// preserve them.
 const LAST_CRD_REVISION_THAT_PRUNES_BOOTSTRAP: u32 = 13;
 
-pub(super) async fn check_old_crd_kept_bootstrap_spec(
+pub(super) async fn check_bootstrap_spec_not_pruned(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
 ) -> Result<(), ReconcileFailed> {
     let is_pending = !cluster.is_bootstrapped() && cluster.metadata.deletion_timestamp.is_none();
-    if is_pending && was_pruned(cluster, context).await.map_err(ReconcileFailed::Objects)? {
+    if is_pending
+        && was_bootstrap_spec_pruned(cluster, context).await.map_err(ReconcileFailed::Objects)?
+    {
         return Err(InvalidSpec::BootstrapPruned.into());
     }
-    context.memory.record_bootstrap_request(cluster);
+    context.memory.remember_pending_bootstrap_spec(cluster);
     Ok(())
 }
 
-async fn was_pruned(cluster: &EtcdCluster, context: &ReconcileContext) -> kube::Result<bool> {
+async fn was_bootstrap_spec_pruned(
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+) -> kube::Result<bool> {
     let status = context.memory.status_at_reconcile_start(cluster);
-    let is_reported = status.conditions.iter().any(|it| it.reason == BOOTSTRAP_PRUNED_REASON);
+    let is_reported = status.conditions.iter().any(|it| it.reason == BOOTSTRAP_FIELD_PRUNED_REASON);
     let (generation, bootstrap) = (cluster.metadata.generation, &cluster.spec.bootstrap);
     let current = json!(bootstrap);
     let is_certain = match context.memory.last_bootstrap_request(cluster) {
-        Some(last) if has_all_fields(&current, &last.fields) => return Ok(false),
+        Some(last) if sets_all_earlier_fields(&current, &last.fields) => return Ok(false),
         Some(last) => {
-            let has_new_source = !has_all_fields(&last.fields, &current);
+            let has_new_source = !sets_all_earlier_fields(&last.fields, &current);
             // Pruning alone does not change the generation.
             last.generation == generation || is_reported && !has_new_source
         }
@@ -51,22 +56,24 @@ async fn was_pruned(cluster: &EtcdCluster, context: &ReconcileContext) -> kube::
         None => return Ok(false),
     };
     // Under a current CRD, the user removed the fields on purpose.
-    Ok(is_certain || installed_crd_prunes_bootstrap(&context.backend.kube).await?)
+    Ok(is_certain || does_installed_crd_prune_bootstrap(&context.backend.kube).await?)
 }
 
 /// Whether `current` sets every field that `earlier` sets, to any value.
-fn has_all_fields(current: &Value, earlier: &Value) -> bool {
+fn sets_all_earlier_fields(current: &Value, earlier: &Value) -> bool {
     match earlier {
         Value::Null => true,
-        Value::Object(fields) => fields.iter().all(|(name, it)| has_all_fields(&current[name], it)),
+        Value::Object(fields) => {
+            fields.iter().all(|(name, it)| sets_all_earlier_fields(&current[name], it))
+        }
         _ => !current.is_null(),
     }
 }
 
-async fn installed_crd_prunes_bootstrap(kube: &Client) -> kube::Result<bool> {
+async fn does_installed_crd_prune_bootstrap(kube: &Client) -> kube::Result<bool> {
     let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
     match crds.get_metadata(EtcdCluster::crd_name()).await {
-        Ok(crd) => Ok(crd_revision(&crd) <= LAST_CRD_REVISION_THAT_PRUNES_BOOTSTRAP),
+        Ok(crd) => Ok(crd_schema_revision(&crd) <= LAST_CRD_REVISION_THAT_PRUNES_BOOTSTRAP),
         // An operator that is limited to namespaces may not read CRDs, and must still accept the user's edit.
         Err(kube::Error::Api(answer)) if answer.code == 403 => Ok(false),
         Err(error) => Err(error),
@@ -80,11 +87,11 @@ mod tests {
     #[test]
     fn a_missing_nested_field_counts_but_a_changed_value_does_not() {
         let earlier = json!({"restore": {"cluster": "a", "to": 12}});
-        assert!(has_all_fields(
+        assert!(sets_all_earlier_fields(
             &json!({"restore": {"cluster": "b", "to": 7, "file": "f"}}),
             &earlier
         ));
-        assert!(!has_all_fields(&json!({"restore": {"cluster": "a"}}), &earlier));
-        assert!(!has_all_fields(&Value::Null, &earlier));
+        assert!(!sets_all_earlier_fields(&json!({"restore": {"cluster": "a"}}), &earlier));
+        assert!(!sets_all_earlier_fields(&Value::Null, &earlier));
     }
 }

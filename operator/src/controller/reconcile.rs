@@ -1,4 +1,4 @@
-//! Reconciles one cluster by running rounds ([`ReconcileRound::run_round`]) until there is nothing to do immediately.
+//! Reconciles one cluster by running rounds ([`ReconcileRound::run_reconcile_round`]) until there is nothing to do immediately.
 //!
 //! Invariants: the spec is validated before anything is observed. A spec change ends the reconcile and starts a new
 //! one.
@@ -12,14 +12,14 @@ use super::{
     ReconcileContext, ReconcileFailed, certificates,
     desired_state::load_desired_state,
     events,
-    pruned_bootstrap::check_old_crd_kept_bootstrap_spec,
+    pruned_bootstrap::check_bootstrap_spec_not_pruned,
     queue::Requeue,
-    reconcile_state::{NextRoundTiming, ReconcileRound, ReconcileState},
+    reconcile_state::{NextReconcileTiming, ReconcileRound, StateBetweenReconcileRounds},
     shard::ShardOwnershipDecision,
     status_patch::apply_status,
 };
 use crate::{
-    api::{DesiredStateVersion, EtcdCluster},
+    api::{DesiredStateFingerprint, EtcdCluster},
     observe::detect_other_operator,
     report,
     validate::{InvalidSpec, LastValidSpec, resolve_valid_spec},
@@ -34,7 +34,7 @@ const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Requeue interval for a cluster that another operator manages.
-const OTHER_OPERATORS_CLUSTER_POLL_INTERVAL: Duration = Duration::from_secs(300);
+const UNMANAGED_CLUSTER_POLL_INTERVAL: Duration = Duration::from_secs(300);
 
 pub(super) async fn reconcile_cluster(
     cluster: &EtcdCluster,
@@ -45,29 +45,32 @@ pub(super) async fn reconcile_cluster(
     if let Some(other) = detect_other_operator(cluster, set.as_deref(), &context.stores.claims) {
         let why = other.describe(&namespace, &name);
         events::report_managed_by_other_operator(context, cluster, why).await;
-        return Ok(Requeue::After(OTHER_OPERATORS_CLUSTER_POLL_INTERVAL));
+        return Ok(Requeue::After(UNMANAGED_CLUSTER_POLL_INTERVAL));
     }
     let done = async {
-        check_old_crd_kept_bootstrap_spec(cluster, context).await?;
-        run_rounds(&resolve_valid_spec(cluster, set.as_deref())?, context).await
+        check_bootstrap_spec_not_pruned(cluster, context).await?;
+        run_reconcile_rounds(&resolve_valid_spec(cluster, set.as_deref())?, context).await
     }
     .await;
     let Err(ReconcileFailed::Invalid(invalid)) = done else { return done };
     report_invalid_spec(cluster, context, &invalid).await
 }
 
-async fn run_rounds(
+async fn run_reconcile_rounds(
     valid_spec: &LastValidSpec<'_>,
     context: &ReconcileContext,
 ) -> Result<Requeue, ReconcileFailed> {
     let cluster = &*valid_spec.cluster;
-    let (spec_is_current, mut progress) = (OnceCell::new(), ReconcileState::new(cluster, context));
+    let (spec_is_current, mut progress) =
+        (OnceCell::new(), StateBetweenReconcileRounds::new(cluster, context));
     let mut rounds = 0;
-    while rounds < MAX_ROUNDS_PER_RECONCILE && is_spec_current(cluster, context) {
-        match prepare_and_run_round(valid_spec, context, &spec_is_current, &mut progress).await? {
-            NextRoundTiming::Now => rounds += 1,
-            NextRoundTiming::AfterElection => sleep(ELECTION_POLL_INTERVAL).await,
-            NextRoundTiming::In(delay) => return Ok(Requeue::After(delay)),
+    while rounds < MAX_ROUNDS_PER_RECONCILE && is_still_managed_with_same_spec(cluster, context) {
+        match prepare_and_run_reconcile_round(valid_spec, context, &spec_is_current, &mut progress)
+            .await?
+        {
+            NextReconcileTiming::Now => rounds += 1,
+            NextReconcileTiming::AfterElection => sleep(ELECTION_POLL_INTERVAL).await,
+            NextReconcileTiming::In(delay) => return Ok(Requeue::After(delay)),
         }
     }
     Ok(Requeue::After(Duration::ZERO))
@@ -77,12 +80,12 @@ async fn run_rounds(
 ///
 /// A round needs the certificates. If `progress` has none yet, this call only reconciles the certificates and returns
 /// `Now`, so that the next call runs the round.
-async fn prepare_and_run_round(
+async fn prepare_and_run_reconcile_round(
     valid_spec: &LastValidSpec<'_>,
     context: &ReconcileContext,
     spec_is_current: &OnceCell<bool>,
-    progress: &mut ReconcileState,
-) -> Result<NextRoundTiming, ReconcileFailed> {
+    progress: &mut StateBetweenReconcileRounds,
+) -> Result<NextReconcileTiming, ReconcileFailed> {
     let (cluster, certificates) = (&*valid_spec.cluster, progress.certificates.clone());
     let (kube, stores) = (&context.backend.kube, &context.stores);
     let (desired, objects) = load_desired_state(
@@ -98,7 +101,7 @@ async fn prepare_and_run_round(
         let peers = progress.setup.peers;
         let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;
         progress.certificates = Some(Arc::new(found));
-        return Ok(NextRoundTiming::Now);
+        return Ok(NextReconcileTiming::Now);
     };
     let identity = &desired.identity;
     let pool = context.connections.with_cluster_credentials(cluster, &desired, &certificates);
@@ -111,13 +114,13 @@ async fn prepare_and_run_round(
         latest: spec_is_current,
         progress,
     };
-    reconcile.run_round(objects).await
+    reconcile.run_reconcile_round(objects).await
 }
 
 /// Whether the cluster still exists, is still in this shard, and has the spec that the reconcile started with.
-fn is_spec_current(cluster: &EtcdCluster, context: &ReconcileContext) -> bool {
+fn is_still_managed_with_same_spec(cluster: &EtcdCluster, context: &ReconcileContext) -> bool {
     let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
-    let version = DesiredStateVersion::from_cluster;
+    let version = DesiredStateFingerprint::from_cluster;
     cached.is_some_and(|cached| {
         version(&cached) == version(cluster)
             && context.shard.decide_ownership(&cached) == ShardOwnershipDecision::Manage
@@ -130,7 +133,7 @@ async fn report_invalid_spec(
     invalid: &InvalidSpec,
 ) -> Result<Requeue, ReconcileFailed> {
     let before = context.memory.status_at_reconcile_start(cluster);
-    let mut status = report::invalid_spec_status(&before, invalid, context.backend.clock.now());
+    let mut status = report::status_for_invalid_spec(&before, invalid, context.backend.clock.now());
     // GitOps health checks show a condition only once the status has caught up with the spec.
     status.observed_generation = cluster.metadata.generation;
     for condition in &mut status.conditions {

@@ -17,7 +17,7 @@ use crate::{
 /// Minimum interval between status writes that change only message text. Debounces bursts of pod updates.
 pub(super) const MIN_STATUS_WRITE_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) enum NextRoundTiming {
+pub(super) enum NextReconcileTiming {
     Now,
     AfterElection,
     In(Duration),
@@ -25,7 +25,7 @@ pub(super) enum NextRoundTiming {
 
 /// State that one reconcile carries from each observe-plan-execute round to the next. It is kept in memory because the
 /// caches may not show the previous round's writes yet.
-pub(super) struct ReconcileState {
+pub(super) struct StateBetweenReconcileRounds {
     /// The members' current setup, such as DNS domain and peer TLS.
     pub(super) setup: CurrentMemberConfig,
     /// The cluster's certificates, once they have been reconciled.
@@ -41,7 +41,7 @@ pub(super) struct ReconcileState {
     pub(super) status_is_due: bool,
 }
 
-impl ReconcileState {
+impl StateBetweenReconcileRounds {
     pub(super) fn new(cluster: &EtcdCluster, context: &ReconcileContext) -> Self {
         Self {
             setup: CurrentMemberConfig::from_status(cluster, &context.options.domain),
@@ -64,7 +64,7 @@ pub(super) struct ReconcileRound<'a> {
     /// Whether the spec that this reconcile started from is still the latest one on the API server. The cell is filled
     /// when the answer is first needed, and then reused.
     pub(super) latest: &'a OnceCell<bool>,
-    pub(super) progress: &'a mut ReconcileState,
+    pub(super) progress: &'a mut StateBetweenReconcileRounds,
 }
 
 impl<'a> ReconcileRound<'a> {

@@ -8,10 +8,10 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
-use super::reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextRoundTiming, ReconcileRound};
+use super::reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextReconcileTiming, ReconcileRound};
 use crate::{
     etcd::EtcdCallError,
-    execute::{ActionOutcome, DeferReason},
+    execute::{ActionDeferralReason, ActionOutcome},
     observe::Observed,
     plan::Plan,
     report,
@@ -23,7 +23,7 @@ const REPEATED_ACTION_REQUEUE_DELAY: Duration = Duration::from_millis(250);
 
 /// How long to allow for a leader election before reporting a quorum loss. Clients wait during an election, but do not
 /// fail. An election takes one to two election timeouts of 1 s each, plus another after a split vote (Raft paper, 9.3).
-const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
+const RAFT_ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
 /// Minimum requeue delay while waiting for a scheduled backup. The timer may fire just before the wall clock reaches
 /// the scheduled time. Without a minimum, the operator would then requeue in a busy loop.
@@ -55,47 +55,47 @@ impl ReconcileRound<'_> {
         outcome: ActionOutcome,
         observed: &Observed,
         electing: bool,
-    ) -> NextRoundTiming {
+    ) -> NextReconcileTiming {
         let repeated = self.repeats_last_action(&outcome);
         if let ActionOutcome::Done(action) = &outcome {
             self.progress.done = Some(action.clone());
         }
         if repeated {
-            return NextRoundTiming::In(REPEATED_ACTION_REQUEUE_DELAY);
+            return NextReconcileTiming::In(REPEATED_ACTION_REQUEUE_DELAY);
         }
         if electing && matches!(outcome, ActionOutcome::Nothing) {
-            return NextRoundTiming::AfterElection;
+            return NextReconcileTiming::AfterElection;
         }
-        match self.next_round_with_backoff(plan, &outcome, observed) {
-            NextRoundTiming::In(pause) if self.progress.status_is_due => {
-                NextRoundTiming::In(pause.min(MIN_STATUS_WRITE_INTERVAL))
+        match self.next_round_timing_with_backoff(plan, &outcome, observed) {
+            NextReconcileTiming::In(pause) if self.progress.status_is_due => {
+                NextReconcileTiming::In(pause.min(MIN_STATUS_WRITE_INTERVAL))
             }
             again => again,
         }
     }
 
-    fn next_round_with_backoff(
+    fn next_round_timing_with_backoff(
         &self,
         plan: &Plan,
         outcome: &ActionOutcome,
         observed: &Observed,
-    ) -> NextRoundTiming {
+    ) -> NextReconcileTiming {
         let (context, longest) = (self.context, self.max_requeue_delay(observed));
         let what = match (outcome, &plan.waiting) {
             (ActionOutcome::Done(_), _) => {
                 context.memory.reset_backoff(self.cluster);
-                return NextRoundTiming::Now;
+                return NextReconcileTiming::Now;
             }
             (ActionOutcome::Nothing, None) => {
                 context.memory.reset_backoff(self.cluster);
-                return NextRoundTiming::In(longest);
+                return NextReconcileTiming::In(longest);
             }
             // Each retry is a write, and only the user can fix the cause.
-            (ActionOutcome::NotNow { why: DeferReason::VolumeNotGrown(_), .. }, _) => {
-                return NextRoundTiming::In(longest);
+            (ActionOutcome::NotNow { why: ActionDeferralReason::VolumeNotGrown(_), .. }, _) => {
+                return NextReconcileTiming::In(longest);
             }
-            (ActionOutcome::NotNow { why: DeferReason::Draining { retry_in }, .. }, _) => {
-                return NextRoundTiming::In(*retry_in);
+            (ActionOutcome::NotNow { why: ActionDeferralReason::Draining { retry_in }, .. }, _) => {
+                return NextReconcileTiming::In(*retry_in);
             }
             (ActionOutcome::NotNow { action, why }, _) => format!("{action} {}", why.label()),
             (ActionOutcome::Nothing, Some(waiting)) => waiting.reason().to_owned(),
@@ -103,11 +103,14 @@ impl ReconcileRound<'_> {
         let pause = context.memory.next_backoff_delay(self.cluster, what, longest);
         let too_young = matches!(
             outcome,
-            ActionOutcome::NotNow { why: DeferReason::Etcd(EtcdCallError::UnhealthyCluster), .. }
+            ActionOutcome::NotNow {
+                why: ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster),
+                ..
+            }
         );
         let settled = too_young
             .then(|| time_until_etcd_allows_member_add(observed, context.backend.clock.now()));
-        NextRoundTiming::In(settled.unwrap_or_default().max(pause))
+        NextReconcileTiming::In(settled.unwrap_or_default().max(pause))
     }
 
     /// Returns the longest time until the next reconcile, if no watch event comes first.
@@ -133,7 +136,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Whether a leader election may be in progress, so that it is too early to report a quorum loss. An election is
-    /// given at least [`ELECTION_GRACE_PERIOD`] to finish.
+    /// given at least [`RAFT_ELECTION_GRACE_PERIOD`] to finish.
     pub(super) fn may_be_electing_leader(
         &mut self,
         observed: &Observed,
@@ -147,7 +150,7 @@ impl ReconcileRound<'_> {
         // been suspended during it.
         let is_first = self.progress.silent_since.is_none();
         let silent_since = *self.progress.silent_since.get_or_insert(observed_at);
-        let timeout = ELECTION_GRACE_PERIOD.max(election_timeout(self.desired) * 5 / 2);
+        let timeout = RAFT_ELECTION_GRACE_PERIOD.max(election_timeout(self.desired) * 5 / 2);
         !self.desired.deleting
             && self.desired.size > 0
             && report::is_available(&self.progress.written)
@@ -157,13 +160,15 @@ impl ReconcileRound<'_> {
 
 /// How long every voter must have been connected before etcd allows adding a member (`isConnectedFullySince` in etcd's
 /// `server.go`).
-const MIN_VOTER_UPTIME: SignedDuration = SignedDuration::from_secs(5);
+const VOTER_CONNECTED_BEFORE_ADD_PERIOD: SignedDuration = SignedDuration::from_secs(5);
 
 fn time_until_etcd_allows_member_add(observed: &Observed, now: Timestamp) -> Duration {
     let voters = observed.responding_voters().into_iter();
     let youngest = voters.filter_map(|(pod, _)| pod.started).max();
     // A node's clock may be ahead.
-    let left = youngest
-        .map(|started| MIN_VOTER_UPTIME.min(MIN_VOTER_UPTIME - now.duration_since(started)));
+    let left = youngest.map(|started| {
+        VOTER_CONNECTED_BEFORE_ADD_PERIOD
+            .min(VOTER_CONNECTED_BEFORE_ADD_PERIOD - now.duration_since(started))
+    });
     left.and_then(|left| Duration::try_from(left).ok()).unwrap_or_default()
 }

@@ -10,15 +10,18 @@ use tracing::{debug, error, warn};
 
 use super::{
     ReconcileFailed, events,
-    fleet::PlannedRestart,
-    observation::Observation,
-    reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextRoundTiming, ReconcileRound},
+    fleet::PendingRestartAfterOperatorUpgrade,
+    observation::ReconcileObservation,
+    reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextReconcileTiming, ReconcileRound},
     status_patch::drop_fields_unknown_to_crd,
 };
 use crate::{
     api::{EtcdClusterStatus, MemberStatus},
     error::error_chain_to_string,
-    execute::{ActionOutcome, DeferReason, Executor, TaskResult, WriteFailed, with_task_results},
+    execute::{
+        ActionDeferralReason, ActionOutcome, BackupTaskResult, Executor, WriteFailed,
+        with_task_results,
+    },
     observe::{ClusterObjects, LiveObjects, Observed},
     plan::{Action, Plan, Waiting, audit::audit, plan},
     report,
@@ -30,7 +33,10 @@ const DISABLE_AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Whether `after` has a cluster ID, member, PVC or etcd version that `before` lacks. The caller then updates the PVC
 /// annotations that record the membership.
-fn have_members_changed(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> bool {
+fn has_new_cluster_id_or_member_details(
+    before: &EtcdClusterStatus,
+    after: &EtcdClusterStatus,
+) -> bool {
     let is_known = |new: &MemberStatus| {
         let mut old = before.members.iter();
         old.any(|it| it.id == new.id && it.volume == new.volume && it.version == new.version)
@@ -40,10 +46,10 @@ fn have_members_changed(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -
 
 impl ReconcileRound<'_> {
     /// Runs one round (observe, plan, execute, report). The result says when to run the next round.
-    pub(super) async fn run_round(
+    pub(super) async fn run_reconcile_round(
         mut self,
         objects: ClusterObjects,
-    ) -> Result<NextRoundTiming, ReconcileFailed> {
+    ) -> Result<NextReconcileTiming, ReconcileFailed> {
         let mut observation = match self.observe_cluster(objects).await? {
             ControlFlow::Continue(observation) => observation,
             ControlFlow::Break(next) => return Ok(next),
@@ -51,7 +57,7 @@ impl ReconcileRound<'_> {
         let (mut plan, restart) = self.plan_with_concurrency_limits(&mut observation.observed);
         let observed = &observation.observed;
         let (results, may_act) = match self.validate_plan_and_run_tasks(&plan, observed).await {
-            Ok(results) => (results, self.reconcile_users(observed).await),
+            Ok(results) => (results, self.reconcile_users_and_check_can_restart(observed).await),
             Err(failed) => (Vec::new(), Err(failed)),
         };
         let done = match may_act {
@@ -65,18 +71,19 @@ impl ReconcileRound<'_> {
         }
         let outcome = done.as_ref().unwrap_or(&ActionOutcome::Nothing);
         if let Some(restart) = restart {
-            self.record_restart(restart, outcome);
+            self.record_fleet_restart_outcome(restart, outcome);
         }
         let electing = self.may_be_electing_leader(observed, observation.began);
         let state = with_task_results(observation.observed, results);
-        let is_reported =
-            self.report_status(&plan, &state, &observation.live, outcome, electing).await?;
+        let is_reported = self
+            .write_status_unless_stale(&plan, &state, &observation.live, outcome, electing)
+            .await?;
         let (may_act, done) = (may_act?, done?);
         if !is_reported {
-            return Ok(NextRoundTiming::Now);
+            return Ok(NextReconcileTiming::Now);
         }
         if !may_act {
-            return Ok(NextRoundTiming::In(DISABLE_AUTH_RETRY_DELAY));
+            return Ok(NextReconcileTiming::In(DISABLE_AUTH_RETRY_DELAY));
         }
         Ok(self.schedule_next_round(&plan, done, &state, electing))
     }
@@ -88,12 +95,13 @@ impl ReconcileRound<'_> {
     fn plan_with_concurrency_limits(
         &self,
         observed: &mut Observed,
-    ) -> (Plan, Option<PlannedRestart>) {
+    ) -> (Plan, Option<PendingRestartAfterOperatorUpgrade>) {
         let (context, desired) = (self.context, self.desired);
         // This function must not await: another cluster could take the slot between the check and the reservation.
         let needs_slot = self.needs_rollout_slot(observed);
         if needs_slot {
-            observed.release_waits = context.memory.rollout.wait_reason(&desired.identity.key());
+            observed.release_waits =
+                context.memory.rollout.why_upgrade_restart_must_wait(&desired.identity.key());
         }
         let mut plan = plan(desired, observed, context.backend.clock.now());
         self.defer_scheduled_backup(&mut plan, observed);
@@ -115,7 +123,7 @@ impl ReconcileRound<'_> {
         &self,
         plan: &Plan,
         observed: &Observed,
-    ) -> Result<Vec<TaskResult>, ReconcileFailed> {
+    ) -> Result<Vec<BackupTaskResult>, ReconcileFailed> {
         if let Some(finding) = audit(self.desired, observed, plan).into_iter().next() {
             let cluster = &self.desired.identity.name;
             let action = plan.action.as_ref().map_or("no action".to_owned(), Action::to_string);
@@ -123,12 +131,12 @@ impl ReconcileRound<'_> {
             error!(cluster, %finding, plan, "planner bug (please report): unsafe change skipped");
             return Err(ReconcileFailed::Unsound(finding));
         }
-        Ok(self.executor().execute_tasks(&plan.tasks, observed).await?)
+        Ok(self.executor().execute_auxiliary_tasks(&plan.tasks, observed).await?)
     }
 
     /// Writes the status if it has changed. Returns `false` if this round started from a stale status and must be
     /// repeated.
-    async fn report_status(
+    async fn write_status_unless_stale(
         &mut self,
         plan: &Plan,
         observed: &Observed,
@@ -137,7 +145,7 @@ impl ReconcileRound<'_> {
         electing: bool,
     ) -> Result<bool, ReconcileFailed> {
         let (context, desired) = (self.context, self.desired);
-        if let Some(status) = context.memory.take_concurrent_status(self.cluster) {
+        if let Some(status) = context.memory.take_status_written_in_background(self.cluster) {
             self.progress.written = status;
             return Ok(false);
         }
@@ -152,15 +160,15 @@ impl ReconcileRound<'_> {
         metrics.record_observation(desired, observed, plan, &status);
         let continues =
             matches!(outcome, ActionOutcome::Done(_)) && !self.repeats_last_action(outcome);
-        let can_wait =
-            continues && report::differ_only_in_progressing(&self.progress.written, &status);
+        let can_wait = continues
+            && report::is_equal_ignoring_progressing_text(&self.progress.written, &status);
         let just_written = context.memory.time_since_status_write(self.cluster);
         self.progress.status_is_due =
             report::differ_only_in_messages(&self.progress.written, &status)
                 && just_written.is_some_and(|age| age < MIN_STATUS_WRITE_INTERVAL);
-        let has_new_members = have_members_changed(&self.progress.written, &status);
+        let has_new_members = has_new_cluster_id_or_member_details(&self.progress.written, &status);
         if !has_new_members {
-            context.memory.set_annotated_status(self.cluster, None);
+            context.memory.set_status_annotated_on_pvcs(self.cluster, None);
         }
         let may_skip = status == self.progress.written || can_wait || self.progress.status_is_due;
         if may_skip || !self.executor().is_spec_current().await? {
@@ -171,14 +179,14 @@ impl ReconcileRound<'_> {
         }
         // A user who sees this status may delete the cluster at once, and a new cluster adopts what the PVCs record.
         if observed.refused_write.is_none() && has_new_members {
-            context.memory.set_annotated_status(self.cluster, Some(&status));
+            context.memory.set_status_annotated_on_pvcs(self.cluster, Some(&status));
             if let Err(failed) = self.executor().reconcile_pvc_ownership(live, &status).await {
                 let error = error_chain_to_string(&failed);
                 debug!(error, "failed to annotate a PVC; the next reconcile retries");
             }
         }
         self.write_status(status).await?;
-        context.memory.set_annotated_status(self.cluster, None);
+        context.memory.set_status_annotated_on_pvcs(self.cluster, None);
         Ok(true)
     }
 
@@ -186,18 +194,18 @@ impl ReconcileRound<'_> {
     async fn execute_plan(
         &self,
         plan: &Plan,
-        observation: &Observation,
+        observation: &ReconcileObservation,
     ) -> Result<ActionOutcome, ReconcileFailed> {
         if self.desired.paused {
             return Ok(ActionOutcome::Nothing);
         }
         let (executor, observed) = (self.executor(), &observation.observed);
-        let preconditions = plan.shutdown_preconditions(self.desired, observed);
+        let preconditions = plan.preconditions_for_scaling_to_zero(self.desired, observed);
         if executor.check_preconditions(preconditions, Instant::now(), observed).await?.is_err() {
             return Ok(ActionOutcome::Nothing);
         }
         if let Some(step) = &plan.seeding {
-            match executor.execute_seed_step(step, observed).await {
+            match executor.execute_seed_pod_step(step, observed).await {
                 // A leftover seed pod must not block the members.
                 Err(failed) if observed.status.cluster_id.is_some() => {
                     warn!(
@@ -256,10 +264,16 @@ impl ReconcileRound<'_> {
         let outcome = executor.execute_action(plan, observed).await?;
         match &outcome {
             ActionOutcome::Nothing
-            | ActionOutcome::NotNow { why: DeferReason::Draining { .. }, .. } => {}
+            | ActionOutcome::NotNow { why: ActionDeferralReason::Draining { .. }, .. } => {}
             ActionOutcome::Done(action) => {
                 metrics.record_action(action.event_reason(), began.elapsed());
-                events::report_action(self.context, self.cluster, self.desired, action).await;
+                events::log_action_and_publish_event(
+                    self.context,
+                    self.cluster,
+                    self.desired,
+                    action,
+                )
+                .await;
             }
             ActionOutcome::NotNow { action, why } => {
                 metrics.count_error(why.label());

@@ -19,7 +19,7 @@ pub(super) fn drop_fields_unknown_to_crd(
     status: EtcdClusterStatus,
 ) -> EtcdClusterStatus {
     match &context.old_crd {
-        crd if crd.is_first_release_crd() => status.pruned_for_oldest_crd(),
+        crd if crd.is_crd_from_first_operator_release() => status.pruned_for_oldest_crd(),
         crd if crd.is_missing_restore_fields() => status.without_restore_fields(),
         _ => status,
     }
@@ -35,14 +35,14 @@ pub(super) async fn apply_status(
     previous: &EtcdClusterStatus,
     status: &EtcdClusterStatus,
 ) -> Result<(), kube::Error> {
-    if let Some(version) = resource_version_for_status(context, cluster, previous) {
-        match apply_status_at_version(context, cluster, status, Some(version)).await {
+    if let Some(version) = resource_version_matching_status(context, cluster, previous) {
+        match apply_status_at_resource_version(context, cluster, status, Some(version)).await {
             Err(kube::Error::Api(answer)) if answer.code == 409 => {}
             written => return written,
         }
     }
     let Some(live) = read_live_cluster(context, cluster).await? else { return Ok(()) };
-    if !has_status(&live, previous) {
+    if !is_status_equal_to(&live, previous) {
         // Otherwise, the retry could start from the same remembered status and conflict again.
         context.memory.record_status_write(cluster, live.status.unwrap_or_default());
         let message =
@@ -50,26 +50,26 @@ pub(super) async fn apply_status(
         return Err(kube::Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()));
     }
     // A second conflict is left to the next reconcile.
-    apply_status_at_version(context, cluster, status, live.resource_version()).await
+    apply_status_at_resource_version(context, cluster, status, live.resource_version()).await
 }
 
 /// Returns a `resourceVersion` at which the status of `cluster` was equal to `status`. Looks in a recent API response
 /// first, then in the cache. Returns `None` if neither has that status.
-fn resource_version_for_status(
+fn resource_version_matching_status(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
     status: &EtcdClusterStatus,
 ) -> Option<String> {
-    if context.memory.recent_live_status(cluster).as_ref() == Some(status) {
+    if context.memory.recent_status_from_api_server(cluster).as_ref() == Some(status) {
         return context.memory.recent_resource_version(cluster);
     }
     let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
     cached
-        .filter(|it| it.metadata.uid == cluster.metadata.uid && has_status(it, status))?
+        .filter(|it| it.metadata.uid == cluster.metadata.uid && is_status_equal_to(it, status))?
         .resource_version()
 }
 
-fn has_status(cluster: &EtcdCluster, status: &EtcdClusterStatus) -> bool {
+fn is_status_equal_to(cluster: &EtcdCluster, status: &EtcdClusterStatus) -> bool {
     cluster.status.as_ref().unwrap_or(&EtcdClusterStatus::default()) == status
 }
 
@@ -82,11 +82,11 @@ pub(super) async fn read_live_cluster(
     let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), &namespace);
     let live = clusters.get_opt(&cluster.name_any()).await?;
     let live = live.filter(|live| live.metadata.uid == cluster.metadata.uid);
-    Ok(live.inspect(|live| context.memory.record_live_cluster(live)))
+    Ok(live.inspect(|live| context.memory.record_cluster_from_api_server(live)))
 }
 
 /// Writes the status, failing with a conflict unless the cluster's `resourceVersion` is `version`.
-pub(super) async fn apply_status_at_version(
+pub(super) async fn apply_status_at_resource_version(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
     status: &EtcdClusterStatus,
@@ -99,15 +99,17 @@ pub(super) async fn apply_status_at_version(
     let own_fields = EtcdClusterStatus { shard_lease: None, ..status.clone() };
     match write_status(&clusters, &name, seen, &own_fields).await {
         Ok(written) => {
-            written.iter().for_each(|cluster| context.memory.record_live_cluster(cluster));
+            written
+                .iter()
+                .for_each(|cluster| context.memory.record_cluster_from_api_server(cluster));
             Ok(())
         }
         Err(kube::Error::Api(answer))
             if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT)
-                && !context.old_crd.is_first_release_crd() =>
+                && !context.old_crd.is_crd_from_first_operator_release() =>
         {
             let status = context.old_crd.strip_rejected_fields(status);
-            Box::pin(apply_status_at_version(context, cluster, &status, version)).await
+            Box::pin(apply_status_at_resource_version(context, cluster, &status, version)).await
         }
         Err(error) => Err(error),
     }

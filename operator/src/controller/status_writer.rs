@@ -19,7 +19,7 @@ impl ReconcileRound<'_> {
         let context = self.context;
         if context
             .memory
-            .recent_live_status(self.cluster)
+            .recent_status_from_api_server(self.cluster)
             .is_none_or(|it| it == self.progress.written)
         {
             return Ok(false);

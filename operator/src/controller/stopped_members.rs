@@ -4,7 +4,7 @@
 //!
 //! Invariants: an older status never overwrites a newer one. Each write has the observed `resourceVersion` as a
 //! precondition. A reconcile that is running at the time adopts the status written here
-//! (`ReconcileRound::report_status`).
+//! (`ReconcileRound::write_status_unless_stale`).
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -17,7 +17,7 @@ use tokio::{
 
 use super::{
     ReconcileContext, events,
-    status_patch::{apply_status_at_version, drop_fields_unknown_to_crd},
+    status_patch::{apply_status_at_resource_version, drop_fields_unknown_to_crd},
 };
 use crate::{
     api::EtcdCluster,
@@ -34,7 +34,7 @@ const STOPPED_POD_CHECK_DELAY: Duration = Duration::from_millis(100);
 /// within this time, and clients wait for the restart instead of failing, so a shorter outage is not reported.
 const QUORUM_LOSS_REPORT_DELAY: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
-const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
+const INITIAL_API_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of concurrent status writes that report stopped members. A large outage can affect thousands of
 /// clusters. Without this limit, their status writes would delay the API requests of every reconcile.
@@ -78,7 +78,7 @@ async fn sync_status_with_pods(
     cluster: ClusterKey,
 ) -> ClusterKey {
     let (mut pause, mut limit, mut outage) =
-        (STOPPED_POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
+        (STOPPED_POD_CHECK_DELAY, INITIAL_API_REQUEST_TIMEOUT, None);
     let mut reported = None;
     loop {
         sleep(pause).await;
@@ -105,7 +105,7 @@ async fn sync_status_with_pods(
                 .await
             {
                 reported = is_lost.then_some(pods);
-                (pause, limit) = (STOPPED_POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
+                (pause, limit) = (STOPPED_POD_CHECK_DELAY, INITIAL_API_REQUEST_TIMEOUT);
             } else {
                 limit = REQUEST_TIMEOUT.min(limit * 2);
                 pause = limit / 4;
@@ -155,11 +155,11 @@ async fn write_stopped_members_status(
         };
     let (status, version) =
         (drop_fields_unknown_to_crd(context, status), observed_cluster.resource_version());
-    let written = apply_status_at_version(context, observed_cluster, &status, version);
+    let written = apply_status_at_resource_version(context, observed_cluster, &status, version);
     if !matches!(timeout(time_limit, written).await, Ok(Ok(()))) {
         return false;
     }
-    context.memory.record_concurrent_status(observed_cluster, status.clone());
+    context.memory.record_status_from_background_task(observed_cluster, status.clone());
     let changes = report::transitions(&before, &status);
     // A blocked event must not delay reporting the next change.
     let announced = events::report_transitions(context, observed_cluster, identity, &changes);

@@ -16,13 +16,13 @@ use tracing::{debug, info, warn};
 
 use super::{
     Options, ReconcileContext, ReconcileFailed,
-    backup_slots::BackupSlots,
+    backup_slots::ScheduledBackupLimiter,
     backups,
     crd_compatibility::CrdCompatibility,
-    event_recorder::BoundedRecorder,
+    event_recorder::BoundedEventRecorder,
     queue::Requeue,
     reconcile::reconcile_cluster,
-    shard::{Shard, reconcile_ownership, take_over_clusters},
+    shard::{Shard, reconcile_shard_ownership, take_over_clusters},
     stopped_members::report_stopped_members,
     users::report_orphaned_users,
     watches::{BackupWatches, ClusterWatches, watch_backups},
@@ -32,8 +32,8 @@ use crate::{
     backend::Backend,
     cluster::identity::ClusterKey,
     error::error_chain_to_string,
-    k8s::lease_guard::LeaseGuard,
-    memory::{FleetRollout, ReconcileMemory, cluster_key},
+    k8s::lease_guard::LeaderLeaseGuard,
+    memory::{FleetRolloutLimiter, ReconcileMemory, cluster_key},
     observe::{CachesClosed, CachesSynced, ConnectionPool},
     resources::FIELD_MANAGER,
     validate::cluster_identity,
@@ -53,9 +53,9 @@ const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The state that the controllers of all watched namespaces share while this operator is the leader.
 pub(super) struct SharedControllerState<'a> {
     pub(super) backend: &'a Backend,
-    pub(super) lease: LeaseGuard,
-    pub(super) rollout: FleetRollout,
-    pub(super) backup_slots: BackupSlots,
+    pub(super) lease: LeaderLeaseGuard,
+    pub(super) rollout: FleetRolloutLimiter,
+    pub(super) backup_slots: ScheduledBackupLimiter,
 }
 
 impl ReconcileContext {
@@ -64,7 +64,7 @@ impl ReconcileContext {
         let reporter = Reporter { controller: FIELD_MANAGER.to_owned(), instance };
         Self {
             backend: term.backend.clone(),
-            events: BoundedRecorder::new(term.backend.kube.clone(), reporter),
+            events: BoundedEventRecorder::new(term.backend.kube.clone(), reporter),
             clusters: watches.clusters.clone(),
             stores: watches.stores.clone(),
             indexes: watches.indexes.clone(),
@@ -87,13 +87,14 @@ impl ReconcileContext {
     /// Whether the cluster has started and has pods, but none of them is ready.
     fn is_cluster_down(&self, key: &ClusterKey) -> bool {
         let cluster = self.shard.cached_cluster(key);
-        let cluster = cluster.filter(|it| it.status.as_ref().is_some_and(|it| it.has_started()));
+        let cluster =
+            cluster.filter(|it| it.status.as_ref().is_some_and(|it| it.has_cluster_started()));
         let identity = cluster.and_then(|it| cluster_identity(&it, &self.options.domain).ok());
         let pods = identity.map(|it| self.stores.member_pods(&it)).unwrap_or_default();
         !pods.is_empty() && pods.values().all(|pod| !pod.is_served)
     }
 
-    fn backup_context(
+    fn build_backup_context(
         &self,
         watches: &BackupWatches,
         caches_synced: CachesSynced,
@@ -128,7 +129,7 @@ pub(super) async fn run_controllers_in_namespace<F>(
         watch_backups(&term.backend.kube, &options, &watches, term.backup_slots.clone());
     let filled = wait_until_synced(&watches);
     let context = Arc::new(ReconcileContext::new(term, options, &watches));
-    let for_backups = context.backup_context(&backup_watches, filled.clone());
+    let for_backups = context.build_backup_context(&backup_watches, filled.clone());
     info!("watching EtcdClusters");
     let clusters = async {
         tokio::select! {
@@ -185,7 +186,7 @@ async fn reconcile_if_managed(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
 ) -> Result<Requeue, ReconcileFailed> {
-    if let Some(requeue) = reconcile_ownership(cluster, context).await? {
+    if let Some(requeue) = reconcile_shard_ownership(cluster, context).await? {
         return Ok(requeue);
     }
     let (metrics, began) = (&context.options.metrics, Instant::now());
@@ -197,7 +198,7 @@ async fn reconcile_if_managed(
 
 async fn clean_up_missing_cluster(key: &ClusterKey, context: &ReconcileContext) -> Requeue {
     context.forget_cluster(key);
-    context.shard.clear_pending_release(key);
+    context.shard.clear_pending_cluster_release(key);
     context.gauges.set_awaiting_shard(key, false);
     let Err(failed) = report_orphaned_users(context, key).await else { return Requeue::OnChange };
     let ((namespace, cluster), error) = (key, error_chain_to_string(&failed));

@@ -25,7 +25,7 @@ pub enum ExitCause {
     /// The member's configuration file was missing.
     NoConfiguration,
     /// The member is fenced: its configuration file deliberately prevents it from starting. See
-    /// `member_config::with_startup_blocked`.
+    /// `member_config::config_with_startup_blocked`.
     Fenced,
     DiskFull,
     /// The member lacks permission to read or write its volume.

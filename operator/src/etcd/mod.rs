@@ -114,10 +114,10 @@ impl MemberStatusResponse {
     /// the alarm is disarmed.
     #[must_use]
     pub fn has_nospace_alarm(&self) -> bool {
-        self.members_with_space_alarm().next().is_some()
+        self.member_ids_with_nospace_alarm().next().is_some()
     }
 
-    pub fn members_with_space_alarm(&self) -> impl Iterator<Item = u64> + '_ {
+    pub fn member_ids_with_nospace_alarm(&self) -> impl Iterator<Item = u64> + '_ {
         self.members_with_alarm("alarm:NOSPACE")
     }
 

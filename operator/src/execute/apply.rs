@@ -29,24 +29,27 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use super::{Executor, ObservedVersion, WriteFailed, create_from_json, new_write_error};
+use super::{
+    Executor, ObservedUidAndResourceVersion, WriteFailed, create_from_json_if_missing,
+    new_write_error,
+};
 use crate::{
-    api::{DesiredStateVersion, RetentionPolicy},
+    api::{DesiredStateFingerprint, RetentionPolicy},
     k8s::{object::NamespacedResource, quantity},
     observe,
     observe::{LiveObjects, Observed, UnownedObject},
-    plan::{Plan, must_select_by_serving_label},
+    plan::{Plan, must_service_select_by_serving_label},
     resources,
-    resources::network_policy::network_policy_for_operator,
+    resources::network_policy::network_policy_admitting_operator,
     resources::{
         FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift, member_config, pod, services,
-        stateful_set, stateful_set::RENDERING_VERSION,
+        stateful_set, stateful_set::POD_TEMPLATE_RENDERER_VERSION,
     },
 };
 
 /// The source of the member list from which the operator renders the cluster's Kubernetes objects. The source is
 /// normally etcd. If etcd cannot provide the list, the source is the ConfigMap that the operator last wrote.
-struct MemberListProvenance<'a> {
+struct MemberListSource<'a> {
     is_from_etcd: bool,
     config: Option<&'a ConfigMap>,
     /// Existing objects that have a name the cluster needs, but do not belong to it. The operator never writes them.
@@ -58,13 +61,13 @@ struct MemberListProvenance<'a> {
 /// Fragment of the API server's error for an apply whose target was deleted or replaced.
 const UID_MISMATCH_MESSAGE: &str = "uid mismatch";
 
-fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
+fn first_volume_claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
     let spec = live.stateful_set.as_ref()?.spec.as_ref()?;
     spec.volume_claim_templates.as_ref()?.first()
 }
 
 fn claim_template_size(live: &LiveObjects) -> Option<&Quantity> {
-    observe::requested_size(claim_template(live)?)
+    observe::requested_storage_size(first_volume_claim_template(live)?)
 }
 
 impl Executor<'_> {
@@ -81,12 +84,12 @@ impl Executor<'_> {
         if plan.config.is_none() && plan.replicas.is_none() {
             return Ok(());
         }
-        let is_draining = must_select_by_serving_label(observed);
+        let is_draining = must_service_select_by_serving_label(observed);
         let fingerprint = self.hash_desired_and_live_state(plan, is_draining, live);
-        if self.memory.are_objects_known_in_sync(self.cluster, fingerprint) {
+        if self.memory.are_objects_known_to_match_spec(self.cluster, fingerprint) {
             return Ok(());
         }
-        let membership = MemberListProvenance {
+        let membership = MemberListSource {
             is_from_etcd: observed.membership.members().is_some(),
             config: live.config_map.as_ref(),
             unowned: &observed.strangers,
@@ -107,7 +110,7 @@ impl Executor<'_> {
         live: &LiveObjects,
     ) -> u64 {
         let mut hasher = DefaultHasher::new();
-        DesiredStateVersion::from_cluster(self.cluster).hash(&mut hasher);
+        DesiredStateFingerprint::from_cluster(self.cluster).hash(&mut hasher);
         // The template also depends on more than the spec, such as the trusted CAs.
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
@@ -132,17 +135,17 @@ impl Executor<'_> {
         plan: &Plan,
         observed: &Observed,
         live: &LiveObjects,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let desired = self.desired;
         let (mut as_is, mut refused) = (true, None);
-        let client_service = if must_select_by_serving_label(observed) {
+        let client_service = if must_service_select_by_serving_label(observed) {
             services::client_service_without_draining_pods
         } else {
             services::client_service
         };
         for service in [services::peer_service(desired), client_service(desired)] {
-            match self.apply_service(&service, live, membership).await {
+            match self.apply_service_and_check_was_in_sync(&service, live, membership).await {
                 // Report a rejected Service only after all other objects have been applied.
                 Err(failed) if failed.wait_reason_if_permanent().is_some() => {
                     refused = Some(failed)
@@ -151,7 +154,7 @@ impl Executor<'_> {
             }
         }
         let budget = resources::pod_disruption_budget(desired, plan.protected_voters);
-        as_is &= self.apply_if_drifted(live.budget.as_ref(), &budget, membership).await?;
+        as_is &= self.check_in_sync_or_apply(live.budget.as_ref(), &budget, membership).await?;
         as_is &= self.apply_network_policy(live, membership).await?;
         if let Some(files) = &plan.config {
             let config = resources::config_map(desired, files);
@@ -159,9 +162,9 @@ impl Executor<'_> {
             let data = live.and_then(|config| config.data.as_ref());
             // An extra key is also drift: it is the configuration file of a removed member.
             if data == Some(files) {
-                as_is &= self.apply_if_drifted(live, &config, membership).await?;
+                as_is &= self.check_in_sync_or_apply(live, &config, membership).await?;
             } else {
-                self.apply_unless_stale(live, &config, membership).await?;
+                self.apply_if_spec_and_members_are_current(live, &config, membership).await?;
                 as_is = false;
             }
         }
@@ -171,7 +174,7 @@ impl Executor<'_> {
                 self.create_missing_pvcs(plan, live, membership).await?;
             }
             // On a slow API server, the writes above take seconds.
-            if self.is_shutdown_unsafe(plan, observed).await {
+            if self.has_stopping_pods_become_unsafe(plan, observed).await {
                 tracing::debug!(
                     cluster = desired.identity.name,
                     "not scaling the StatefulSet to 0 yet. A member's PVC was deleted or cannot be \
@@ -184,11 +187,11 @@ impl Executor<'_> {
         refused.map_or(Ok(as_is), Err)
     }
 
-    async fn apply_service(
+    async fn apply_service_and_check_was_in_sync(
         &self,
         service: &Value,
         live: &LiveObjects,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let name = service["metadata"]["name"].as_str().unwrap_or_default();
         let live = live.services.get(name);
@@ -197,12 +200,12 @@ impl Executor<'_> {
         let rendered = service["metadata"]["annotations"][annotation].as_str();
         if let Some(live) = live.filter(|it| customized(it).as_deref() != rendered) {
             // Drift detection does not see settings that the user removed from the spec, so force an apply.
-            self.apply_unless_stale(Some(live), service, membership).await?;
+            self.apply_if_spec_and_members_are_current(Some(live), service, membership).await?;
             return Ok(false);
         }
-        let is_in_sync = self.apply_if_drifted(live, service, membership).await?;
+        let is_in_sync = self.check_in_sync_or_apply(live, service, membership).await?;
         match live.filter(|_| is_in_sync && membership.unowned.is_empty()) {
-            Some(live) => self.remove_manual_additions(live, service).await,
+            Some(live) => self.remove_manually_added_fields(live, service).await,
             None => Ok(is_in_sync),
         }
     }
@@ -210,23 +213,23 @@ impl Executor<'_> {
     async fn apply_network_policy(
         &self,
         live: &LiveObjects,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let Some(known) = &live.policy else { return Ok(true) };
         if let Some(options) = &self.desired.network_policy {
             let rendered =
-                network_policy_for_operator(self.desired, options, self.operator_namespace);
-            return self.apply_if_drifted(known.as_ref(), &rendered, membership).await;
+                network_policy_admitting_operator(self.desired, options, self.operator_namespace);
+            return self.check_in_sync_or_apply(known.as_ref(), &rendered, membership).await;
         }
         let uid = &self.desired.identity.uid;
         let Some(ours) = known.as_ref().filter(|it| observe::is_owned_by(*it, uid)) else {
             return Ok(true);
         };
-        if !self.are_spec_and_members_current(membership).await? {
+        if !self.are_spec_and_member_list_up_to_date(membership).await? {
             return Ok(false);
         }
         let (uid, version) = (ours.uid().unwrap_or_default(), ours.resource_version());
-        let seen = ObservedVersion::new(&uid, version.as_ref());
+        let seen = ObservedUidAndResourceVersion::new(&uid, version.as_ref());
         let deleted =
             self.delete_if_unchanged::<NetworkPolicy>(ours.name_any(), seen, "the NetworkPolicy");
         deleted.await.map(|it| it.is_ok())
@@ -239,7 +242,7 @@ impl Executor<'_> {
     /// bootstrap an empty cluster. A list with removed members would give them pods again.
     async fn is_member_list_current(
         &self,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<bool, WriteFailed> {
         if membership.is_from_etcd {
             return Ok(true);
@@ -266,19 +269,21 @@ impl Executor<'_> {
         replicas: u32,
         plan: &Plan,
         live: &LiveObjects,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let set = live.stateful_set.as_ref();
         if set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()) {
             return Ok(true);
         }
-        let is_newer = |set: &StatefulSet| stateful_set::rendering_version(set) > RENDERING_VERSION;
+        let is_newer = |set: &StatefulSet| {
+            stateful_set::pod_template_renderer_version(set) > POD_TEMPLATE_RENDERER_VERSION
+        };
         if let Some(set) = set.filter(|set| plan.keeps_template || is_newer(set)) {
-            return self.scale_stateful_set(set, replicas, membership).await;
+            return self.ensure_stateful_set_replicas(set, replicas, membership).await;
         }
-        let size = self.new_volume_size(plan, live);
+        let size = self.size_for_new_pvc(plan, live);
         let mut rendered = stateful_set::stateful_set(self.desired, replicas, size);
-        if let Some(template) = claim_template(live) {
+        if let Some(template) = first_volume_claim_template(live) {
             rendered["spec"]["volumeClaimTemplates"] = json!([template]);
         }
         if self.supports_sleep_hooks().await? {
@@ -288,12 +293,12 @@ impl Executor<'_> {
         if set.is_none() && !self.is_live_spec_unchanged().await? {
             return Ok(false);
         }
-        let as_is = self.apply_if_drifted(set, &rendered, membership).await?;
+        let as_is = self.check_in_sync_or_apply(set, &rendered, membership).await?;
         if let Some(set) = set.filter(|_| !as_is) {
             self.record_removed_node_selectors(set, &rendered);
         }
         match set.filter(|_| as_is && membership.unowned.is_empty()) {
-            Some(set) => self.remove_manual_additions(set, &rendered).await,
+            Some(set) => self.remove_manually_added_fields(set, &rendered).await,
             None => Ok(as_is),
         }
     }
@@ -315,22 +320,24 @@ impl Executor<'_> {
 
     /// Sets the StatefulSet's replicas without changing its pod template. The template must stay as it is if a newer
     /// operator release rendered it, or if a template change is waiting for a maintenance window.
-    async fn scale_stateful_set(
+    async fn ensure_stateful_set_replicas(
         &self,
         set: &StatefulSet,
         replicas: u32,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let live = set.spec.as_ref().and_then(|spec| spec.replicas);
         // Record the last valid spec even while the pod template stays unchanged.
         let note = self.desired.followed.as_ref();
-        let note = note.filter(|_| stateful_set::rendering_version(set) <= RENDERING_VERSION);
+        let note = note.filter(|_| {
+            stateful_set::pod_template_renderer_version(set) <= POD_TEMPLATE_RENDERER_VERSION
+        });
         let is_noted =
             note.is_none_or(|note| set.annotations().get(LAST_VALID_SPEC_ANNOTATION) == Some(note));
         if live == i32::try_from(replicas).ok() && is_noted {
             return Ok(true);
         }
-        if !self.are_spec_and_members_current(membership).await? {
+        if !self.are_spec_and_member_list_up_to_date(membership).await? {
             return Ok(false);
         }
         let mut change = stateful_set::replicas_patch(set, replicas);
@@ -342,13 +349,13 @@ impl Executor<'_> {
     }
 
     fn is_claim_template_too_small(&self, plan: &Plan, live: &LiveObjects) -> bool {
-        let size = self.new_volume_size(plan, live);
+        let size = self.size_for_new_pvc(plan, live);
         claim_template_size(live).is_some_and(|fixed| quantity::is_less(fixed, size))
     }
 
     /// Returns the size for a new PVC. This is the size in the spec, raised to that of the largest existing PVC so that
     /// the database fits. If the plan is shrinking the volumes, only the spec counts.
-    fn new_volume_size<'a>(&'a self, plan: &Plan, live: &'a LiveObjects) -> &'a Quantity {
+    fn size_for_new_pvc<'a>(&'a self, plan: &Plan, live: &'a LiveObjects) -> &'a Quantity {
         let existing = live.claims.values().filter(|_| !plan.shrinks_volumes);
         let sizes = existing.filter_map(observe::minimum_pvc_size);
         sizes.fold(&self.desired.storage_size, quantity::max_quantity)
@@ -360,7 +367,7 @@ impl Executor<'_> {
         &self,
         plan: &Plan,
         live: &LiveObjects,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
         // Only members get a PVC. A PVC at any other ordinal would be mistaken for the leftover of a removed member.
@@ -368,20 +375,21 @@ impl Executor<'_> {
         let members = members.filter_map(|file| member_config::ordinal_of_file(identity, file));
         let missing = members.filter(|ordinal| !live.claims.contains_key(ordinal));
         let missing: Vec<String> = missing.map(|ordinal| identity.pvc_name(ordinal)).collect();
-        if missing.is_empty() || !self.are_spec_and_members_current(membership).await? {
+        if missing.is_empty() || !self.are_spec_and_member_list_up_to_date(membership).await? {
             return Ok(());
         }
-        let class =
-            claim_template(live).and_then(|it| it.spec.as_ref()?.storage_class_name.clone());
-        let class = claim_template(live).map(|_| &class);
-        let size = self.new_volume_size(plan, live);
-        try_join_all(missing.into_iter().map(|name| self.create_pvc(name, class, size))).await?;
+        let class = first_volume_claim_template(live)
+            .and_then(|it| it.spec.as_ref()?.storage_class_name.clone());
+        let class = first_volume_claim_template(live).map(|_| &class);
+        let size = self.size_for_new_pvc(plan, live);
+        try_join_all(missing.into_iter().map(|name| self.create_pvc_if_absent(name, class, size)))
+            .await?;
         Ok(())
     }
 
     /// Creates a PVC unless it exists, and returns `true` if it was created. If `class` is `Some`, it overrides the
     /// spec's StorageClass. `Some(&None)` creates the PVC without a `storageClassName`.
-    pub(super) async fn create_pvc(
+    pub(super) async fn create_pvc_if_absent(
         &self,
         name: String,
         class: Option<&Option<String>>,
@@ -390,27 +398,27 @@ impl Executor<'_> {
         let mut claim = stateful_set::claim_with_owner_reference(self.desired, name.clone(), size);
         if let Some(class) = class {
             claim["spec"]["storageClassName"] = json!(class);
-            claim["metadata"]["annotations"][stateful_set::REQUESTED_STORAGE_ANNOTATION] =
+            claim["metadata"]["annotations"][stateful_set::ORIGINAL_STORAGE_REQUEST_ANNOTATION] =
                 json!(stateful_set::format_class_and_size(class.as_deref(), size));
         }
-        self.create_object::<PersistentVolumeClaim>(name, claim).await
+        self.create_object_if_missing::<PersistentVolumeClaim>(name, claim).await
     }
 
-    pub(super) async fn create_object<K: NamespacedResource>(
+    pub(super) async fn create_object_if_missing<K: NamespacedResource>(
         &self,
         name: String,
         object: Value,
     ) -> Result<bool, WriteFailed> {
-        let created = create_from_json::<K>(&self.namespaced_api(), object).await;
+        let created = create_from_json_if_missing::<K>(&self.namespaced_api(), object).await;
         created.map_err(|source| new_write_error("create", &K::kind(&()), name, source))
     }
 
     /// Applies `rendered` if the live object has drifted from it. Returns `true` if no write was needed.
-    async fn apply_if_drifted<K: NamespacedResource>(
+    async fn check_in_sync_or_apply<K: NamespacedResource>(
         &self,
         live: Option<&K>,
         rendered: &Value,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let name = &rendered["metadata"]["name"];
         let mut unowned = membership.unowned.iter();
@@ -426,24 +434,24 @@ impl Executor<'_> {
         if live.is_some_and(is_in_sync) {
             return Ok(true);
         }
-        self.apply_unless_stale(live, rendered, membership).await?;
+        self.apply_if_spec_and_members_are_current(live, rendered, membership).await?;
         Ok(false)
     }
 
-    async fn are_spec_and_members_current(
+    async fn are_spec_and_member_list_up_to_date(
         &self,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<bool, WriteFailed> {
         Ok(self.is_spec_current().await? && self.is_member_list_current(membership).await?)
     }
 
-    async fn apply_unless_stale<K: NamespacedResource>(
+    async fn apply_if_spec_and_members_are_current<K: NamespacedResource>(
         &self,
         live: Option<&K>,
         rendered: &Value,
-        membership: &MemberListProvenance<'_>,
+        membership: &MemberListSource<'_>,
     ) -> Result<(), WriteFailed> {
-        if self.are_spec_and_members_current(membership).await? {
+        if self.are_spec_and_member_list_up_to_date(membership).await? {
             self.server_side_apply(live, rendered).await?;
         }
         Ok(())
@@ -475,7 +483,7 @@ impl Executor<'_> {
             && status.code == 422
             && status.message.contains("Duplicate value")
         {
-            applied = self.replace_ports(live, rendered).await;
+            applied = self.restore_desired_ports(live, rendered).await;
         }
         if let Err(kube::Error::Api(status)) = &applied
             && status.code == 409
@@ -485,7 +493,7 @@ impl Executor<'_> {
         }
         applied
             .map_err(|source| new_write_error("apply", &K::kind(&()), name.to_owned(), source))?;
-        self.memory.record_applied(self.cluster, object, rendered, seen);
+        self.memory.record_applied_object(self.cluster, object, rendered, seen);
         Ok(())
     }
 }

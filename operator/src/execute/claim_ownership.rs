@@ -14,8 +14,8 @@ use crate::{
     observe::{self, LiveObjects},
     resources::{
         member_annotation::{
-            DROPPED_MEMBER_ANNOTATION, JOINED_AUTHENTICATION_ANNOTATION, MEMBER_ANNOTATION,
-            MemberAnnotation,
+            AUTH_ALREADY_ENABLED_ANNOTATION, DROPPED_BY_QUORUM_RECOVERY_ANNOTATION,
+            PVC_MEMBER_IDENTITY_ANNOTATION, PvcMemberAnnotation,
         },
         member_config,
         pod::ETCD_CONTAINER,
@@ -25,12 +25,12 @@ use crate::{
 };
 
 fn is_annotated_with_peer_tls(claim: &PersistentVolumeClaim) -> bool {
-    let data = claim.annotations().get(MEMBER_ANNOTATION);
-    data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
+    let data = claim.annotations().get(PVC_MEMBER_IDENTITY_ANNOTATION);
+    data.is_some_and(|it| it.parse::<PvcMemberAnnotation>().is_ok_and(|it| it.over_tls))
 }
 
 /// Returns the etcd version in the StatefulSet's pod template, if the image tag names one.
-fn template_version(live: &LiveObjects) -> Option<String> {
+fn etcd_version_in_pod_template(live: &LiveObjects) -> Option<String> {
     let pod = live.stateful_set.as_ref()?.spec.as_ref()?.template.spec.as_ref()?;
     let etcd = pod.containers.iter().find(|it| it.name == ETCD_CONTAINER)?;
     Some(version_from_image(etcd.image.as_ref()?)?.to_string())
@@ -39,8 +39,12 @@ fn template_version(live: &LiveObjects) -> Option<String> {
 /// Whether a quorum recovery dropped the member named in `annotation`, a PVC's member annotation. `was_dropped` says
 /// whether the PVC is already marked as dropped. Returns false once the ConfigMap has a config file for the member
 /// again, as after an abandoned recovery.
-fn is_dropped_by_recovery(live: &LiveObjects, annotation: Option<&str>, was_dropped: bool) -> bool {
-    let data = annotation.and_then(|it| it.parse::<MemberAnnotation>().ok());
+fn is_member_dropped_by_recovery(
+    live: &LiveObjects,
+    annotation: Option<&str>,
+    was_dropped: bool,
+) -> bool {
+    let data = annotation.and_then(|it| it.parse::<PvcMemberAnnotation>().ok());
     let Some(id) = data.and_then(|it| observe::parse_member_id(&it.member)) else { return false };
     let files = || live.config_map.iter().flat_map(|it| &it.data).flat_map(|it| it.values());
     (was_dropped || files().any(|it| member_config::forces_new_cluster(it)))
@@ -71,12 +75,13 @@ impl Executor<'_> {
             let is_marked = stateful_set::has_desired_metadata(claim, &self.desired.claims);
             let may_wait = (delete || is_owned == delete) && phase != Some("Bound");
             let terminating = claim.metadata.deletion_timestamp.is_some();
-            let recorded = claim.annotations().get(MEMBER_ANNOTATION).cloned();
-            let member = self.member_to_adopt(claim, live, status);
-            let had_auth = claim.annotations().contains_key(JOINED_AUTHENTICATION_ANNOTATION);
+            let recorded = claim.annotations().get(PVC_MEMBER_IDENTITY_ANNOTATION).cloned();
+            let member = self.desired_member_annotation(claim, live, status);
+            let had_auth = claim.annotations().contains_key(AUTH_ALREADY_ENABLED_ANNOTATION);
             let has_auth = status.join.authentication || had_auth && status.cluster_id.is_none();
-            let was_dropped = claim.annotations().contains_key(DROPPED_MEMBER_ANNOTATION);
-            let is_dropped = is_dropped_by_recovery(live, member.as_deref(), was_dropped);
+            let was_dropped =
+                claim.annotations().contains_key(DROPPED_BY_QUORUM_RECOVERY_ANNOTATION);
+            let is_dropped = is_member_dropped_by_recovery(live, member.as_deref(), was_dropped);
             let is_noted = member == recorded && has_auth == had_auth && is_dropped == was_dropped;
             let as_is = is_owned == delete && is_marked && is_noted;
             // For a paused cluster, only remove owner references so that volumes are retained.
@@ -88,19 +93,23 @@ impl Executor<'_> {
                 self.remove_owner_reference(claim).await
             } else {
                 let name = identity.pvc_name(*ordinal);
-                let mut rendered =
-                    stateful_set::claim_ownership_patch(self.desired, &name, member.as_deref());
+                let mut rendered = stateful_set::patch_to_set_pvc_owner_and_member(
+                    self.desired,
+                    &name,
+                    member.as_deref(),
+                );
                 if has_auth {
-                    rendered["metadata"]["annotations"][JOINED_AUTHENTICATION_ANNOTATION] =
+                    rendered["metadata"]["annotations"][AUTH_ALREADY_ENABLED_ANNOTATION] =
                         json!("true");
                 }
                 if is_dropped {
-                    rendered["metadata"]["annotations"][DROPPED_MEMBER_ANNOTATION] = json!("true");
+                    rendered["metadata"]["annotations"][DROPPED_BY_QUORUM_RECOVERY_ANNOTATION] =
+                        json!("true");
                 }
                 self.server_side_apply(Some(claim), &rendered).await
             };
             match written {
-                Err(failed) if failed.non_transient_error_details().is_some() => {
+                Err(failed) if failed.request_and_message_if_not_transient().is_some() => {
                     refused = refused.or(Some(failed))
                 }
                 written => written?,
@@ -113,20 +122,20 @@ impl Executor<'_> {
     ///
     /// During an in-place restore, the value names the restored member even before it starts, because that member may
     /// accept writes while the operator is down. If the restore is cancelled, the value stops naming that member.
-    fn member_to_adopt(
+    fn desired_member_annotation(
         &self,
         claim: &PersistentVolumeClaim,
         live: &LiveObjects,
         status: &EtcdClusterStatus,
     ) -> Option<String> {
         let (identity, annotations) = (&self.desired.identity, claim.annotations());
-        let current = self.member_annotation_value(claim, status);
-        let current = current.or_else(|| annotations.get(MEMBER_ANNOTATION).cloned());
+        let current = self.member_annotation_from_status(claim, status);
+        let current = current.or_else(|| annotations.get(PVC_MEMBER_IDENTITY_ANNOTATION).cloned());
         let replaces = annotations.get(stateful_set::REPLACED_CLUSTER_ID_ANNOTATION);
         let is_unfinished = replaces.is_some() && replaces == status.cluster_id.as_ref();
         let backup = annotations.get(stateful_set::RESTORED_BACKUP_NAME_ANNOTATION);
         let Some(backup) = backup.filter(|_| is_unfinished) else { return current };
-        let (cluster, member) = identity.restored_cluster_and_member_id(backup, replaces);
+        let (cluster, member) = identity.cluster_and_member_id_after_restore(backup, replaces);
         let request = self.cluster.annotations().get(RESTORE_ANNOTATION);
         let target = request.and_then(|it| it.split('/').nth(1));
         let is_requested = target.is_some_and(|it| it.trim().eq_ignore_ascii_case(backup))
@@ -135,18 +144,22 @@ impl Executor<'_> {
         if !is_requested && files.all(|it| member_config::member_id(it) != Some(member)) {
             return current.filter(|it| it.split('/').next() == status.cluster_id.as_deref());
         }
-        let version = template_version(live).or_else(|| status.version.clone());
-        let restored = MemberAnnotation {
+        let version = etcd_version_in_pod_template(live).or_else(|| status.version.clone());
+        let restored = PvcMemberAnnotation {
             cluster: format!("{cluster:x}"),
             member: format!("{member:x}"),
             claim: claim.uid()?,
             version: version.unwrap_or_else(|| self.cluster.spec.version.clone()),
-            over_tls: self.has_peer_tls(claim, status),
+            over_tls: self.is_member_using_peer_tls(claim, status),
         };
         Some(restored.to_string())
     }
 
-    fn has_peer_tls(&self, claim: &PersistentVolumeClaim, status: &EtcdClusterStatus) -> bool {
+    fn is_member_using_peer_tls(
+        &self,
+        claim: &PersistentVolumeClaim,
+        status: &EtcdClusterStatus,
+    ) -> bool {
         match &status.tls {
             Some(tls) => tls.peers == PeerConnections::Secure,
             // An older CRD prunes `status.tls`.
@@ -157,18 +170,18 @@ impl Executor<'_> {
     /// Returns the value of the PVC annotation that says which member's data `claim` holds, or `None` if `status` lacks
     /// that information. The value comes from the status, because a fresh observation varies with which members
     /// respond.
-    fn member_annotation_value(
+    fn member_annotation_from_status(
         &self,
         claim: &PersistentVolumeClaim,
         status: &EtcdClusterStatus,
     ) -> Option<String> {
         let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
-        let data = MemberAnnotation {
+        let data = PvcMemberAnnotation {
             cluster: status.cluster_id.clone()?,
             member: member.id.clone(),
             claim: claim.metadata.uid.clone()?,
             version: member.version.clone()?,
-            over_tls: self.has_peer_tls(claim, status),
+            over_tls: self.is_member_using_peer_tls(claim, status),
         };
         Some(data.to_string())
     }

@@ -8,9 +8,9 @@ use kube::{Api, api::PostParams};
 use serde_json::Value;
 
 use crate::{
-    error::permanent_rejection,
+    error::status_if_permanently_rejected,
     k8s::object::NamespacedResource,
-    resources::{FIELD_MANAGER, backup::agent_pod::without_default_requests},
+    resources::{FIELD_MANAGER, backup::agent_pod::pod_without_default_resource_requests},
 };
 
 /// Creates an object unless it exists, and returns `true` if it was created.
@@ -34,7 +34,7 @@ pub(crate) async fn create_if_missing<K: NamespacedResource>(
 }
 
 /// Creates an object from its JSON form unless it exists, and returns whether it was created.
-pub(crate) async fn create_from_json<K: NamespacedResource>(
+pub(crate) async fn create_from_json_if_missing<K: NamespacedResource>(
     objects: &Api<K>,
     object: Value,
 ) -> kube::Result<bool> {
@@ -46,16 +46,16 @@ pub(crate) async fn create_from_json<K: NamespacedResource>(
 ///
 /// If the API server rejects the pod, retries without the operator's default CPU and memory requests, so that the
 /// namespace's defaults apply. Requests that the user set in `member_resources` are kept.
-pub(crate) async fn create_agent_pod(
+pub(crate) async fn create_agent_pod_if_absent(
     pods: &Api<Pod>,
     pod: Value,
     member_resources: &ResourceRequirements,
 ) -> kube::Result<bool> {
-    let other = without_default_requests(&pod, member_resources);
-    let made = create_from_json(pods, pod).await;
-    let is_refused = made.as_ref().is_err_and(|it| permanent_rejection(it).is_some());
+    let other = pod_without_default_resource_requests(&pod, member_resources);
+    let made = create_from_json_if_missing(pods, pod).await;
+    let is_refused = made.as_ref().is_err_and(|it| status_if_permanently_rejected(it).is_some());
     match other.filter(|_| is_refused) {
-        Some(other) => create_from_json(pods, other).await.or(made),
+        Some(other) => create_from_json_if_missing(pods, other).await.or(made),
         None => made,
     }
 }
@@ -123,9 +123,9 @@ mod tests {
             "spec": {"containers": [{"name": "agent", "resources": {"requests": requests}}]},
         });
         let silent = ResourceRequirements::default();
-        assert!(matches!(create_agent_pod(&pods, pod.clone(), &silent).await, Ok(true)));
+        assert!(matches!(create_agent_pod_if_absent(&pods, pod.clone(), &silent).await, Ok(true)));
         let members = json!({"requests": requests});
         let members = serde_json::from_value(members).expect("resources");
-        assert!(create_agent_pod(&pods, pod, &members).await.is_err());
+        assert!(create_agent_pod_if_absent(&pods, pod, &members).await.is_err());
     }
 }

@@ -11,7 +11,7 @@ use kube::api::ListParams;
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::{DeferReason, Executor, StepResult};
+use super::{ActionDeferralReason, ExecutionStepResult, Executor};
 use crate::{
     error::error_chain_to_string,
     observe::{Observed, PodView},
@@ -30,12 +30,16 @@ const ENDPOINT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 impl Executor<'_> {
     /// If `action` will stop a member, takes that member out of the client Service. Defers `action` until the change
     /// has taken effect.
-    pub(super) async fn drain_member(&self, action: &Action, observed: &Observed) -> StepResult {
+    pub(super) async fn drain_member_from_client_service(
+        &self,
+        action: &Action,
+        observed: &Observed,
+    ) -> ExecutionStepResult {
         let Some(target) = action.member_to_drain(observed) else { return Ok(Ok(())) };
         let Some(pod) = observed.pods.get(&target) else { return Ok(Ok(())) };
-        let draining = |retry_in| Err(DeferReason::Draining { retry_in });
+        let draining = |retry_in| Err(ActionDeferralReason::Draining { retry_in });
         let to_drain = pod_uids(&action.members_to_drain(self.desired, observed), observed);
-        let progress = self.memory.drain_progress(self.cluster, &pod.uid, to_drain);
+        let progress = self.memory.get_or_start_drain_progress(self.cluster, &pod.uid, to_drain);
         let is_overdue = progress.began.elapsed() >= ENDPOINT_UPDATE_TIMEOUT;
         if is_overdue && progress.unlisted_since.is_none() {
             return Ok(Ok(()));
@@ -44,7 +48,7 @@ impl Executor<'_> {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return Ok(draining(ENDPOINT_POLL_INTERVAL)),
             // For example, an admission policy forbids changing a pod's labels.
-            Err(failed) if failed.non_transient_error_details().is_some() => {
+            Err(failed) if failed.request_and_message_if_not_transient().is_some() => {
                 debug!(
                     error = error_chain_to_string(&failed),
                     "failed to take a member out of the client Service before stopping it. The \
@@ -58,7 +62,7 @@ impl Executor<'_> {
             if self.is_any_ready_in_endpoint_slices(&progress.pod_uids).await {
                 return Ok(draining(ENDPOINT_POLL_INTERVAL));
             }
-            self.memory.set_endpoint_removal_time(self.cluster, Some(Instant::now()));
+            self.memory.set_time_removed_from_endpoints(self.cluster, Some(Instant::now()));
             return Ok(draining(KUBE_PROXY_SYNC_DELAY));
         };
         match KUBE_PROXY_SYNC_DELAY.saturating_sub(since.elapsed()) {
@@ -74,26 +78,26 @@ impl Executor<'_> {
         &self,
         uids_to_drain: &BTreeSet<String>,
         observed: &Observed,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         let stays = |pod: &PodView| !uids_to_drain.contains(&pod.uid);
         let pods = || observed.pods.iter().filter(|(_, pod)| !pod.terminating);
         // Pods from an earlier release have no serving label. Label them as serving first.
         let unlabelled = pods().find(|(_, pod)| stays(pod) && pod.serving_label.is_none());
         let undrained = || pods().rfind(|(_, pod)| !stays(pod) && pod.serving_label != Some(false));
         let Some((&ordinal, pod)) = unlabelled.or_else(undrained) else { return Ok(Ok(())) };
-        self.memory.set_endpoint_removal_time(self.cluster, None);
+        self.memory.set_time_removed_from_endpoints(self.cluster, None);
         let written = self.set_serving_label(ordinal, pod, stays(pod)).await?;
-        Ok(written.and(Err(DeferReason::Stale("the pod"))))
+        Ok(written.and(Err(ActionDeferralReason::Stale("the pod"))))
     }
 
     /// Returns drained members to the client Service if `plan` no longer needs them drained. Failures are only logged,
     /// so that they do not block the plan; the next reconcile retries.
     pub(crate) async fn undrain_members(&self, plan: &Plan, observed: &Observed) {
         if plan.action.as_ref().and_then(|it| it.member_to_drain(observed)).is_none() {
-            self.memory.forget_unfinished_drain(self.cluster);
+            self.memory.forget_unfinished_client_drain(self.cluster);
         }
-        let keep_drained = plan.members_to_keep_drained(self.desired, observed);
-        self.memory.retain_drain_progress(self.cluster, &pod_uids(&keep_drained, observed));
+        let keep_drained = plan.members_to_keep_out_of_service(self.desired, observed);
+        self.memory.forget_drain_progress_except(self.cluster, &pod_uids(&keep_drained, observed));
         for ordinal in plan.members_to_undrain(self.desired, observed) {
             let Some(pod) = observed.pods.get(&ordinal) else { continue };
             if let Err(failed) = self.set_serving_label(ordinal, pod, true).await {
@@ -108,12 +112,12 @@ impl Executor<'_> {
         ordinal: u32,
         observed_pod: &PodView,
         is_serving: bool,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         if !self.is_spec_current().await? {
-            return Ok(Err(DeferReason::Stale("the EtcdCluster")));
+            return Ok(Err(ActionDeferralReason::Stale("the EtcdCluster")));
         }
         let change =
-            pod::serving_label_patch(&observed_pod.uid, &observed_pod.revision, is_serving);
+            pod::patch_to_set_serving_label(&observed_pod.uid, &observed_pod.revision, is_serving);
         let name = self.desired.identity.member_name(ordinal);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }

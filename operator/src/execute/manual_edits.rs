@@ -50,7 +50,7 @@ impl Executor<'_> {
     ///
     /// Returns `true` if the caller can treat `live` as up to date: no manual additions were found, or a webhook put
     /// the removed fields back. Returns `false` if fields were just removed, or their removal was deferred.
-    pub(super) async fn remove_manual_additions<K: NamespacedResource>(
+    pub(super) async fn remove_manually_added_fields<K: NamespacedResource>(
         &self,
         live: &K,
         desired: &Value,
@@ -59,7 +59,7 @@ impl Executor<'_> {
         let (name, version) = (live.name_any(), live.resource_version().unwrap_or_default());
         let object = format!("{} {name}", K::kind(&()));
         if !has_extra_fields(&has, &pod_spec_or_service_ports(desired))
-            || self.memory.is_added_by_webhook(self.cluster, &object, &has)
+            || self.memory.are_extra_fields_from_webhook(self.cluster, &object, &has)
             || self.is_cached_object_stale::<K>(&name, &version)
         {
             return Ok(true);
@@ -70,7 +70,7 @@ impl Executor<'_> {
         // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
         let without =
             if is_template { without_extra_fields } else { drift::without_extra_list_items };
-        let Some(change) = diff_as_merge_patch(&has, &without(&has, &usual)) else {
+        let Some(change) = merge_patch_for_existing_fields(&has, &without(&has, &usual)) else {
             return Ok(true);
         };
         if !self.is_spec_current().await? {
@@ -85,18 +85,18 @@ impl Executor<'_> {
             self.patch_if_unchanged::<K>(name, Patch::Merge, change, "the object").await?;
         let Ok(patched) = patched else { return Ok(false) };
         let patched = pod_spec_or_service_ports(&json!(patched));
-        self.record_removed_fields(&has, &patched, is_template);
+        self.record_fields_removed_from_template(&has, &patched, is_template);
         // If the additions survived the patch, a webhook adds them on every write. Remember that to avoid a hot loop.
         let is_from_webhook = without(&patched, &usual) != patched;
         if is_from_webhook {
-            self.memory.record_webhook_additions(self.cluster, object, &patched);
+            self.memory.record_fields_added_by_webhook(self.cluster, object, &patched);
         }
         Ok(is_from_webhook)
     }
 
     /// Undoes a manual edit of a port number, by overwriting a Service's ports or a pod template's containers with a
     /// merge patch. Server-side apply cannot do this: it would keep both ports, and fail because they share a name.
-    pub(super) async fn replace_ports<K: NamespacedResource>(
+    pub(super) async fn restore_desired_ports<K: NamespacedResource>(
         &self,
         live: &K,
         desired: &Value,
@@ -121,11 +121,16 @@ impl Executor<'_> {
         // If the template hash has changed, extra keys may come from an earlier spec instead of a manual edit.
         if hash(&live) == hash(desired) {
             let nodes = |set: &Value| json!({"nodeSelector": pod_spec_or_service_ports(set)["nodeSelector"]});
-            self.record_removed_fields(&nodes(&live), &nodes(desired), true);
+            self.record_fields_removed_from_template(&nodes(&live), &nodes(desired), true);
         }
     }
 
-    fn record_removed_fields(&self, before: &Value, after: &Value, is_template: bool) {
+    fn record_fields_removed_from_template(
+        &self,
+        before: &Value,
+        after: &Value,
+        is_template: bool,
+    ) {
         let mut gone = Vec::new();
         collect_removed_paths(before, after, "", &mut gone);
         if is_template && !gone.is_empty() {
@@ -229,13 +234,13 @@ fn collect_removed_paths(actual: &Value, kept: &Value, prefix: &str, removed: &m
 
 /// Returns the JSON merge patch (RFC 7386) that changes or removes the keys of `from` to match `to`, or `None` if the
 /// two are equal. Keys that exist only in `to` are ignored. Lists are replaced whole.
-fn diff_as_merge_patch(from: &Value, to: &Value) -> Option<Value> {
+fn merge_patch_for_existing_fields(from: &Value, to: &Value) -> Option<Value> {
     match (from, to) {
         _ if from == to => None,
         (Value::Object(from), Value::Object(to)) => {
             let changes = from.iter().filter_map(|(key, value)| {
                 let change = match to.get(key) {
-                    Some(to) => diff_as_merge_patch(value, to)?,
+                    Some(to) => merge_patch_for_existing_fields(value, to)?,
                     None => Value::Null,
                 };
                 Some((key.clone(), change))
@@ -258,11 +263,15 @@ mod tests {
             "dnsPolicy": "ClusterFirst", "hostAliases": [{"ip": "10.0.0.1"}],
         });
         assert!(has_extra_fields(&usual, &desired), "fields added by a webhook count as extra");
-        assert_eq!(diff_as_merge_patch(&usual, &without_extra_fields(&usual, &usual)), None);
+        assert_eq!(
+            merge_patch_for_existing_fields(&usual, &without_extra_fields(&usual, &usual)),
+            None
+        );
         let mut edited = usual.clone();
         edited["hostNetwork"] = json!(true);
         edited["containers"][0]["stdin"] = json!(true);
-        let undone = diff_as_merge_patch(&edited, &without_extra_fields(&edited, &usual));
+        let undone =
+            merge_patch_for_existing_fields(&edited, &without_extra_fields(&edited, &usual));
         let expected = json!({"hostNetwork": null, "containers": usual["containers"]});
         assert_eq!(undone, Some(expected));
         edited["containers"] =

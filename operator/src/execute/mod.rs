@@ -29,10 +29,12 @@ use std::collections::BTreeMap;
 use kube::Api;
 use tokio::{sync::OnceCell, time::Instant};
 
-pub(crate) use backup::tasks::{TaskResult, with_task_results};
-pub(crate) use create::{create_agent_pod, create_from_json, create_if_missing};
-pub use outcome::{ActionOutcome, DeferReason, WriteFailed};
-use write::ObservedVersion;
+pub(crate) use backup::tasks::{BackupTaskResult, with_task_results};
+pub(crate) use create::{
+    create_agent_pod_if_absent, create_from_json_if_missing, create_if_missing,
+};
+pub use outcome::{ActionDeferralReason, ActionOutcome, WriteFailed};
+use write::ObservedUidAndResourceVersion;
 pub(crate) use write::{delete_by_uid, force_delete, write_status};
 
 pub use crate::compat::execute::*;
@@ -41,7 +43,7 @@ use crate::{
     backend::Backend,
     etcd::Member,
     etcd::MemberClient,
-    k8s::{lease_guard::LeaseGuard, object::NamespacedResource},
+    k8s::{lease_guard::LeaderLeaseGuard, object::NamespacedResource},
     memory::ReconcileMemory,
     observe::MemberEndpoint,
     observe::{ConnectionPool, Observed},
@@ -50,7 +52,7 @@ use crate::{
 };
 
 /// The result of a step: done, deferred, or a failed Kubernetes request.
-type StepResult = Result<Result<(), DeferReason>, WriteFailed>;
+type ExecutionStepResult = Result<Result<(), ActionDeferralReason>, WriteFailed>;
 
 fn new_write_error(
     verb: &'static str,
@@ -75,7 +77,7 @@ pub struct Executor<'a> {
     pub latest: &'a OnceCell<bool>,
     /// Checks that this operator still holds the leader election Lease before each change to etcd. The Kubernetes
     /// client makes the same check for its own writes.
-    pub(crate) lease: &'a LeaseGuard,
+    pub(crate) lease: &'a LeaderLeaseGuard,
     /// The namespace in which the operator runs, if known. The cluster's NetworkPolicy needs it to let the operator in.
     pub(crate) operator_namespace: Option<&'a str>,
     /// The operator's image, used for agent pods (backup, restore, log archiver). `None` if unknown.
@@ -98,17 +100,19 @@ impl Executor<'_> {
     ) -> Result<ActionOutcome, WriteFailed> {
         let Some(action) = plan.action.clone() else { return Ok(ActionOutcome::Nothing) };
         if !self.is_spec_current().await? {
-            let why = DeferReason::Stale("the EtcdCluster");
+            let why = ActionDeferralReason::Stale("the EtcdCluster");
             return Ok(ActionOutcome::NotNow { action, why });
         }
         let (pods, claims) = (&observed.pods, &observed.claims);
-        let pod =
-            |ordinal, uid| ObservedVersion::new(uid, pods.get(ordinal).map(|it| &it.revision));
-        let claim =
-            |ordinal, uid| ObservedVersion::new(uid, claims.get(ordinal).map(|it| &it.revision));
+        let pod = |ordinal, uid| {
+            ObservedUidAndResourceVersion::new(uid, pods.get(ordinal).map(|it| &it.revision))
+        };
+        let claim = |ordinal, uid| {
+            ObservedUidAndResourceVersion::new(uid, claims.get(ordinal).map(|it| &it.revision))
+        };
         let result = match &action {
             Action::DeleteClaim { ordinal, uid } => {
-                self.delete_claim(*ordinal, claim(ordinal, uid)).await?
+                self.delete_member_pvc(*ordinal, claim(ordinal, uid)).await?
             }
             Action::RestartPod { ordinal, uid, why } => {
                 let pod = pod(ordinal, uid);
@@ -132,7 +136,10 @@ impl Executor<'_> {
             }
             Action::RecreateStatefulSet { uid } => {
                 let version = observed.stateful_set.as_ref().map(|it| &it.revision);
-                self.orphan_stateful_set(ObservedVersion::new(uid, version)).await?
+                self.delete_stateful_set_keeping_pods(ObservedUidAndResourceVersion::new(
+                    uid, version,
+                ))
+                .await?
             }
             _ => self.execute_etcd_action(&action, observed).await?,
         };
@@ -142,9 +149,13 @@ impl Executor<'_> {
         })
     }
 
-    async fn execute_etcd_action(&self, action: &Action, observed: &Observed) -> StepResult {
+    async fn execute_etcd_action(
+        &self,
+        action: &Action,
+        observed: &Observed,
+    ) -> ExecutionStepResult {
         let began = Instant::now();
-        let member = match self.connect_for_action(action, observed).await {
+        let member = match self.connect_to_voter_for_action(action, observed).await {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
@@ -164,12 +175,12 @@ impl Executor<'_> {
         action: &Action,
         observed_at: Instant,
         observed: &Observed,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         match self
             .check_preconditions(action.preconditions(observed), observed_at, observed)
             .await?
         {
-            Ok(()) => self.drain_member(action, observed).await,
+            Ok(()) => self.drain_member_from_client_service(action, observed).await,
             deferred => Ok(deferred),
         }
     }
@@ -178,7 +189,7 @@ impl Executor<'_> {
         &self,
         member: &MemberClient,
         action: &Action,
-    ) -> Result<(), DeferReason> {
+    ) -> Result<(), ActionDeferralReason> {
         self.lease.ensure_lease_held()?;
         use Action::*;
         match action {
@@ -233,16 +244,17 @@ impl Executor<'_> {
     /// Fetches the EtcdCluster, and returns whether it still exists with the spec that this reconcile started from.
     async fn is_live_spec_unchanged(&self) -> Result<bool, WriteFailed> {
         let live = self.read_live_cluster().await?;
-        Ok(live.is_some_and(|live| self.memory.confirm_cached_spec(self.cluster, &live)))
+        Ok(live
+            .is_some_and(|live| self.memory.record_live_and_check_cached_spec(self.cluster, &live)))
     }
 
     /// Connects to a voter that can perform `action`, preferring the leader, which saves forwarding the request. For a
     /// defragmentation, connects to the target member. For a removal, connects to any member but the target.
-    async fn connect_for_action(
+    async fn connect_to_voter_for_action(
         &self,
         action: &Action,
         observed: &Observed,
-    ) -> Result<MemberClient, DeferReason> {
+    ) -> Result<MemberClient, ActionDeferralReason> {
         let is_eligible = |member: u64| match action {
             Action::RemoveMember { id, .. } | Action::RemoveOther { id, .. } => member != *id,
             Action::Defragment { id, .. } => member == *id,
@@ -273,7 +285,7 @@ impl Executor<'_> {
                 }
             }
         }
-        Err(DeferReason::NobodyToAsk(last))
+        Err(ActionDeferralReason::NobodyToAsk(last))
     }
 
     pub(crate) fn namespaced_api<K: NamespacedResource>(&self) -> Api<K> {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::{
-    error::permanent_rejection,
+    error::status_if_permanently_rejected,
     etcd::EtcdCallError,
     k8s::lease_guard::NotLeading,
     plan::{Action, Waiting},
@@ -21,12 +21,12 @@ pub enum ActionOutcome {
     /// The action was deferred, for example by an etcd error or a failed precondition, and will be retried.
     NotNow {
         action: Action,
-        why: DeferReason,
+        why: ActionDeferralReason,
     },
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum DeferReason {
+pub enum ActionDeferralReason {
     /// etcd rejected the call or did not respond.
     #[error(transparent)]
     Etcd(#[from] EtcdCallError),
@@ -76,7 +76,7 @@ pub enum DeferReason {
     Stale(&'static str),
 }
 
-impl DeferReason {
+impl ActionDeferralReason {
     /// A stable label for conditions and metrics.
     #[must_use]
     pub fn label(&self) -> &'static str {
@@ -109,7 +109,7 @@ impl WriteFailed {
     /// permanent if the request is invalid, over quota or forbidden. Returns `None` for any other error.
     #[must_use]
     pub fn wait_reason_if_permanent(&self) -> Option<Waiting> {
-        permanent_rejection(&self.source).map(|answer| Waiting::KubernetesRefuses {
+        status_if_permanently_rejected(&self.source).map(|answer| Waiting::KubernetesRefuses {
             what: self.describe_request(),
             why: answer.message.clone(),
         })
@@ -117,7 +117,7 @@ impl WriteFailed {
 
     /// Returns `(request description, API server message)`, or `None` for a transient failure: no response, a conflict
     /// (409) or overload (429, 503, 504). An unavailable webhook does not count as transient.
-    pub(crate) fn non_transient_error_details(&self) -> Option<(String, String)> {
+    pub(crate) fn request_and_message_if_not_transient(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {
                 Some((self.describe_request(), answer.message.clone()))

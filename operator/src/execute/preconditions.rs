@@ -12,11 +12,13 @@ use kube::{
 };
 use tokio::time::Instant;
 
-use super::{DeferReason, Executor, WriteFailed, new_write_error};
+use super::{ActionDeferralReason, Executor, WriteFailed, new_write_error};
 use crate::{
     k8s::object::NamespacedResource,
-    observe::{Observed, VolumeReachability, approved_removals, lookup_volume_reachability},
-    plan::{DataLoss, Plan, Precondition},
+    observe::{
+        Observed, VolumeReachability, lookup_volume_reachability, member_ids_approved_for_removal,
+    },
+    plan::{DataLossEvidence, Plan, Precondition},
     resources::FIELD_MANAGER,
 };
 
@@ -33,34 +35,36 @@ impl Executor<'_> {
         preconditions: impl IntoIterator<Item = Precondition>,
         observed_at: Instant,
         observed: &Observed,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    ) -> Result<Result<(), ActionDeferralReason>, WriteFailed> {
         use Precondition::*;
-        let require = |holds: bool, what| holds.then_some(()).ok_or(DeferReason::Stale(what));
+        let require =
+            |holds: bool, what| holds.then_some(()).ok_or(ActionDeferralReason::Stale(what));
         for precondition in preconditions {
             let answer = match precondition {
                 IsTooMany(id) => self.check_scale_down(id, observed).await,
                 IsLost(ordinal, loss) => self.confirm_data_loss(ordinal, loss, observed).await,
                 IsDismissed(id) => match self.is_removal_approved(id).await? {
                     true => self.check_voters_see_leader(observed_at, Some(id), observed).await,
-                    false => Err(DeferReason::Stale("the EtcdCluster")),
+                    false => Err(ActionDeferralReason::Stale("the EtcdCluster")),
                 },
                 OthersAnswer(but) => {
-                    let leaving = observed.report_by_ordinal(but).map(|it| it.member_id);
+                    let leaving = observed.status_response_by_ordinal(but).map(|it| it.member_id);
                     self.check_voters_see_leader(observed_at, leaving, observed).await
                 }
                 KeepsVolume(ordinal) => {
-                    require(self.has_intact_pvc(ordinal, observed).await?, "the PVC")
+                    require(self.is_observed_pvc_intact(ordinal, observed).await?, "the PVC")
                 }
-                OthersKeepVolumes(id) => self.check_remaining_pvcs(id, observed).await,
+                OthersKeepVolumes(id) => self.check_remaining_members_have_pvcs(id, observed).await,
                 LacksClaim(ordinal) => {
                     require(self.lacks_usable_pvc(ordinal, observed).await?, "the PVC")
                 }
                 IsOpen(node) => self.check_node_schedulable(node).await,
                 MayBeMade(ordinal) => Ok(self.dry_run_new_pod(ordinal, observed).await?),
                 MayStop => self.check_all_pvcs_intact(observed).await,
-                MakesRoom => {
-                    require(self.is_restore_state_current(observed).await?, "the EtcdCluster")
-                }
+                MakesRoom => require(
+                    self.is_observed_restore_state_current(observed).await?,
+                    "the EtcdCluster",
+                ),
             };
             if answer.is_err() {
                 return Ok(answer);
@@ -71,15 +75,24 @@ impl Executor<'_> {
 
     /// Whether `plan` would stop the pods although a PVC is no longer intact. This is a last-moment check, because a
     /// PVC may have been deleted since the plan's preconditions were checked.
-    pub(super) async fn is_shutdown_unsafe(&self, plan: &Plan, observed: &Observed) -> bool {
-        plan.shutdown_preconditions(self.desired, observed).contains(&Precondition::MayStop)
+    pub(super) async fn has_stopping_pods_become_unsafe(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+    ) -> bool {
+        plan.preconditions_for_scaling_to_zero(self.desired, observed)
+            .contains(&Precondition::MayStop)
             && self.check_all_pvcs_intact(observed).await.is_err()
     }
 
     /// Before a scale-down, checks that the spec is unchanged and that the remaining members have their PVCs.
-    async fn check_scale_down(&self, leaving: u64, observed: &Observed) -> Result<(), DeferReason> {
+    async fn check_scale_down(
+        &self,
+        leaving: u64,
+        observed: &Observed,
+    ) -> Result<(), ActionDeferralReason> {
         let ask = async || {
-            let pvcs = self.check_remaining_pvcs(leaving, observed);
+            let pvcs = self.check_remaining_members_have_pvcs(leaving, observed);
             tokio::try_join!(pvcs, self.check_spec_unchanged()).map(drop)
         };
         let asked = Instant::now();
@@ -93,27 +106,27 @@ impl Executor<'_> {
 
     /// Checks that every member still has its PVC, so that stopping all pods loses no data. Asks the API server,
     /// because the cache may not show a recent deletion.
-    async fn check_all_pvcs_intact(&self, observed: &Observed) -> Result<(), DeferReason> {
+    async fn check_all_pvcs_intact(&self, observed: &Observed) -> Result<(), ActionDeferralReason> {
         let members = observed.status.members.iter();
         let identity = &self.desired.identity;
         let ordinals = members.filter_map(|member| identity.ordinal_of_name(&member.name));
         self.check_pvcs_intact(ordinals, observed).await
     }
 
-    async fn check_spec_unchanged(&self) -> Result<(), DeferReason> {
+    async fn check_spec_unchanged(&self) -> Result<(), ActionDeferralReason> {
         match self.is_live_spec_unchanged().await {
             Ok(true) => Ok(()),
-            _ => Err(DeferReason::Stale("the EtcdCluster")),
+            _ => Err(ActionDeferralReason::Stale("the EtcdCluster")),
         }
     }
 
     /// Before member `leaving` is removed, checks that every other member still has its PVC. Asks the API server
     /// directly, because the cache of a newly started operator may still show a deleted PVC.
-    async fn check_remaining_pvcs(
+    async fn check_remaining_members_have_pvcs(
         &self,
         leaving: u64,
         observed: &Observed,
-    ) -> Result<(), DeferReason> {
+    ) -> Result<(), ActionDeferralReason> {
         let identity = &self.desired.identity;
         let members = observed.membership.members().unwrap_or_default().iter();
         let staying = members.filter(|member| member.id != leaving);
@@ -125,7 +138,7 @@ impl Executor<'_> {
         &self,
         members: impl Iterator<Item = u32>,
         observed: &Observed,
-    ) -> Result<(), DeferReason> {
+    ) -> Result<(), ActionDeferralReason> {
         let identity = &self.desired.identity;
         let ours = ListParams::default().labels(&identity.label_selector());
         let claims = self.namespaced_api::<PersistentVolumeClaim>().list(&ours).await;
@@ -141,10 +154,10 @@ impl Executor<'_> {
             // A PVC without the operator's label is missing from the list, so get it by name.
             let keeps = match (seen, live) {
                 (Some(seen), Some(live)) => has_uid_and_is_not_terminating(live, &seen.uid),
-                _ => self.has_intact_pvc(ordinal, observed).await.unwrap_or(false),
+                _ => self.is_observed_pvc_intact(ordinal, observed).await.unwrap_or(false),
             };
             if !keeps {
-                return Err(DeferReason::Stale("the PVC"));
+                return Err(ActionDeferralReason::Stale("the PVC"));
             }
         }
         Ok(())
@@ -160,34 +173,37 @@ impl Executor<'_> {
     async fn confirm_data_loss(
         &self,
         ordinal: u32,
-        loss: DataLoss,
+        loss: DataLossEvidence,
         observed: &Observed,
-    ) -> Result<(), DeferReason> {
+    ) -> Result<(), ActionDeferralReason> {
         let identity = &self.desired.identity;
         let volume = observed.claims.get(&ordinal).and_then(|it| it.volume.as_ref());
-        if let (DataLoss::VolumeUnreachable, Some(volume)) = (loss, volume)
+        if let (DataLossEvidence::VolumeUnreachable, Some(volume)) = (loss, volume)
             && lookup_volume_reachability(&self.backend.kube, volume).await
                 != VolumeReachability::Gone
         {
             let (claim, pod) = (identity.pvc_name(ordinal), identity.member_name(ordinal));
-            return Err(DeferReason::Unproven { claim, pod });
+            return Err(ActionDeferralReason::Unproven { claim, pod });
         }
         let claim = observed.claims.get(&ordinal).map(|claim| claim.uid.clone());
         let (name, pod) = (identity.member_name(ordinal), observed.pods.get(&ordinal));
-        let version = pod.filter(|_| matches!(loss, DataLoss::Said(_) | DataLoss::NewerFormat));
+        let version = pod
+            .filter(|_| matches!(loss, DataLossEvidence::Said(_) | DataLossEvidence::NewerFormat));
         let version = version.map(|pod| pod.revision.as_str());
         let uid = pod.map(|pod| pod.uid.clone());
         if !self.is_object_unchanged::<Pod>(&name, uid, version).await {
-            return Err(DeferReason::Stale("the pod"));
+            return Err(ActionDeferralReason::Stale("the pod"));
         }
-        let is_pending = observed.claims.get(&ordinal).is_some_and(|it| !it.has_volume());
-        let rests_on_absence = claim.is_none() || (is_pending && loss == DataLoss::VolumeGoing);
+        let is_pending =
+            observed.claims.get(&ordinal).is_some_and(|it| !it.has_persistent_volume());
+        let rests_on_absence =
+            claim.is_none() || (is_pending && loss == DataLossEvidence::VolumeGoing);
         if rests_on_absence && !self.lacks_usable_pvc(ordinal, observed).await.unwrap_or(false) {
-            return Err(DeferReason::Stale("the PVC"));
+            return Err(ActionDeferralReason::Stale("the PVC"));
         }
         let name = identity.pvc_name(ordinal);
         if !self.is_object_unchanged::<PersistentVolumeClaim>(&name, claim, None).await {
-            return Err(DeferReason::Stale("the PVC"));
+            return Err(ActionDeferralReason::Stale("the PVC"));
         }
         Ok(())
     }
@@ -200,7 +216,7 @@ impl Executor<'_> {
         observed_at: Instant,
         leaving: Option<u64>,
         observed: &Observed,
-    ) -> Result<(), DeferReason> {
+    ) -> Result<(), ActionDeferralReason> {
         if observed_at.elapsed() < MAX_OBSERVATION_AGE {
             return Ok(());
         }
@@ -214,14 +230,14 @@ impl Executor<'_> {
         if join_all(asked).await.iter().all(Option::is_some) {
             return Ok(());
         }
-        Err(DeferReason::Stale("the state of another member"))
+        Err(ActionDeferralReason::Stale("the state of another member"))
     }
 
     /// Fetches the EtcdCluster, and returns whether its `remove-members` annotation still lists the member `id`.
     async fn is_removal_approved(&self, id: u64) -> Result<bool, WriteFailed> {
         let live = self.read_live_cluster().await?;
         let live = live.filter(|it| it.metadata.uid == self.cluster.metadata.uid);
-        Ok(live.is_some_and(|it| approved_removals(&it).contains(&id)))
+        Ok(live.is_some_and(|it| member_ids_approved_for_removal(&it).contains(&id)))
     }
 
     pub(super) async fn is_object_unchanged<K: NamespacedResource>(
@@ -237,16 +253,20 @@ impl Executor<'_> {
     }
 
     /// Checks that the node is not cordoned. Passes if the node cannot be read, for example without RBAC permission.
-    async fn check_node_schedulable(&self, node: String) -> Result<(), DeferReason> {
+    async fn check_node_schedulable(&self, node: String) -> Result<(), ActionDeferralReason> {
         let nodes: Api<Node> = Api::all(self.backend.kube.clone());
         let is_closed = nodes.get_opt(&node).await.is_ok_and(|found| {
             found.is_some_and(|it| it.spec.is_some_and(|spec| spec.unschedulable == Some(true)))
         });
-        if is_closed { Err(DeferReason::NodeClosed(node)) } else { Ok(()) }
+        if is_closed { Err(ActionDeferralReason::NodeClosed(node)) } else { Ok(()) }
     }
 
     /// Whether the member's observed PVC still exists and is not being deleted, so that its data outlives the pod.
-    async fn has_intact_pvc(&self, ordinal: u32, observed: &Observed) -> Result<bool, WriteFailed> {
+    async fn is_observed_pvc_intact(
+        &self,
+        ordinal: u32,
+        observed: &Observed,
+    ) -> Result<bool, WriteFailed> {
         let Some(seen) = observed.claims.get(&ordinal) else { return Ok(true) };
         let name = self.desired.identity.pvc_name(ordinal);
         let live = self.namespaced_api::<PersistentVolumeClaim>().get_opt(&name).await;

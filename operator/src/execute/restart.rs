@@ -12,9 +12,12 @@ use k8s_openapi::{
 use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::json;
 
-use super::{DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, new_write_error};
+use super::{
+    ActionDeferralReason, ExecutionStepResult, Executor, ObservedUidAndResourceVersion,
+    WriteFailed, new_write_error,
+};
 use crate::{
-    observe::{Observed, admission_rejection},
+    observe::{Observed, dry_run_pod_and_claim_admission},
     plan::{Plan, RestartReason, quorum_size},
     resources::{pod, stateful_set},
 };
@@ -30,16 +33,16 @@ impl Executor<'_> {
     pub(super) async fn restart_pod(
         &self,
         ordinal: u32,
-        seen: ObservedVersion<'_>,
+        seen: ObservedUidAndResourceVersion<'_>,
         reason: RestartReason,
         plan: &Plan,
         observed: &Observed,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
         if reason.can_be_postponed()
             && serves
             && pdb_allows_eviction(plan.protected_voters)
-            && let Some(evicted) = self.evict(ordinal, seen).await?
+            && let Some(evicted) = self.evict_pod_if_api_usable(ordinal, seen).await?
         {
             return Ok(evicted);
         }
@@ -63,7 +66,7 @@ impl Executor<'_> {
         let (identity, kube) = (&self.desired.identity, &self.backend.kube);
         let sets: Api<StatefulSet> = self.namespaced_api();
         let Ok(Some(set)) = sets.get_opt(&identity.name).await else { return Ok(()) };
-        let answer = admission_rejection(kube, identity, &set, ordinal, true).await;
+        let answer = dry_run_pod_and_claim_admission(kube, identity, &set, ordinal, true).await;
         match answer.filter(|answer| !answer.message.contains("exceeded quota")) {
             Some(answer) => {
                 let (name, answer) = (identity.member_name(ordinal), kube::Error::Api(answer));
@@ -75,17 +78,17 @@ impl Executor<'_> {
 
     /// Evicts a member's pod. Returns `None` if the Eviction API cannot be used. That happens if the operator's RBAC
     /// role is from an earlier release and forbids evictions, or if two PodDisruptionBudgets select the pod.
-    async fn evict(
+    async fn evict_pod_if_api_usable(
         &self,
         ordinal: u32,
-        seen: ObservedVersion<'_>,
-    ) -> Result<Option<Result<(), DeferReason>>, WriteFailed> {
+        seen: ObservedUidAndResourceVersion<'_>,
+    ) -> Result<Option<Result<(), ActionDeferralReason>>, WriteFailed> {
         let name = self.desired.identity.member_name(ordinal);
         // Check the pod first. The API server charges an eviction to the budget before it checks preconditions, and
         // refunds a failed one only after two minutes.
         let uid = Some(seen.uid.to_owned());
         if !self.is_object_unchanged::<Pod>(&name, uid, Some(seen.version)).await {
-            return Ok(Some(Err(DeferReason::Stale("the pod"))));
+            return Ok(Some(Err(ActionDeferralReason::Stale("the pod"))));
         }
         let eviction = json!({
             "apiVersion": "policy/v1",
@@ -99,8 +102,8 @@ impl Executor<'_> {
         match answer {
             Ok(_) => Ok(Some(Ok(()))),
             Err(kube::Error::Api(status)) => match status.code {
-                429 => Ok(Some(Err(DeferReason::BudgetSpent(status.message.clone())))),
-                404 | 409 => Ok(Some(Err(DeferReason::Stale("the pod")))),
+                429 => Ok(Some(Err(ActionDeferralReason::BudgetSpent(status.message.clone())))),
+                404 | 409 => Ok(Some(Err(ActionDeferralReason::Stale("the pod")))),
                 403 => Ok(None),
                 500 if status.message.contains(MULTIPLE_PDBS_MESSAGE) => Ok(None),
                 _ => Err(new_write_error("evict", "Pod", name, kube::Error::Api(status))),
@@ -112,21 +115,21 @@ impl Executor<'_> {
     pub(super) async fn update_image(
         &self,
         ordinal: u32,
-        seen: ObservedVersion<'_>,
+        seen: ObservedUidAndResourceVersion<'_>,
         image: &str,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         let name = self.desired.identity.member_name(ordinal);
-        let change = pod::image_patch(seen.uid, seen.version, image);
+        let change = pod::patch_to_change_etcd_image(seen.uid, seen.version, image);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
     pub(super) async fn trigger_kubelet_pod_sync(
         &self,
         ordinal: u32,
-        seen: ObservedVersion<'_>,
-    ) -> StepResult {
+        seen: ObservedUidAndResourceVersion<'_>,
+    ) -> ExecutionStepResult {
         let name = self.desired.identity.member_name(ordinal);
-        let change = pod::trigger_kubelet_sync_patch(seen.uid, seen.version);
+        let change = pod::patch_to_trigger_kubelet_sync(seen.uid, seen.version);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
@@ -139,12 +142,12 @@ impl Executor<'_> {
     ) -> Result<(), WriteFailed> {
         let round = now.as_second() - now.as_second().rem_euclid(STATEFUL_SET_RESYNC_SECS);
         let time = Timestamp::from_second(round).unwrap_or(now).to_string();
-        let recorded = set.annotations().get(stateful_set::POD_MISSING_ANNOTATION);
+        let recorded = set.annotations().get(stateful_set::POD_MISSING_AT_ANNOTATION);
         if recorded == Some(&time) || !self.is_spec_current().await? {
             return Ok(());
         }
         let (name, change) =
-            (set.name_any(), stateful_set::trigger_stateful_set_sync_patch(set, &time));
+            (set.name_any(), stateful_set::patch_to_trigger_stateful_set_sync(set, &time));
         let asked = self.strategic_patch::<StatefulSet>(name, change, "the StatefulSet");
         // A conflict is harmless: any other change also triggers the controller.
         asked.await.map(drop)

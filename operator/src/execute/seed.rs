@@ -8,13 +8,13 @@ use serde_json::json;
 use super::{Executor, WriteFailed, new_write_error, write::delete_with_grace_period};
 use crate::{
     observe::Observed,
-    plan::{SeedPodDeletionMode, SeedStep},
+    plan::{EmptyClusterBootstrapStep, SeedPodDeletionMode},
     resources::{
         FIELD_MANAGER,
-        pod::trigger_kubelet_sync_patch,
+        pod::patch_to_trigger_kubelet_sync,
         seed_pod::{
-            INITIAL_SPEC_ANNOTATION, InitialCluster, initial_size_limit_patch, seed_pod,
-            seed_pod_name, size_and_template_hash,
+            InitialCluster, SPEC_AT_PVC_CREATION_ANNOTATION, cluster_size_with_template_hash,
+            patch_to_limit_initial_size, render_seed_pod, seed_pod_name,
         },
         stateful_set::claim_with_owner_reference,
     },
@@ -25,16 +25,18 @@ use crate::{
 const SEED_POD_GRACE_PERIOD_SECS: u32 = 1;
 
 impl Executor<'_> {
-    pub(crate) async fn execute_seed_step(
+    pub(crate) async fn execute_seed_pod_step(
         &self,
-        step: &SeedStep,
+        step: &EmptyClusterBootstrapStep,
         observed: &Observed,
     ) -> Result<(), WriteFailed> {
         match step {
-            SeedStep::Create { cluster, ordinals } => {
+            EmptyClusterBootstrapStep::Create { cluster, ordinals } => {
                 // A stale cache may show a cluster as new that already serves, so the API server confirms that it has
                 // no ID.
-                if self.is_spec_current().await? && self.is_restore_state_current(observed).await? {
+                if self.is_spec_current().await?
+                    && self.is_observed_restore_state_current(observed).await?
+                {
                     // In order of their ordinals, so that the scheduler places them as it would place the members.
                     for ordinal in ordinals {
                         self.create_seed_pvc_or_pod(cluster, *ordinal, observed).await?;
@@ -42,25 +44,29 @@ impl Executor<'_> {
                 }
                 Ok(())
             }
-            SeedStep::Resync { ordinal } => {
+            EmptyClusterBootstrapStep::Resync { ordinal } => {
                 let Some(seed) = observed.seeds.get(ordinal) else { return Ok(()) };
                 let name = seed_pod_name(&self.desired.identity, *ordinal);
-                let change = trigger_kubelet_sync_patch(&seed.pod.uid, &seed.pod.revision);
+                let change = patch_to_trigger_kubelet_sync(&seed.pod.uid, &seed.pod.revision);
                 self.strategic_patch::<Pod>(name, change, "the seed pod").await.map(drop)
             }
-            SeedStep::Limit { members } => {
+            EmptyClusterBootstrapStep::Limit { members } => {
                 let Some(claim) = observed.claims.get(&0) else { return Ok(()) };
-                let change =
-                    initial_size_limit_patch(self.desired, &claim.uid, &claim.revision, *members);
-                self.patch_claim(0, change).await.map(drop)
+                let change = patch_to_limit_initial_size(
+                    self.desired,
+                    &claim.uid,
+                    &claim.revision,
+                    *members,
+                );
+                self.patch_member_pvc(0, change).await.map(drop)
             }
-            SeedStep::Delete { pods, how } => {
+            EmptyClusterBootstrapStep::Delete { pods, how } => {
                 let deletions =
                     pods.iter().map(|(ordinal, uid)| self.delete_seed_pod(*ordinal, uid, *how));
                 try_join_all(deletions).await.map(drop)
             }
             // The status update records the cluster ID, so there is nothing to do here.
-            SeedStep::Record { .. } => Ok(()),
+            EmptyClusterBootstrapStep::Record { .. } => Ok(()),
         }
     }
 
@@ -77,14 +83,14 @@ impl Executor<'_> {
             None => {
                 let mut claim =
                     claim_with_owner_reference(desired, name.clone(), &desired.storage_size);
-                claim["metadata"]["annotations"][INITIAL_SPEC_ANNOTATION] =
-                    json!(size_and_template_hash(desired));
-                self.create_object::<PersistentVolumeClaim>(name, claim).await.map(drop)
+                claim["metadata"]["annotations"][SPEC_AT_PVC_CREATION_ANNOTATION] =
+                    json!(cluster_size_with_template_hash(desired));
+                self.create_object_if_missing::<PersistentVolumeClaim>(name, claim).await.map(drop)
             }
             Some(claim) => {
-                let pod = seed_pod(desired, cluster, ordinal, &claim.uid);
+                let pod = render_seed_pod(desired, cluster, ordinal, &claim.uid);
                 let name = seed_pod_name(&desired.identity, ordinal);
-                self.create_object::<Pod>(name, pod).await.map(drop)
+                self.create_object_if_missing::<Pod>(name, pod).await.map(drop)
             }
         }
     }
@@ -107,7 +113,7 @@ impl Executor<'_> {
         if self.memory.is_already_applied(self.cluster, &object, &request, None) {
             return Ok(());
         }
-        self.memory.record_applied(self.cluster, object, &request, None);
+        self.memory.record_applied_object(self.cluster, object, &request, None);
         let grace =
             if mode == SeedPodDeletionMode::Forced { 0 } else { SEED_POD_GRACE_PERIOD_SECS };
         let mut done =

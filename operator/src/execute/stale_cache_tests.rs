@@ -7,12 +7,12 @@ use kube::{Client, client::Body, runtime::reflector};
 use serde_json::json;
 use tokio::{sync::OnceCell, time::Instant};
 
-use super::{DeferReason, Executor};
+use super::{ActionDeferralReason, Executor};
 use crate::{
     api::EtcdCluster,
     backend::{Backend, SystemClock, TcpDial},
     etcd::Member,
-    k8s::lease_guard::LeaseGuard,
+    k8s::lease_guard::LeaderLeaseGuard,
     memory::ReconcileMemory,
     observe::{ClaimView, ConnectionPool, Membership, Observed},
     plan::Precondition,
@@ -21,7 +21,7 @@ use crate::{
 
 /// Runs the scale-down check for removing member 1 from a two-member cluster. The PVC of member `deleted` is
 /// terminating in the API server, but the cache still shows it as intact.
-async fn may_scale_down(deleted: u32) -> Result<(), DeferReason> {
+async fn may_scale_down(deleted: u32) -> Result<(), ActionDeferralReason> {
     let object = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {"size": 1},
         "metadata": {"name": "demo", "namespace": "n", "uid": "5f3e1c00-1111"},
@@ -60,7 +60,7 @@ async fn may_scale_down(deleted: u32) -> Result<(), DeferReason> {
         cluster: &cluster,
         desired: &desired,
         latest: &OnceCell::new(),
-        lease: &LeaseGuard::disabled(),
+        lease: &LeaderLeaseGuard::disabled(),
         operator_namespace: None,
         agent_image: None,
         agent_pull_policy: None,
@@ -74,6 +74,6 @@ async fn may_scale_down(deleted: u32) -> Result<(), DeferReason> {
 
 #[tokio::test]
 async fn no_member_is_removed_while_the_pvc_of_a_remaining_one_is_terminating() {
-    assert!(matches!(may_scale_down(0).await, Err(DeferReason::Stale(_))));
+    assert!(matches!(may_scale_down(0).await, Err(ActionDeferralReason::Stale(_))));
     assert!(may_scale_down(1).await.is_ok());
 }

@@ -13,18 +13,29 @@ use kube::{
 };
 use serde_json::Value;
 
-use super::{DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, new_write_error};
+use super::{
+    ActionDeferralReason, ExecutionStepResult, Executor, ObservedUidAndResourceVersion,
+    WriteFailed, new_write_error,
+};
 use crate::resources::{FIELD_MANAGER, stateful_set};
 
 impl Executor<'_> {
     /// Patches a member's PVC. `change` must contain the observed UID and `resourceVersion`.
-    pub(super) async fn patch_claim(&self, ordinal: u32, change: Value) -> StepResult {
+    pub(super) async fn patch_member_pvc(
+        &self,
+        ordinal: u32,
+        change: Value,
+    ) -> ExecutionStepResult {
         let name = self.desired.identity.pvc_name(ordinal);
         self.strategic_patch::<PersistentVolumeClaim>(name, change, "the PVC").await
     }
 
     /// Deletes a member's PVC. Kubernetes keeps it until the last pod that uses it is gone.
-    pub(super) async fn delete_claim(&self, ordinal: u32, seen: ObservedVersion<'_>) -> StepResult {
+    pub(super) async fn delete_member_pvc(
+        &self,
+        ordinal: u32,
+        seen: ObservedUidAndResourceVersion<'_>,
+    ) -> ExecutionStepResult {
         let name = self.desired.identity.pvc_name(ordinal);
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the PVC").await
     }
@@ -33,7 +44,10 @@ impl Executor<'_> {
     ///
     /// First checks with a dry run that Kubernetes would accept the new StatefulSet. A ResourceQuota error does not
     /// count, because deleting the old StatefulSet frees quota.
-    pub(super) async fn orphan_stateful_set(&self, seen: ObservedVersion<'_>) -> StepResult {
+    pub(super) async fn delete_stateful_set_keeping_pods(
+        &self,
+        seen: ObservedUidAndResourceVersion<'_>,
+    ) -> ExecutionStepResult {
         let (desired, name) = (self.desired, self.desired.identity.name.clone());
         let next = stateful_set::stateful_set(desired, desired.size, &desired.storage_size);
         match self.dry_run_create::<StatefulSet>(&next).await {
@@ -56,12 +70,12 @@ impl Executor<'_> {
     pub(super) async fn retain_volume(
         &self,
         ordinal: u32,
-        seen: ObservedVersion<'_>,
+        seen: ObservedUidAndResourceVersion<'_>,
         volume: &str,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         let params = PatchParams::apply(FIELD_MANAGER);
         let volumes: Api<PersistentVolume> = Api::all(self.backend.kube.clone());
-        let retained = Patch::Merge(stateful_set::retain_reclaim_policy_patch());
+        let retained = Patch::Merge(stateful_set::patch_to_retain_volume());
         let how = match volumes.patch(volume, &params, &retained).await {
             Ok(_) => stateful_set::RETAIN_PV_ANNOTATION_VALUE,
             Err(kube::Error::Api(status)) if [403, 404].contains(&status.code) => {
@@ -72,8 +86,8 @@ impl Executor<'_> {
                 return Err(new_write_error("patch", "PersistentVolume", name, source));
             }
         };
-        let change = stateful_set::mark_data_retained_patch(seen.uid, seen.version, how);
-        self.patch_claim(ordinal, change).await
+        let change = stateful_set::patch_to_mark_data_retained(seen.uid, seen.version, how);
+        self.patch_member_pvc(ordinal, change).await
     }
 
     /// Requests a volume expansion. If the StorageClass forbids it, reports the rejection without failing the
@@ -81,16 +95,16 @@ impl Executor<'_> {
     pub(super) async fn expand_volume(
         &self,
         ordinal: u32,
-        seen: ObservedVersion<'_>,
+        seen: ObservedUidAndResourceVersion<'_>,
         size: &str,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         let size = Quantity(size.to_owned());
-        let change = stateful_set::resize_claim_patch(seen.uid, seen.version, &size);
-        match self.patch_claim(ordinal, change).await {
+        let change = stateful_set::patch_to_resize_pvc(seen.uid, seen.version, &size);
+        match self.patch_member_pvc(ordinal, change).await {
             Err(WriteFailed { source: kube::Error::Api(status), .. })
                 if [403, 422].contains(&status.code) =>
             {
-                Ok(Err(DeferReason::VolumeNotGrown(status.message.clone())))
+                Ok(Err(ActionDeferralReason::VolumeNotGrown(status.message.clone())))
             }
             done => done,
         }

@@ -11,17 +11,17 @@ use kube::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{DeferReason, Executor, StepResult, WriteFailed, new_write_error};
+use super::{ActionDeferralReason, ExecutionStepResult, Executor, WriteFailed, new_write_error};
 use crate::{k8s::object::NamespacedResource, resources::FIELD_MANAGER};
 
 /// The UID and `resourceVersion` of an observed object, used as write preconditions.
 #[derive(Clone, Copy)]
-pub(super) struct ObservedVersion<'a> {
+pub(super) struct ObservedUidAndResourceVersion<'a> {
     pub(super) uid: &'a str,
     pub(super) version: &'a str,
 }
 
-impl<'a> ObservedVersion<'a> {
+impl<'a> ObservedUidAndResourceVersion<'a> {
     pub(super) fn new(uid: &'a str, version: Option<&'a String>) -> Self {
         let version = version.map(String::as_str).unwrap_or_default();
         Self { uid, version }
@@ -93,29 +93,35 @@ impl Executor<'_> {
     pub(super) async fn delete_if_unchanged<K: NamespacedResource>(
         &self,
         name: String,
-        seen: ObservedVersion<'_>,
+        seen: ObservedUidAndResourceVersion<'_>,
         description: &'static str,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         self.delete_with_params::<K>(name, seen, DeleteParams::default(), description).await
     }
 
     pub(super) async fn delete_with_params<K: NamespacedResource>(
         &self,
         name: String,
-        seen: ObservedVersion<'_>,
+        seen: ObservedUidAndResourceVersion<'_>,
         params: DeleteParams,
         description: &'static str,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         if self.is_cached_object_stale::<K>(&name, seen.version) {
-            return Ok(Err(DeferReason::Stale(description)));
+            return Ok(Err(ActionDeferralReason::Stale(description)));
         }
         let (uid, resource_version) = (Some(seen.uid.to_owned()), Some(seen.version.to_owned()));
         let preconditions = Some(Preconditions { uid, resource_version });
         let params = DeleteParams { preconditions, ..params };
         let deleted = self.namespaced_api::<K>().delete(&name, &params).await;
         let deleted = deleted.map(|_| None::<K>);
-        self.write_response_to_step_result("delete", name, seen.version, deleted, description)
-            .map(|it| it.map(drop))
+        self.interpret_conditional_write_response(
+            "delete",
+            name,
+            seen.version,
+            deleted,
+            description,
+        )
+        .map(|it| it.map(drop))
     }
 
     /// Sends a strategic merge patch. `change` must contain the observed UID and `resourceVersion` as preconditions.
@@ -124,7 +130,7 @@ impl Executor<'_> {
         name: String,
         change: Value,
         description: &'static str,
-    ) -> StepResult {
+    ) -> ExecutionStepResult {
         // A strategic merge patch can change one container without replacing the others.
         Ok(self
             .patch_if_unchanged::<K>(name, Patch::Strategic, change, description)
@@ -141,14 +147,20 @@ impl Executor<'_> {
         patch_type: fn(Value) -> Patch<Value>,
         change: Value,
         description: &'static str,
-    ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
+    ) -> Result<Result<Option<K>, ActionDeferralReason>, WriteFailed> {
         let seen = change["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
         if self.is_cached_object_stale::<K>(&name, &seen) {
-            return Ok(Err(DeferReason::Stale(description)));
+            return Ok(Err(ActionDeferralReason::Stale(description)));
         }
         let params = PatchParams::apply(FIELD_MANAGER);
         let patched = self.namespaced_api::<K>().patch(&name, &params, &patch_type(change)).await;
-        self.write_response_to_step_result("patch", name, &seen, patched.map(Some), description)
+        self.interpret_conditional_write_response(
+            "patch",
+            name,
+            &seen,
+            patched.map(Some),
+            description,
+        )
     }
 
     /// Turns the API server's response to a conditional write into a step result. A 404 or 409 defers the step.
@@ -156,14 +168,14 @@ impl Executor<'_> {
     /// If the object is no longer at `version`, remembers that this `resourceVersion` is outdated. That keeps the
     /// operator from repeating the write while the cache still shows the old version.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
-    fn write_response_to_step_result<K: NamespacedResource>(
+    fn interpret_conditional_write_response<K: NamespacedResource>(
         &self,
         verb: &'static str,
         name: String,
         version: &str,
         response: kube::Result<Option<K>>,
         description: &'static str,
-    ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
+    ) -> Result<Result<Option<K>, ActionDeferralReason>, WriteFailed> {
         let has_moved = response.as_ref().is_err_and(|error| has_status_code(error, &[404, 409]));
         let is_same = |it: &K| it.resource_version().as_deref() == Some(version);
         let is_unchanged = matches!(&response, Ok(Some(it)) if is_same(it));
@@ -172,7 +184,7 @@ impl Executor<'_> {
             self.memory.record_stale_resource_version(self.cluster, object, version);
         }
         match response {
-            Err(_) if has_moved => Ok(Err(DeferReason::Stale(description))),
+            Err(_) if has_moved => Ok(Err(ActionDeferralReason::Stale(description))),
             Err(source) => Err(new_write_error(verb, &K::kind(&()), name, source)),
             Ok(object) => Ok(Ok(object)),
         }

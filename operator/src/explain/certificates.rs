@@ -35,7 +35,7 @@ pub(super) fn member_tls_summary(observed: &Observed, ordinal: u32) -> Option<Tl
 }
 
 /// Performs a new TLS handshake with each member and adds the presented certificate to `explanation`.
-pub(super) async fn add_server_certificates(
+pub(super) async fn add_server_certificates_to_explanation(
     explanation: &mut Explanation,
     backend: &Backend,
     client: &TlsClient,
@@ -45,7 +45,7 @@ pub(super) async fn add_server_certificates(
     let pods = observed.pods.iter();
     let serving = pods.filter(|(_, pod)| pod.tls.is_some() && pod.ip.is_some());
     let presented = join_all(serving.map(async |(ordinal, pod)| {
-        let client = client.clone_for_new_server();
+        let client = client.clone_without_presented_certificate();
         let address = pod.ip.as_deref().unwrap_or_default();
         let dialled = backend.etcd.dial_tls(address, CLIENT_PORT, &client);
         // Connection errors are ignored: the member's status line already reports them.

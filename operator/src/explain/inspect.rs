@@ -14,24 +14,24 @@ use kube::{
     },
 };
 
-use super::{ExplainFailed, Explanation, certificates::add_server_certificates};
+use super::{ExplainFailed, Explanation, certificates::add_server_certificates_to_explanation};
 use crate::{
     api::{EtcdBackup, EtcdCluster, EtcdUser, TenantPolicy},
     backend::{Backend, BoxFuture},
     controller::{
-        MANAGED_BY_SELECTOR, ReconcileFailed, detect_member_config_change, load_desired_state,
-        read_current_certificates,
+        MANAGED_BY_SELECTOR, ReconcileFailed, corrected_member_config_if_changed,
+        load_desired_state, read_current_certificates,
     },
     k8s::{
         indexed_store::IndexedStore, lookup::find_by_name, object::NamespacedResource,
-        spec_filter::with_spec_filter,
+        spec_filter::with_oversized_spec_filter,
     },
     observe::{
         ClusterIndexes, CompressedObject, ConnectionPool, CorruptionVerdict, KubernetesObserver,
-        LatestBackupTracker, ObjectCaches, ObjectCompressor, Observed, cluster_of_backup_pod,
+        LatestBackupTracker, ObjectCaches, ObjectCompressor, Observed, cluster_name_of_backup_pod,
         detect_other_operator, observe_members_and_authorize_join,
     },
-    plan::{LEARNER_TIMEOUT, plan},
+    plan::{LEARNER_NO_PROGRESS_TIMEOUT, plan},
     resources::backup::agent_pod::BACKUP_LABEL,
     tls::Certificates,
     validate::{CurrentMemberConfig, Desired, LastValidSpec, cluster_identity, resolve_valid_spec},
@@ -44,12 +44,12 @@ pub async fn explain(
     namespace: &str,
     name: &str,
 ) -> Result<Explanation, ExplainFailed> {
-    explain_boxed(backend, domain, namespace, name).await
+    observe_and_explain_boxed(backend, domain, namespace, name).await
 }
 
 /// Boxes the future of [`explain`], so that its code is compiled once here and not in each calling crate.
 #[inline(never)]
-fn explain_boxed<'a>(
+fn observe_and_explain_boxed<'a>(
     backend: &'a Backend,
     domain: &'a str,
     namespace: &'a str,
@@ -64,7 +64,7 @@ async fn observe_and_explain(
     namespace: &str,
     name: &str,
 ) -> Result<Explanation, ExplainFailed> {
-    let backend = &Backend { kube: with_spec_filter(&backend.kube), ..backend.clone() };
+    let backend = &Backend { kube: with_oversized_spec_filter(&backend.kube), ..backend.clone() };
     let clusters: Api<EtcdCluster> = Api::namespaced(backend.kube.clone(), namespace);
     let cluster = find_by_name(&clusters, name).await;
     let cluster = cluster.map_err(wrap_read_error(format!("EtcdCluster {namespace}/{name}")))?;
@@ -72,7 +72,7 @@ async fn observe_and_explain(
         namespace: namespace.to_owned(),
         name: name.to_owned(),
     })?;
-    let stores = load_stores(&backend.kube, namespace).await?;
+    let stores = load_object_caches(&backend.kube, namespace).await?;
     let set = stores.stateful_set(name, namespace);
     if let Some(other) = detect_other_operator(&cluster, set.as_deref(), &stores.claims) {
         return Err(ExplainFailed::OtherOperator(other.describe(namespace, name)));
@@ -87,16 +87,23 @@ async fn observe_and_explain(
     let clusters = store_from_objects(drill);
     let observer = ClusterObserver { backend, stores, clusters, valid, certificates };
     let setup = CurrentMemberConfig::from_status(&observer.valid.cluster, domain);
-    let (mut desired, mut observed) = observer.observe_with_member_config(&setup).await?;
+    let (mut desired, mut observed) = observer.observe_assuming_member_config(&setup).await?;
     if let Some(setup) =
-        detect_member_config_change(&setup, &desired, &observed, backend.clock.now())
+        corrected_member_config_if_changed(&setup, &desired, &observed, backend.clock.now())
     {
-        (desired, observed) = observer.observe_with_member_config(&setup).await?;
+        (desired, observed) = observer.observe_assuming_member_config(&setup).await?;
     }
     let plan = plan(&desired, &observed, backend.clock.now());
     let mut explanation = Explanation::from_plan(&desired, &observed, &plan);
     if let Some(client) = observer.certificates.as_ref().and_then(|it| it.client.as_ref()) {
-        add_server_certificates(&mut explanation, backend, client, &desired, &observed).await;
+        add_server_certificates_to_explanation(
+            &mut explanation,
+            backend,
+            client,
+            &desired,
+            &observed,
+        )
+        .await;
     }
     Ok(explanation)
 }
@@ -111,7 +118,7 @@ struct ClusterObserver<'a> {
 
 impl ClusterObserver<'_> {
     /// Returns the desired and observed state, assuming that the members are configured as in `setup`.
-    async fn observe_with_member_config(
+    async fn observe_assuming_member_config(
         &self,
         setup: &CurrentMemberConfig,
     ) -> Result<(Desired, Observed), ExplainFailed> {
@@ -134,7 +141,7 @@ impl ClusterObserver<'_> {
             desired: &desired,
             // Assumed, because only the running operator knows its image.
             has_image: true,
-            learner_timeout: LEARNER_TIMEOUT,
+            learner_timeout: LEARNER_NO_PROGRESS_TIMEOUT,
             is_ours: &|_| false,
         };
         if !desired.deleting {
@@ -171,7 +178,10 @@ impl From<ReconcileFailed> for ExplainFailed {
     }
 }
 
-async fn load_stores(client: &Client, namespace: &str) -> Result<ObjectCaches, ExplainFailed> {
+async fn load_object_caches(
+    client: &Client,
+    namespace: &str,
+) -> Result<ObjectCaches, ExplainFailed> {
     Ok(ObjectCaches {
         pods: list_objects_into_store(client, namespace).await?,
         claims: list_objects_into_store(client, namespace).await?,
@@ -205,7 +215,7 @@ async fn load_backups(client: &Client, namespace: &str) -> LatestBackupTracker {
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let pods = pods.list(&ListParams::default().labels(BACKUP_LABEL)).await;
     let pods = store_from_objects(pods.map_or_else(|_| Vec::new(), |list| list.items));
-    latest.set_pod_cache(IndexedStore::from_current_objects(&pods, cluster_of_backup_pod));
+    latest.set_pod_cache(IndexedStore::from_current_objects(&pods, cluster_name_of_backup_pod));
     latest
 }
 

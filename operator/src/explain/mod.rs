@@ -16,8 +16,8 @@ use crate::{
     controller::ReconcileFailed,
     etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberStatusResponse},
     observe::{Membership, Observed},
-    plan::{Plan, QuorumGate, quorum_size},
-    resources::stateful_set::RENDERING_VERSION,
+    plan::{Plan, QuorumSafetyChecker, quorum_size},
+    resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION,
     validate::{Desired, InvalidSpec},
 };
 
@@ -120,7 +120,7 @@ impl Explanation {
     pub fn from_plan(desired: &Desired, observed: &Observed, plan: &Plan) -> Self {
         let identity = &desired.identity;
         let gate = observed.membership.members().map(|members| {
-            let gate = QuorumGate::new(observed, members);
+            let gate = QuorumSafetyChecker::new(observed, members);
             let voters = gate.voter_count();
             QuorumSummary { voters, healthy: gate.healthy_count(), quorum: quorum_size(voters) }
         });
@@ -163,7 +163,7 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
     ordinals.extend(observed.pods.keys().chain(observed.claims.keys()));
     ordinals.sort_unstable();
     ordinals.dedup();
-    let gate = QuorumGate::new(observed, list);
+    let gate = QuorumSafetyChecker::new(observed, list);
     let external = list.iter().filter(|it| identity.ordinal_of_member(&it.peer_urls).is_none());
     let external =
         external.map(|member| summarize_external_member(desired, observed, &gate, member));
@@ -194,16 +194,16 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
 fn summarize_external_member(
     desired: &Desired,
     observed: &Observed,
-    quorum_gate: &QuorumGate,
+    quorum_gate: &QuorumSafetyChecker,
     member: &Member,
 ) -> MemberSummary {
     MemberSummary {
         name: desired.identity.external_member_name(member.id, &member.name),
         id: Some(format!("{:x}", member.id)),
         role: if member.learner { "learner" } else { "voter" },
-        says: match observed.report_by_id(member.id) {
+        says: match observed.status_response_by_member_id(member.id) {
             Some(report) => describe_status_response(report),
-            None => format!("unknown: {}", observed.external_unresponsive_reason(member)),
+            None => format!("unknown: {}", observed.why_external_member_is_unresponsive(member)),
         },
         has_query_failed: None,
         healthy: (!member.learner).then(|| quorum_gate.is_healthy(member.id)),
@@ -272,7 +272,7 @@ fn next_steps_and_wait_reason(
     let next = next_steps(desired, observed, plan);
     // The controller does not plan for a new cluster until its certificates exist.
     let is_new = observed.status.cluster_id.is_none() && !desired.deleting;
-    if is_new && lacks_certificates(desired) && !next.is_empty() {
+    if is_new && is_tls_enabled_without_certificates(desired) && !next.is_empty() {
         let message = "the cluster cannot be created until it has certificates".to_owned();
         return (Vec::new(), Some(WaitReason { reason: "CertificateAwaited", message }));
     }
@@ -286,7 +286,7 @@ fn next_steps_and_wait_reason(
     (next, waiting)
 }
 
-fn lacks_certificates(desired: &Desired) -> bool {
+fn is_tls_enabled_without_certificates(desired: &Desired) -> bool {
     desired.tls.is_some() && desired.accepted.is_none()
 }
 
@@ -352,7 +352,8 @@ fn describe_skipped_checks(
     observed: &Observed,
 ) -> impl Iterator<Item = &'static str> {
     let is_outdated = observed.pods.values().any(|pod| {
-        pod.rendering < RENDERING_VERSION && pod.template.as_ref() != Some(&desired.template_hash)
+        pod.rendering < POD_TEMPLATE_RENDERER_VERSION
+            && pod.template.as_ref() != Some(&desired.template_hash)
     });
     let is_one_corrupt = observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm);
     let notes = [
@@ -368,7 +369,7 @@ fn describe_skipped_checks(
              for its turn",
         ),
         (
-            lacks_certificates(desired),
+            is_tls_enabled_without_certificates(desired),
             "if the cluster's certificates are not issued soon, see the EtcdCluster's status \
              conditions for the cause",
         ),

@@ -28,7 +28,7 @@ struct RequestSemaphores {
 }
 
 impl RequestSemaphores {
-    fn namespace_semaphore(&self, uri: &Uri) -> Option<Arc<Semaphore>> {
+    fn semaphore_for_namespace(&self, uri: &Uri) -> Option<Arc<Semaphore>> {
         let namespace = uri.path().split('/').skip_while(|it| *it != "namespaces").nth(1)?;
         let mut known = self.by_namespace.lock().unwrap_or_else(PoisonError::into_inner);
         known.retain(|_, permits| Arc::strong_count(permits) > 1);
@@ -82,7 +82,7 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let waits = !is_watch(request.uri()) && !is_lease_request(request.uri());
         let permits = waits.then(|| Arc::clone(&self.permits));
-        let share = permits.as_ref().and_then(|it| it.namespace_semaphore(request.uri()));
+        let share = permits.as_ref().and_then(|it| it.semaphore_for_namespace(request.uri()));
         // The request is not sent until its future is polled.
         let response = self.service.call(request);
         let limited = async move {

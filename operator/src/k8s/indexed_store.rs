@@ -13,16 +13,16 @@ use kube::runtime::{
 };
 
 /// Maps `(namespace, group)` to object names. The caller defines the groups, for example one per cluster.
-type NameIndex = BTreeMap<(String, String), BTreeSet<Box<str>>>;
+type ObjectNamesByGroup = BTreeMap<(String, String), BTreeSet<Box<str>>>;
 
 pub(crate) struct IndexedStore<K: Lookup<DynamicType = ()> + Clone + 'static> {
     pub(crate) store: Store<K>,
-    index: Arc<Mutex<NameIndex>>,
+    index: Arc<Mutex<ObjectNamesByGroup>>,
     group_of: fn(&K) -> String,
 }
 
 /// Updates an [`IndexedStore`] from watch events.
-pub(crate) struct IndexedWriter<K: Lookup<DynamicType = ()> + Clone + 'static> {
+pub(crate) struct IndexedStoreWriter<K: Lookup<DynamicType = ()> + Clone + 'static> {
     writer: Writer<K>,
     reader: IndexedStore<K>,
 }
@@ -34,10 +34,12 @@ impl<K: Lookup<DynamicType = ()> + Clone> Clone for IndexedStore<K> {
 }
 
 impl<K: Lookup<DynamicType = ()> + Clone> IndexedStore<K> {
-    pub(crate) fn with_writer(group_of: fn(&K) -> String) -> (Self, IndexedWriter<K>) {
+    pub(crate) fn new_store_and_writer(
+        group_of: fn(&K) -> String,
+    ) -> (Self, IndexedStoreWriter<K>) {
         let (store, writer) = reflector::store();
         let reader = Self { store, index: Arc::default(), group_of };
-        (reader.clone(), IndexedWriter { writer, reader })
+        (reader.clone(), IndexedStoreWriter { writer, reader })
     }
 
     /// Indexes the objects that are in `store` now. The index does not follow later changes.
@@ -48,7 +50,7 @@ impl<K: Lookup<DynamicType = ()> + Clone> IndexedStore<K> {
     }
 
     /// Returns the objects of `group` in `namespace`, sorted by name.
-    pub(crate) fn objects_in_group(&self, namespace: &str, group: &str) -> Vec<Arc<K>> {
+    pub(crate) fn objects_by_index_key(&self, namespace: &str, group: &str) -> Vec<Arc<K>> {
         let index = self.lock();
         let names = index.get(&(namespace.to_owned(), group.to_owned())).into_iter().flatten();
         names.filter_map(|name| self.store.get(&ObjectRef::new(name).within(namespace))).collect()
@@ -77,12 +79,12 @@ impl<K: Lookup<DynamicType = ()> + Clone> IndexedStore<K> {
         self.store.state().iter().for_each(|object| self.insert(object));
     }
 
-    fn lock(&self) -> MutexGuard<'_, NameIndex> {
+    fn lock(&self) -> MutexGuard<'_, ObjectNamesByGroup> {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<K: Lookup<DynamicType = ()> + Clone> IndexedWriter<K> {
+impl<K: Lookup<DynamicType = ()> + Clone> IndexedStoreWriter<K> {
     /// Applies `event`. Returns the previous version of an object that was modified or deleted.
     pub(crate) fn apply(&mut self, event: &Event<K>) -> Option<Arc<K>> {
         let previous = match event {
@@ -118,9 +120,9 @@ mod tests {
     #[test]
     fn the_index_follows_moves_deletions_and_relists() {
         let (store, mut writer) =
-            IndexedStore::with_writer(|it: &ConfigMap| it.labels()["group"].clone());
+            IndexedStore::new_store_and_writer(|it: &ConfigMap| it.labels()["group"].clone());
         let names = |group| -> Vec<String> {
-            store.objects_in_group("n", group).iter().map(|it| it.name_any()).collect()
+            store.objects_by_index_key("n", group).iter().map(|it| it.name_any()).collect()
         };
         for (namespace, name) in [("n", "b"), ("n", "a"), ("other", "c")] {
             writer.apply(&Event::Apply(object(namespace, name, "one")));

@@ -9,14 +9,14 @@ use tokio::{sync::watch, time::Instant};
 
 /// Checks whether this operator still holds the leader election Lease.
 #[derive(Clone)]
-pub(crate) struct LeaseGuard(Option<watch::Receiver<Instant>>);
+pub(crate) struct LeaderLeaseGuard(Option<watch::Receiver<Instant>>);
 
 /// The Lease has expired, so another operator may already be the leader.
 #[derive(Debug, thiserror::Error)]
 #[error("the leader election lease has expired")]
 pub struct NotLeading;
 
-impl LeaseGuard {
+impl LeaderLeaseGuard {
     /// Returns a guard that always passes, for use when leader election is disabled.
     pub(crate) fn disabled() -> Self {
         Self(None)
@@ -67,7 +67,7 @@ mod tests {
             Ok::<_, Infallible>(Response::new(Body::from(object)))
         });
         let (until, end) = watch::channel(Instant::now() + Duration::from_secs(5));
-        let client = LeaseGuard::from_deadline(end).wrap_client(&Client::new(server, "n"));
+        let client = LeaderLeaseGuard::from_deadline(end).wrap_client(&Client::new(server, "n"));
         let objects: Api<ConfigMap> = Api::default_namespaced(client);
         let write = async || objects.create(&PostParams::default(), &ConfigMap::default()).await;
         write().await.expect("writes succeed while the lease is held");

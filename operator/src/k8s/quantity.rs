@@ -62,7 +62,7 @@ pub fn to_thousandths(quantity: &Quantity) -> Option<i128> {
 
 /// Normalizes common spellings such as `8 GiB` and `8gi` to Kubernetes' quantity syntax.
 #[must_use]
-pub fn normalize_spelling(text: &str) -> String {
+pub fn normalize_quantity_spelling(text: &str) -> String {
     let text: String = text.split_whitespace().collect();
     let short = text.strip_suffix(['B', 'b']).unwrap_or(&text);
     let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().find(|unit| {
@@ -81,7 +81,7 @@ pub fn normalize_spelling(text: &str) -> String {
 ///
 /// Kubernetes stores a size such as `1.2Gi` in thousandths, because it is not a whole number of bytes.
 #[must_use]
-pub fn round_up_to_units(quantity: Quantity) -> Quantity {
+pub fn round_up_to_whole_number(quantity: Quantity) -> Quantity {
     match to_thousandths(&quantity).filter(|_| quantity.0.ends_with('m')) {
         Some(amount) => Quantity(((amount + 999) / 1000).to_string()),
         None => quantity,
@@ -90,7 +90,7 @@ pub fn round_up_to_units(quantity: Quantity) -> Quantity {
 
 /// Parses a quantity into whole units, such as bytes, rounded down.
 #[must_use]
-pub fn to_whole_units(quantity: &Quantity) -> Option<i128> {
+pub fn parse_as_whole_units(quantity: &Quantity) -> Option<i128> {
     to_thousandths(quantity).map(|amount| amount / 1000)
 }
 
@@ -157,7 +157,7 @@ mod tests {
             ("8B", "8B"),
             ("much", "much"),
         ] {
-            assert_eq!(normalize_spelling(written), amount);
+            assert_eq!(normalize_quantity_spelling(written), amount);
         }
     }
 

@@ -23,7 +23,7 @@ pub const MAX_SPEC_DEPTH: usize = 64;
 
 /// The maximum total number of fields and array items in a spec, including nested ones. This limits memory use, because
 /// each takes up to 300 bytes once parsed.
-pub const MAX_SPEC_VALUES: usize = 5000;
+pub const MAX_SPEC_FIELDS_AND_ITEMS: usize = 5000;
 
 const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
 /// The only JSON key of the placeholder that replaces an oversized spec. Its value is an [`OversizedSpec`].
@@ -52,27 +52,31 @@ impl OversizedSpec {
             return format!("spec is nested {depth} levels deep: the maximum is {MAX_SPEC_DEPTH}");
         }
         if *bytes <= MAX_SPEC_BYTES {
-            return format!("spec has {values} JSON values: the maximum is {MAX_SPEC_VALUES}");
+            return format!(
+                "spec has {values} JSON values: the maximum is {MAX_SPEC_FIELDS_AND_ITEMS}"
+            );
         }
         let kib = MAX_SPEC_BYTES >> 10;
         format!("spec has {bytes} bytes as JSON: the maximum is {MAX_SPEC_BYTES} ({kib} KiB)")
     }
 
     fn is_over_limit(&self) -> bool {
-        self.bytes > MAX_SPEC_BYTES || self.depth > MAX_SPEC_DEPTH || self.values > MAX_SPEC_VALUES
+        self.bytes > MAX_SPEC_BYTES
+            || self.depth > MAX_SPEC_DEPTH
+            || self.values > MAX_SPEC_FIELDS_AND_ITEMS
     }
 }
 
 /// Wraps `client` so that oversized specs of the operator's custom resources are replaced with a placeholder before
 /// they are parsed. Also empties the `managedFields` of those resources.
 #[must_use]
-pub fn with_spec_filter(client: &Client) -> Client {
+pub fn with_oversized_spec_filter(client: &Client) -> Client {
     let inner = client.clone();
     let filtered = move |request: Request<Body>| {
         let inner = inner.clone();
         async move {
             let mut filter =
-                request.uri().path().starts_with(API_GROUP_PATH).then(SpecFilter::default);
+                request.uri().path().starts_with(API_GROUP_PATH).then(OversizedSpecFilter::default);
             let response = inner.send(request).await?;
             Ok::<_, kube::Error>(response.map(move |body| {
                 body.map_frame(move |frame| match &mut filter {
@@ -114,19 +118,19 @@ impl JsonKey {
 /// Scans JSON byte by byte. Tracks whether the current byte is inside a string, and keeps the first bytes of the latest
 /// string.
 #[derive(Default)]
-struct StringScanner {
+struct JsonStringScanner {
     is_open: bool,
     is_escaped: bool,
     start: Vec<u8>,
 }
 
-impl StringScanner {
+impl JsonStringScanner {
     /// How many bytes of each JSON string are kept. This is longer than any key that the filter looks for.
     const MAX_STRING_PREFIX_BYTES: usize = 16;
 
     /// Advances the scanner by one byte of JSON text. Returns whether that byte is part of a string literal, counting
     /// the literal's quotes.
-    fn scan(&mut self, byte: u8) -> bool {
+    fn scan_byte_and_check_in_string(&mut self, byte: u8) -> bool {
         if !self.is_open {
             self.is_open = byte == b'"';
             if self.is_open {
@@ -142,7 +146,7 @@ impl StringScanner {
         true
     }
 
-    fn last_string_indicates_encryption(&self) -> bool {
+    fn is_last_string_an_encryption_hint(&self) -> bool {
         let text = &self.start;
         !self.is_open && (text.starts_with(b"age1") || text.eq_ignore_ascii_case(b"encryption"))
     }
@@ -186,8 +190,8 @@ impl BufferedJsonValue {
 
 /// Removes oversized specs from one API response: an object, a list, or a stream of watch events.
 #[derive(Default)]
-struct SpecFilter {
-    strings: StringScanner,
+struct OversizedSpecFilter {
+    strings: JsonStringScanner,
     /// The JSON path from the root to the current position, with one key per enclosing object or array.
     path: Vec<JsonKey>,
     /// The key of the value that is being read.
@@ -195,11 +199,11 @@ struct SpecFilter {
     held: Option<BufferedJsonValue>,
 }
 
-impl SpecFilter {
+impl OversizedSpecFilter {
     fn filter_chunk(&mut self, chunk: &[u8]) -> Bytes {
         let mut output = Vec::with_capacity(chunk.len());
         for &byte in chunk {
-            let is_in_string = self.strings.scan(byte);
+            let is_in_string = self.strings.scan_byte_and_check_in_string(byte);
             let ends_value = !is_in_string && matches!(byte, b',' | b'}');
             if let Some(held) = self.held.take_if(|held| ends_value && held.depth == 0) {
                 output.extend(held.into_filtered_json());
@@ -207,7 +211,7 @@ impl SpecFilter {
             if let Some(held) = &mut self.held {
                 held.push(byte, is_in_string);
                 held.measured.mentions_encryption |=
-                    is_in_string && self.strings.last_string_indicates_encryption();
+                    is_in_string && self.strings.is_last_string_an_encryption_hint();
                 continue;
             }
             output.push(byte);
@@ -255,7 +259,7 @@ mod tests {
     use super::*;
 
     fn filter_in_chunks(text: &str, chunk_size: usize) -> String {
-        let mut filter = SpecFilter::default();
+        let mut filter = OversizedSpecFilter::default();
         let chunks = text.as_bytes().chunks(chunk_size);
         String::from_utf8(chunks.flat_map(|it| filter.filter_chunk(it)).collect()).unwrap()
     }
@@ -308,7 +312,8 @@ mod tests {
         assert!(!is_replaced(nested(MAX_SPEC_DEPTH)) && is_replaced(nested(MAX_SPEC_DEPTH + 1)));
         let of_values = |count: usize| json!({"a": vec![1; count - 1]}).to_string();
         assert!(
-            !is_replaced(of_values(MAX_SPEC_VALUES)) && is_replaced(of_values(MAX_SPEC_VALUES + 1))
+            !is_replaced(of_values(MAX_SPEC_FIELDS_AND_ITEMS))
+                && is_replaced(of_values(MAX_SPEC_FIELDS_AND_ITEMS + 1))
         );
     }
 

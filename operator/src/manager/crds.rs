@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 use crate::{
     api,
-    api::{EtcdCluster, crd_revision},
+    api::{EtcdCluster, crd_schema_revision},
     error::error_chain_to_string,
     metrics::{CrdProblem, Metrics},
     resources::FIELD_MANAGER,
@@ -102,7 +102,9 @@ impl CrdMonitor {
             let remaining = match found {
                 CrdState::Unknown => continue,
                 CrdState::Current => None,
-                CrdState::Missing | CrdState::Older => self.repair_crd(kube, name, found).await,
+                CrdState::Missing | CrdState::Older => {
+                    self.install_crd_or_return_problem(kube, name, found).await
+                }
             };
             metrics.set_crd_up_to_date(name, remaining.is_none());
             first_problem = first_problem.or(remaining);
@@ -117,7 +119,12 @@ impl CrdMonitor {
     }
 
     /// Tries to install a missing or outdated CRD. Returns the problem if the CRD is still missing or outdated.
-    async fn repair_crd(&self, kube: &Client, name: &str, found: CrdState) -> Option<CrdProblem> {
+    async fn install_crd_or_return_problem(
+        &self,
+        kube: &Client,
+        name: &str,
+        found: CrdState,
+    ) -> Option<CrdProblem> {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(
                 "the CustomResourceDefinition {name} was deleted while the operator was running. \
@@ -161,7 +168,7 @@ async fn read_crd_state(kube: &Client, name: &str) -> Result<CrdState, kube::Err
     let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
     match crds.get_metadata_opt(name).await {
         Ok(None) => Ok(CrdState::Missing),
-        Ok(Some(live)) if crd_revision(&live) < api::CRD_REVISION => Ok(CrdState::Older),
+        Ok(Some(live)) if crd_schema_revision(&live) < api::CRD_REVISION => Ok(CrdState::Older),
         Ok(Some(_)) => Ok(CrdState::Current),
         Err(kube::Error::Api(answer)) if answer.code == 403 => {
             crd_state_from_discovery(kube, name).await
@@ -193,7 +200,7 @@ async fn install_crd(
         Ok(live) => live,
         Err(error) => return install_outcome_from_error(error),
     };
-    if live.is_some_and(|live| crd_revision(&live) >= crd_revision(&desired)) {
+    if live.is_some_and(|live| crd_schema_revision(&live) >= crd_schema_revision(&desired)) {
         return Ok(CrdInstallOutcome::Already);
     }
     let params = PatchParams::apply(FIELD_MANAGER).force();

@@ -8,11 +8,11 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between heap trims. A trim takes a few milliseconds with a thousand clusters.
-const TRIM_INTERVAL: Duration = Duration::from_secs(60);
+const HEAP_TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns free heap memory to the operating system every minute.
 pub async fn trim_heap_periodically() {
-    let mut minutes = interval(TRIM_INTERVAL);
+    let mut minutes = interval(HEAP_TRIM_INTERVAL);
     minutes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         minutes.tick().await;

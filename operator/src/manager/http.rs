@@ -17,7 +17,7 @@ use tracing::{debug, warn};
 
 use crate::{
     error::error_chain_to_string,
-    metrics::{Metrics, OperatorState, PROMETHEUS_CONTENT_TYPE},
+    metrics::{Metrics, OperatorReadinessState, PROMETHEUS_CONTENT_TYPE},
 };
 
 /// Maximum concurrent connections; enough for a few scrapers and the kubelet.
@@ -85,7 +85,7 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
             let (mut state, problem) = (metrics.operator_state(), metrics.crd_problem());
             let unsynced = metrics.unsynced_caches().join(", ");
             if state.is_ready() && !unsynced.is_empty() {
-                state = OperatorState::Unable(format!(
+                state = OperatorReadinessState::Unable(format!(
                     "waiting for the list of {unsynced} from the API server"
                 ));
             }
@@ -109,11 +109,13 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
     }
 }
 
-fn readiness_message(state: &OperatorState) -> String {
+fn readiness_message(state: &OperatorReadinessState) -> String {
     match state {
-        OperatorState::Starting => "starting".to_owned(),
-        OperatorState::StandingBy => "ok: standing by, another operator is the leader".to_owned(),
-        OperatorState::Leading => "ok: leading".to_owned(),
-        OperatorState::Unable(why) => format!("not ready: {why}"),
+        OperatorReadinessState::Starting => "starting".to_owned(),
+        OperatorReadinessState::StandingBy => {
+            "ok: standing by, another operator is the leader".to_owned()
+        }
+        OperatorReadinessState::Leading => "ok: leading".to_owned(),
+        OperatorReadinessState::Unable(why) => format!("not ready: {why}"),
     }
 }

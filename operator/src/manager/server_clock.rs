@@ -30,12 +30,12 @@ impl ServerClock {
     pub fn sync_from_response<Body>(&self, response: Response<Body>) -> Response<Body> {
         let date = response.headers().get(DATE).and_then(|it| it.to_str().ok());
         if let Some(date) = date {
-            self.update_offset(date, SystemClock.now());
+            self.update_offset_from_date_header(date, SystemClock.now());
         }
         response
     }
 
-    fn update_offset(&self, date: &str, now: Timestamp) {
+    fn update_offset_from_date_header(&self, date: &str, now: Timestamp) {
         let Ok(server) = DateTimeParser::new().parse_timestamp(date) else { return };
         let ahead = server.as_second() - now.as_second();
         let ahead = if ahead.abs() < CLOCK_SKEW_THRESHOLD_SECONDS { 0 } else { ahead };
@@ -61,11 +61,11 @@ mod tests {
     fn corrects_large_skew_and_ignores_small_skew() {
         let clock = ServerClock::default();
         let now: Timestamp = "2026-01-01T12:06:00Z".parse().expect("a time");
-        clock.update_offset("Thu, 01 Jan 2026 12:00:00 GMT", now);
+        clock.update_offset_from_date_header("Thu, 01 Jan 2026 12:00:00 GMT", now);
         assert_eq!(clock.to_server_time(now).to_string(), "2026-01-01T12:00:00Z");
-        clock.update_offset("Thu, 01 Jan 2026 12:05:59 GMT", now);
+        clock.update_offset_from_date_header("Thu, 01 Jan 2026 12:05:59 GMT", now);
         assert_eq!(clock.to_server_time(now), now);
-        clock.update_offset("rubbish", now);
+        clock.update_offset_from_date_header("rubbish", now);
         assert_eq!(clock.to_server_time(now), now);
     }
 }

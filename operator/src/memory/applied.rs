@@ -22,9 +22,9 @@ use crate::api::EtcdCluster;
 const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
-pub(super) struct RecentWrites {
+pub(super) struct RecentKubernetesWrites {
     /// Recently applied objects, keyed by `KIND NAME`.
-    objects: BTreeMap<String, AppliedObject>,
+    objects: BTreeMap<String, RecentlyAppliedObject>,
     /// For each object, a `resourceVersion` that is known to be outdated because the API server has a newer one, and
     /// when the operator found that out. Keyed by `KIND NAME`.
     superseded: BTreeMap<String, (String, Instant)>,
@@ -36,7 +36,7 @@ pub(super) struct RecentWrites {
     webhook_additions: BTreeMap<String, u64>,
 }
 
-struct AppliedObject {
+struct RecentlyAppliedObject {
     content: u64,
     /// The object's `resourceVersion` in the operator's cache at the time the operator applied the object, or `None` if
     /// the object was not cached.
@@ -44,7 +44,7 @@ struct AppliedObject {
     at: Instant,
 }
 
-impl RecentWrites {
+impl RecentKubernetesWrites {
     pub(super) fn prune_expired(&mut self) {
         self.objects.retain(|_, it| it.at.elapsed() < RECENT_WRITE_TTL);
         // These expire too, because the API server can report a spurious conflict.
@@ -55,7 +55,7 @@ impl RecentWrites {
 }
 
 /// Frees the memory of an empty map. An emptied `BTreeMap` keeps a node with room for eleven entries, which is wasteful
-/// because the maps in `RecentWrites` are almost always empty.
+/// because the maps in `RecentKubernetesWrites` are almost always empty.
 fn free_map_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
     if map.is_empty() {
         *map = BTreeMap::new();
@@ -66,7 +66,7 @@ impl ReconcileMemory {
     /// Whether the extra fields in `pod_spec_or_ports` are known to come from a mutating webhook. Removing such fields
     /// is pointless, because the webhook would add them again. `object` has the form `KIND NAME`.
     #[must_use]
-    pub fn is_added_by_webhook(
+    pub fn are_extra_fields_from_webhook(
         &self,
         cluster: &EtcdCluster,
         object: &str,
@@ -79,7 +79,7 @@ impl ReconcileMemory {
 
     /// Records that a mutating webhook adds fields to `object`, so that the operator stops trying to remove them.
     /// `pod_spec_or_ports` is the object's live pod spec or Service ports, including those fields.
-    pub fn record_webhook_additions(
+    pub fn record_fields_added_by_webhook(
         &self,
         cluster: &EtcdCluster,
         object: String,
@@ -116,14 +116,14 @@ impl ReconcileMemory {
 
     /// Records that the operator applied `desired` to `object`, so that the write is not repeated while the cache lags.
     /// `cached_version` is the `resourceVersion` that the cache had for the object before the write.
-    pub fn record_applied(
+    pub fn record_applied_object(
         &self,
         cluster: &EtcdCluster,
         object: String,
         desired: &Value,
         cached_version: Option<String>,
     ) {
-        let applied = AppliedObject {
+        let applied = RecentlyAppliedObject {
             content: content_hash(desired),
             seen: cached_version,
             at: Instant::now(),
@@ -159,7 +159,7 @@ impl ReconcileMemory {
 
     /// Whether the live objects are already known to match the spec. `fingerprint` hashes the inputs of the comparison.
     #[must_use]
-    pub fn are_objects_known_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
+    pub fn are_objects_known_to_match_spec(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
         self.with_cluster_memory(cluster, |state| state.applied.unchanged == Some(fingerprint))
     }
 
@@ -186,7 +186,7 @@ mod tests {
     async fn only_identical_recent_writes_are_suppressed() {
         let (memory, demo) = demo_memory();
         let (one, other) = (json!({"a": 1}), json!({"a": 2}));
-        memory.record_applied(&demo, "Service demo".to_owned(), &one, Some("7".to_owned()));
+        memory.record_applied_object(&demo, "Service demo".to_owned(), &one, Some("7".to_owned()));
         let is_applied =
             |content, seen| memory.is_already_applied(&demo, "Service demo", content, seen);
         assert!(is_applied(&one, Some("7")));

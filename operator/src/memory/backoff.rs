@@ -14,7 +14,7 @@ use crate::api::EtcdCluster;
 const MIN_REQUEUE_DELAY: Duration = Duration::from_millis(100);
 /// While the operator waits for something, its requeue delay is the time waited so far, divided by this number. Each
 /// delay is thus 5 % longer than the last, and the operator notices the end of a wait at most 5 % late.
-const ELAPSED_TIME_BACKOFF_DIVISOR: u32 = 20;
+const ELAPSED_TIME_TO_REQUEUE_DELAY_RATIO: u32 = 20;
 
 pub(super) struct BackoffState {
     what: String,
@@ -38,7 +38,7 @@ impl ReconcileMemory {
             let wait = state.wait.insert(known.unwrap_or(BackoffState { what, since: now }));
             now.duration_since(wait.since)
         });
-        let pause = (waited / ELAPSED_TIME_BACKOFF_DIVISOR).max(MIN_REQUEUE_DELAY);
+        let pause = (waited / ELAPSED_TIME_TO_REQUEUE_DELAY_RATIO).max(MIN_REQUEUE_DELAY);
         // Add jitter, so that clusters waiting on the same outage do not all retry at once.
         pause.mul_f64(0.9 + 0.2 * fastrand::f64()).min(max_delay)
     }

@@ -6,7 +6,7 @@ use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 #[derive(Clone)]
-pub(crate) struct BootstrapRequest {
+pub(crate) struct RememberedBootstrapSpec {
     uid: Option<String>,
     pub(crate) generation: Option<i64>,
     /// `spec.bootstrap` as JSON.
@@ -14,14 +14,17 @@ pub(crate) struct BootstrapRequest {
 }
 
 impl ReconcileMemory {
-    pub(crate) fn last_bootstrap_request(&self, cluster: &EtcdCluster) -> Option<BootstrapRequest> {
+    pub(crate) fn last_bootstrap_request(
+        &self,
+        cluster: &EtcdCluster,
+    ) -> Option<RememberedBootstrapSpec> {
         let last = self.with_cluster_memory(cluster, |state| state.bootstrap.as_deref().cloned());
         last.filter(|it| it.uid == cluster.metadata.uid)
     }
 
-    pub(crate) fn record_bootstrap_request(&self, cluster: &EtcdCluster) {
+    pub(crate) fn remember_pending_bootstrap_spec(&self, cluster: &EtcdCluster) {
         let pending = cluster.spec.bootstrap.as_ref().filter(|_| !cluster.is_bootstrapped());
-        let request = pending.map(|bootstrap| BootstrapRequest {
+        let request = pending.map(|bootstrap| RememberedBootstrapSpec {
             uid: cluster.metadata.uid.clone(),
             generation: cluster.metadata.generation,
             fields: json!(bootstrap),

@@ -12,7 +12,7 @@ use crate::{api::EtcdCluster, etcd::DatabaseStatus};
 
 /// A compaction is assumed to be finished once no member's database has shrunk for this long. This must exceed the
 /// reconcile interval of an idle cluster, because the operator samples the sizes only once per reconcile.
-const COMPACTION_SETTLE_TIME: Duration = Duration::from_secs(10);
+const COMPACTION_QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct CompactionTracker {
@@ -25,7 +25,7 @@ pub(super) struct CompactionTracker {
 impl ReconcileMemory {
     /// Records each database's in-use size and returns whether any has shrunk recently.
     #[must_use]
-    pub fn track_and_detect_compaction(
+    pub fn track_sizes_and_detect_compaction(
         &self,
         cluster: &EtcdCluster,
         databases: &BTreeMap<u32, DatabaseStatus>,
@@ -41,7 +41,7 @@ impl ReconcileMemory {
             let now = Instant::now();
             let stable_since = state.stable_since.filter(|_| !has_shrunk).unwrap_or(now);
             state.stable_since = Some(stable_since);
-            now.duration_since(stable_since) < COMPACTION_SETTLE_TIME
+            now.duration_since(stable_since) < COMPACTION_QUIET_PERIOD
         })
     }
 }
@@ -56,15 +56,16 @@ mod tests {
         let (memory, demo) = demo_memory();
         let is_compacting = |sizes: [i64; 2]| {
             let database = |in_use| DatabaseStatus { in_use, ..DatabaseStatus::default() };
-            memory.track_and_detect_compaction(&demo, &(0..).zip(sizes.map(database)).collect())
+            memory
+                .track_sizes_and_detect_compaction(&demo, &(0..).zip(sizes.map(database)).collect())
         };
         assert!(is_compacting([900, 900]), "a compaction is assumed at first");
-        tokio::time::advance(COMPACTION_SETTLE_TIME).await;
+        tokio::time::advance(COMPACTION_QUIET_PERIOD).await;
         assert!(!is_compacting([900, 950]));
         assert!(is_compacting([950, 500]));
-        tokio::time::advance(COMPACTION_SETTLE_TIME / 2).await;
+        tokio::time::advance(COMPACTION_QUIET_PERIOD / 2).await;
         assert!(is_compacting([300, 500]));
-        tokio::time::advance(COMPACTION_SETTLE_TIME).await;
+        tokio::time::advance(COMPACTION_QUIET_PERIOD).await;
         assert!(!is_compacting([300, 500]));
     }
 }

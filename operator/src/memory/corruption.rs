@@ -51,7 +51,7 @@ impl ReconcileMemory {
 
     /// Caches the result of comparing the members' data. If no comparison was made (`NotAsked`) or no member is corrupt
     /// (`Nobody`), clears the cache instead, so that the next CORRUPT alarm leads to a new comparison.
-    pub fn cache_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
+    pub fn store_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
         self.with_cluster_memory(cluster, |state| match corruption {
             CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => state.corruption = None,
             _ => {
@@ -76,7 +76,7 @@ mod tests {
         let (memory, demo) = demo_memory();
         for _comparison in 0..2 {
             for _reconcile in 0..2 {
-                memory.cache_corruption_verdict(&demo, &CorruptionVerdict::Unclear);
+                memory.store_corruption_verdict(&demo, &CorruptionVerdict::Unclear);
                 assert_eq!(memory.cached_corruption_verdict(&demo), CorruptionVerdict::Unclear);
                 tokio::time::advance(CORRUPTION_VERDICT_TTL / 2).await;
             }

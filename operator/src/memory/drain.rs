@@ -19,7 +19,7 @@ pub(crate) struct DrainProgress {
 impl ReconcileMemory {
     /// Returns the progress of the drain (the removal of pods from the client Service) that includes the pod
     /// `target_uid`. If there is no such drain, starts tracking a new one for all of `pod_uids`.
-    pub(crate) fn drain_progress(
+    pub(crate) fn get_or_start_drain_progress(
         &self,
         cluster: &EtcdCluster,
         target_uid: &str,
@@ -34,7 +34,7 @@ impl ReconcileMemory {
         })
     }
 
-    pub(crate) fn set_endpoint_removal_time(
+    pub(crate) fn set_time_removed_from_endpoints(
         &self,
         cluster: &EtcdCluster,
         removed_at: Option<Instant>,
@@ -48,14 +48,18 @@ impl ReconcileMemory {
 
     /// Forgets the current drain (the removal of pods from the client Service) unless its pods have already left the
     /// Service. If the operator drains those pods again later, the timeout then starts from zero.
-    pub(crate) fn forget_unfinished_drain(&self, cluster: &EtcdCluster) {
+    pub(crate) fn forget_unfinished_client_drain(&self, cluster: &EtcdCluster) {
         self.with_cluster_memory(cluster, |state| {
             state.drain.take_if(|it| it.unlisted_since.is_none());
         });
     }
 
     /// Forgets the drain progress of all pods except `pod_uids`.
-    pub(crate) fn retain_drain_progress(&self, cluster: &EtcdCluster, pod_uids: &BTreeSet<String>) {
+    pub(crate) fn forget_drain_progress_except(
+        &self,
+        cluster: &EtcdCluster,
+        pod_uids: &BTreeSet<String>,
+    ) {
         self.with_cluster_memory(cluster, |state| {
             if let Some(drain) = &mut state.drain {
                 drain.pod_uids.retain(|it| pod_uids.contains(it));

@@ -46,13 +46,13 @@ impl Default for RolloutLimits {
 
 /// A member that the rollout restarted, and that has not been seen healthy since.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RestartedMember {
+pub(crate) struct RestartedMemberAwaitingHealth {
     pub(crate) ordinal: u32,
     pub(crate) old_pod_uid: String,
 }
 
-struct RolloutSlot {
-    restarted: Option<RestartedMember>,
+struct FleetRolloutSlot {
+    restarted: Option<RestartedMemberAwaitingHealth>,
     /// When the cluster got its turn to restart members, or when a member restart last began or ended. The slot's idle
     /// timeout and the restarted member's recovery timeout are measured from this time.
     since: Instant,
@@ -62,8 +62,8 @@ struct RolloutSlot {
     is_logged: bool,
 }
 
-impl RolloutSlot {
-    fn new(restarted: Option<RestartedMember>) -> Self {
+impl FleetRolloutSlot {
+    fn new(restarted: Option<RestartedMemberAwaitingHealth>) -> Self {
         Self {
             restarted,
             since: Instant::now(),
@@ -72,7 +72,7 @@ impl RolloutSlot {
         }
     }
 
-    fn has_failed(&self) -> bool {
+    fn has_member_recovery_timed_out(&self) -> bool {
         self.restarted.is_some()
             && self.earlier_downtime + self.since.elapsed() >= RESTARTED_MEMBER_RECOVERY_TIMEOUT
     }
@@ -80,27 +80,29 @@ impl RolloutSlot {
 
 /// The slots that limit how many clusters restart members after an operator upgrade. Clones share the same slots.
 #[derive(Clone, Default)]
-pub(crate) struct FleetRollout {
+pub(crate) struct FleetRolloutLimiter {
     limits: RolloutLimits,
-    slots: Arc<Mutex<BTreeMap<ClusterKey, RolloutSlot>>>,
+    slots: Arc<Mutex<BTreeMap<ClusterKey, FleetRolloutSlot>>>,
     /// Whether a member of any cluster has become healthy after its restart for an operator upgrade. If so, the pod
     /// template of the new operator release is known to work.
     has_succeeded: Arc<AtomicBool>,
 }
 
-impl FleetRollout {
+impl FleetRolloutLimiter {
     pub(crate) fn new(limits: RolloutLimits) -> Self {
         Self { limits, slots: Arc::default(), has_succeeded: Arc::default() }
     }
 
     /// Returns why the cluster must wait before it restarts a member for an operator upgrade, or `None` if it need not.
-    pub(crate) fn wait_reason(&self, cluster: &ClusterKey) -> Option<String> {
+    pub(crate) fn why_upgrade_restart_must_wait(&self, cluster: &ClusterKey) -> Option<String> {
         let mut slots = self.lock();
         slots.retain(|_, it| {
             it.restarted.is_some() || it.since.elapsed() < ROLLOUT_SLOT_IDLE_TIMEOUT
         });
         let (mut failures, mut namespaces) = (0, BTreeSet::new());
-        for ((namespace, cluster), slot) in slots.iter_mut().filter(|(_, it)| it.has_failed()) {
+        for ((namespace, cluster), slot) in
+            slots.iter_mut().filter(|(_, it)| it.has_member_recovery_timed_out())
+        {
             failures += 1;
             namespaces.insert(namespace.clone());
             if !std::mem::replace(&mut slot.is_logged, true) {
@@ -131,46 +133,50 @@ impl FleetRollout {
     }
 
     /// Gives the cluster a rollout slot, which permits it to restart members. Returns `false` if it already had one.
-    pub(crate) fn reserve_slot(&self, cluster: &ClusterKey) -> bool {
+    pub(crate) fn reserve_slot_if_not_held(&self, cluster: &ClusterKey) -> bool {
         let mut slots = self.lock();
         !slots.contains_key(cluster)
-            && slots.insert(cluster.clone(), RolloutSlot::new(None)).is_none()
+            && slots.insert(cluster.clone(), FleetRolloutSlot::new(None)).is_none()
     }
 
     /// Gives `cluster` one of the limited slots for restarting members after an operator upgrade, and resets the slot's
     /// timer. `member` is the member that was just restarted, or `None` if no restart is in progress.
-    pub(crate) fn set_restarted_member(
+    pub(crate) fn assign_slot_with_restarted_member(
         &self,
         cluster: &ClusterKey,
-        member: Option<RestartedMember>,
+        member: Option<RestartedMemberAwaitingHealth>,
     ) {
-        self.lock().insert(cluster.clone(), RolloutSlot::new(member));
+        self.lock().insert(cluster.clone(), FleetRolloutSlot::new(member));
     }
 
     /// Records that a previous operator process restarted `member`, which has now been down for `downtime`.
-    pub(crate) fn record_restart_by_previous_operator(
+    pub(crate) fn record_restart_by_previous_process(
         &self,
         cluster: &ClusterKey,
-        member: RestartedMember,
+        member: RestartedMemberAwaitingHealth,
         downtime: Duration,
     ) {
-        let slot = RolloutSlot { earlier_downtime: downtime, ..RolloutSlot::new(Some(member)) };
+        let slot =
+            FleetRolloutSlot { earlier_downtime: downtime, ..FleetRolloutSlot::new(Some(member)) };
         self.lock().insert(cluster.clone(), slot);
     }
 
     /// Records that the restarted member of `cluster` is healthy again. If `needs_slot` is true, the cluster has more
     /// members to restart and keeps its rollout slot. Otherwise the slot is released, so that another cluster can
     /// restart.
-    pub(crate) fn record_member_recovered(&self, cluster: &ClusterKey, needs_slot: bool) {
+    pub(crate) fn record_restarted_member_healthy(&self, cluster: &ClusterKey, needs_slot: bool) {
         self.has_succeeded.store(true, Ordering::Relaxed);
         if needs_slot {
-            self.set_restarted_member(cluster, None)
+            self.assign_slot_with_restarted_member(cluster, None)
         } else {
             self.release_slot(cluster)
         }
     }
 
-    pub(crate) fn restarted_member(&self, cluster: &ClusterKey) -> Option<RestartedMember> {
+    pub(crate) fn member_recovering_from_restart(
+        &self,
+        cluster: &ClusterKey,
+    ) -> Option<RestartedMemberAwaitingHealth> {
         self.lock().get(cluster)?.restarted.clone()
     }
 
@@ -178,7 +184,7 @@ impl FleetRollout {
         self.lock().remove(cluster);
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, RolloutSlot>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, FleetRolloutSlot>> {
         self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -188,7 +194,7 @@ impl ReconcileMemory {
     /// true until no pod is outdated.
     ///
     /// The limit on restarts after an operator upgrade does not apply to such a rollout.
-    pub(crate) fn track_user_edit_during_rollout(
+    pub(crate) fn track_whether_user_edit_is_pending(
         &self,
         cluster: &EtcdCluster,
         has_outdated_pods: bool,
@@ -203,27 +209,27 @@ impl ReconcileMemory {
     /// Requests permission to restart the cluster's outdated pods. Returns `None` if granted, or else the reason to
     /// wait. Restarts that apply a user's edit (`is_edited`) are always permitted.
     #[must_use]
-    pub fn request_rollout_slot(
+    pub fn acquire_rollout_slot_or_wait_reason(
         &self,
         cluster: &EtcdCluster,
         outdated_pod_count: usize,
         is_edited: bool,
     ) -> Option<String> {
         let key = cluster_key(cluster);
-        if self.track_user_edit_during_rollout(cluster, outdated_pod_count > 0, is_edited) {
+        if self.track_whether_user_edit_is_pending(cluster, outdated_pod_count > 0, is_edited) {
             self.rollout.release_slot(&key);
             return None;
         }
-        let reason = self.rollout.wait_reason(&key);
+        let reason = self.rollout.why_upgrade_restart_must_wait(&key);
         if reason.is_none() {
-            self.rollout.set_restarted_member(&key, None);
+            self.rollout.assign_slot_with_restarted_member(&key, None);
         }
         reason
     }
 
     /// Ends the cluster's turn to restart members after an operator upgrade, so that another cluster can start.
     pub fn release_rollout_slot(&self, cluster: &EtcdCluster) {
-        self.track_user_edit_during_rollout(cluster, false, false);
+        self.track_whether_user_edit_is_pending(cluster, false, false);
         self.rollout.release_slot(&cluster_key(cluster));
     }
 }
@@ -238,50 +244,57 @@ mod tests {
         ("n".to_owned(), name.to_owned())
     }
 
-    fn restart(rollout: &FleetRollout, name: &str) {
-        assert_eq!(rollout.wait_reason(&key(name)), None);
-        let member = RestartedMember { ordinal: 0, old_pod_uid: "old".to_owned() };
-        rollout.set_restarted_member(&key(name), Some(member));
+    fn restart(rollout: &FleetRolloutLimiter, name: &str) {
+        assert_eq!(rollout.why_upgrade_restart_must_wait(&key(name)), None);
+        let member = RestartedMemberAwaitingHealth { ordinal: 0, old_pod_uid: "old".to_owned() };
+        rollout.assign_slot_with_restarted_member(&key(name), Some(member));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_cluster_that_stops_restarting_gives_up_its_slot() {
-        let rollout = FleetRollout::new(RolloutLimits { width: 2, max_failures: 1 });
+        let rollout = FleetRolloutLimiter::new(RolloutLimits { width: 2, max_failures: 1 });
         restart(&rollout, "a");
         restart(&rollout, "b");
-        rollout.set_restarted_member(&key("a"), None);
-        assert!(rollout.wait_reason(&key("c")).is_some());
-        assert_eq!(rollout.wait_reason(&key("a")), None);
+        rollout.assign_slot_with_restarted_member(&key("a"), None);
+        assert!(rollout.why_upgrade_restart_must_wait(&key("c")).is_some());
+        assert_eq!(rollout.why_upgrade_restart_must_wait(&key("a")), None);
         advance(ROLLOUT_SLOT_IDLE_TIMEOUT).await;
-        assert_eq!(rollout.wait_reason(&key("c")), None);
+        assert_eq!(rollout.why_upgrade_restart_must_wait(&key("c")), None);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_rollout_halts_at_the_configured_number_of_failed_restarts() {
-        let rollout = FleetRollout::new(RolloutLimits { width: 1, max_failures: 2 });
+        let rollout = FleetRolloutLimiter::new(RolloutLimits { width: 1, max_failures: 2 });
         for name in ["tenant-a", "tenant-b"] {
             restart(&rollout, name);
             advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
         }
-        let why = rollout.wait_reason(&key("c")).expect("the rollout has halted");
+        let why = rollout.why_upgrade_restart_must_wait(&key("c")).expect("the rollout has halted");
         assert!(why.contains("not healthy") && !why.contains("tenant"), "{why}");
         rollout.release_slot(&key("tenant-a"));
-        assert_eq!(rollout.wait_reason(&key("c")), None);
+        assert_eq!(rollout.why_upgrade_restart_must_wait(&key("c")), None);
     }
 
     #[tokio::test(start_paused = true)]
     async fn after_a_success_one_namespace_halts_only_itself() {
-        let rollout = FleetRollout::default();
+        let rollout = FleetRolloutLimiter::default();
         let other = |name: &str| (name.to_owned(), "a".to_owned());
         restart(&rollout, "a");
-        rollout.record_member_recovered(&key("a"), false);
+        rollout.record_restarted_member_healthy(&key("a"), false);
         restart(&rollout, "b");
         advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
         assert!(
-            rollout.wait_reason(&key("c")).is_some() && rollout.wait_reason(&other("x")).is_none()
+            rollout.why_upgrade_restart_must_wait(&key("c")).is_some()
+                && rollout.why_upgrade_restart_must_wait(&other("x")).is_none()
         );
-        rollout.set_restarted_member(&other("x"), rollout.restarted_member(&key("b")));
+        rollout.assign_slot_with_restarted_member(
+            &other("x"),
+            rollout.member_recovering_from_restart(&key("b")),
+        );
         advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
-        assert!(rollout.wait_reason(&other("y")).is_some(), "two namespaces have failed");
+        assert!(
+            rollout.why_upgrade_restart_must_wait(&other("y")).is_some(),
+            "two namespaces have failed"
+        );
     }
 }

@@ -30,7 +30,7 @@ mod users;
 
 pub use corruption::CorruptionVerdict;
 pub use fleet_rollout::RolloutLimits;
-pub(crate) use fleet_rollout::{FleetRollout, RestartedMember};
+pub(crate) use fleet_rollout::{FleetRolloutLimiter, RestartedMemberAwaitingHealth};
 pub use users::UserSyncOutcome;
 
 use std::{
@@ -51,24 +51,24 @@ use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 pub struct ReconcileMemory {
     alive: Store<EtcdCluster>,
     /// The state of each cluster, boxed to save memory, because about half of a `BTreeMap`'s slots are empty.
-    clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterMemory>>>,
-    pub(crate) rollout: FleetRollout,
+    clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterReconcileMemory>>>,
+    pub(crate) rollout: FleetRolloutLimiter,
     /// Whether the API server accepts the `sleep` action in a `preStop` hook. Empty until the first check.
     pub(crate) supports_sleep_hooks: OnceCell<bool>,
 }
 
 #[derive(Default)]
-struct ClusterMemory {
+struct ClusterReconcileMemory {
     status: status::RememberedStatus,
-    applied: applied::RecentWrites,
+    applied: applied::RecentKubernetesWrites,
     wait: Option<backoff::BackoffState>,
-    bootstrap: Option<Box<bootstrap::BootstrapRequest>>,
+    bootstrap: Option<Box<bootstrap::RememberedBootstrapSpec>>,
     is_rollout_edited: bool,
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUserSync>,
     compaction: compaction::CompactionTracker,
     corruption: Option<Box<corruption::CachedCorruptionVerdict>>,
-    rejected: Option<Box<rejected_write::RejectedWrite>>,
+    rejected: Option<Box<rejected_write::RejectedKubernetesWrite>>,
     drain: Option<Box<drain::DrainProgress>>,
 }
 
@@ -76,12 +76,12 @@ impl ReconcileMemory {
     /// Creates an empty memory. A cluster's state is dropped once the cluster is no longer in `cluster_cache`.
     #[must_use]
     pub fn new(cluster_cache: Store<EtcdCluster>) -> Self {
-        Self::with_fleet_rollout(cluster_cache, FleetRollout::default())
+        Self::with_fleet_rollout(cluster_cache, FleetRolloutLimiter::default())
     }
 
     pub(crate) fn with_fleet_rollout(
         cluster_cache: Store<EtcdCluster>,
-        rollout: FleetRollout,
+        rollout: FleetRolloutLimiter,
     ) -> Self {
         Self {
             alive: cluster_cache,
@@ -97,7 +97,7 @@ impl ReconcileMemory {
         self.rollout.release_slot(cluster);
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, Box<ClusterMemory>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, Box<ClusterReconcileMemory>>> {
         let mut clusters = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
         if clusters.len() > self.alive.len() {
             self.prune_deleted_clusters(&mut clusters);
@@ -105,7 +105,10 @@ impl ReconcileMemory {
         clusters
     }
 
-    fn prune_deleted_clusters(&self, clusters: &mut BTreeMap<ClusterKey, Box<ClusterMemory>>) {
+    fn prune_deleted_clusters(
+        &self,
+        clusters: &mut BTreeMap<ClusterKey, Box<ClusterReconcileMemory>>,
+    ) {
         clusters.retain(|(namespace, name), _| {
             let cluster = ObjectRef::new(name).within(namespace);
             self.alive.get(&cluster).is_some()
@@ -115,7 +118,7 @@ impl ReconcileMemory {
     fn with_cluster_memory<T>(
         &self,
         cluster: &EtcdCluster,
-        f: impl FnOnce(&mut ClusterMemory) -> T,
+        f: impl FnOnce(&mut ClusterReconcileMemory) -> T,
     ) -> T {
         let mut clusters = self.lock();
         let state = clusters.entry(cluster_key(cluster)).or_default();

@@ -1,7 +1,7 @@
 //! Remembers versions of an EtcdCluster's status that are newer than the one in the cache.
 //!
 //! Invariants: after a status write, reconciles use the written status until the cache shows a new `resourceVersion`.
-//! An API server response is reused for at most [`API_RESPONSE_TTL`]. That is safe, because even a healthy watch
+//! An API server response is reused for at most [`LIVE_STATUS_REUSE_PERIOD`]. That is safe, because even a healthy watch
 //! cache can be that far out of date.
 
 use std::time::Duration;
@@ -10,32 +10,32 @@ use kube::ResourceExt;
 use tokio::time::Instant;
 
 use super::ReconcileMemory;
-use crate::api::{DesiredStateVersion, EtcdCluster, EtcdClusterStatus};
+use crate::api::{DesiredStateFingerprint, EtcdCluster, EtcdClusterStatus};
 
-const API_RESPONSE_TTL: Duration = Duration::from_secs(1);
+const LIVE_STATUS_REUSE_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct RememberedStatus {
-    written: Option<WrittenStatus>,
+    written: Option<LastWrittenStatus>,
     written_at: Option<Instant>,
     /// Whether a background task stored `written` during the current reconcile, and the reconcile has not yet picked it
     /// up.
     is_concurrent: bool,
-    response: Option<RecentApiResponse>,
+    response: Option<RecentEtcdClusterResponse>,
     /// The EtcdCluster's UID, and a status that was used to annotate the PVCs but has not been written to the API
     /// server. If that write fails, the next reconcile uses this status, because the stored one would revert the
     /// annotations.
     annotated: Option<Box<(Option<String>, EtcdClusterStatus)>>,
 }
 
-struct WrittenStatus {
+struct LastWrittenStatus {
     /// The `resourceVersion` that the cached EtcdCluster had when `status` was written.
     seen: Option<String>,
     status: EtcdClusterStatus,
 }
 
-struct RecentApiResponse {
-    spec: DesiredStateVersion,
+struct RecentEtcdClusterResponse {
+    spec: DesiredStateFingerprint,
     version: Option<String>,
     status: EtcdClusterStatus,
     at: Instant,
@@ -43,7 +43,7 @@ struct RecentApiResponse {
 
 impl RememberedStatus {
     pub(super) fn prune_expired(&mut self) {
-        self.response.take_if(|response| response.at.elapsed() >= API_RESPONSE_TTL);
+        self.response.take_if(|response| response.at.elapsed() >= LIVE_STATUS_REUSE_PERIOD);
     }
 }
 
@@ -66,7 +66,7 @@ impl ReconcileMemory {
     pub fn record_status_write(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         let seen = cluster.resource_version();
         self.with_cluster_memory(cluster, |state| {
-            state.status.written = Some(WrittenStatus { seen, status });
+            state.status.written = Some(LastWrittenStatus { seen, status });
             state.status.written_at = Some(Instant::now());
         });
     }
@@ -74,7 +74,7 @@ impl ReconcileMemory {
     /// Remembers `status` as the source of the PVCs' annotations, or forgets it if `None`. The PVCs are annotated
     /// before the status is written. If that write fails, the next reconcile would otherwise revert them to the older
     /// status.
-    pub(crate) fn set_annotated_status(
+    pub(crate) fn set_status_annotated_on_pvcs(
         &self,
         cluster: &EtcdCluster,
         status: Option<&EtcdClusterStatus>,
@@ -85,7 +85,10 @@ impl ReconcileMemory {
 
     /// Returns the status from which the PVC annotations were last computed, if the write of that status to the
     /// EtcdCluster then failed. The caller uses it because the older, stored status would revert those annotations.
-    pub(crate) fn annotated_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
+    pub(crate) fn unwritten_status_recorded_on_pvcs(
+        &self,
+        cluster: &EtcdCluster,
+    ) -> Option<EtcdClusterStatus> {
         self.with_cluster_memory(cluster, |state| {
             let (uid, status) = state.status.annotated.as_deref()?;
             (*uid == cluster.metadata.uid).then(|| status.clone())
@@ -93,15 +96,22 @@ impl ReconcileMemory {
     }
 
     /// Records a status that a background task wrote. A running reconcile may have read the status before this write,
-    /// so it calls [`Self::take_concurrent_status`] to replace its stale copy.
-    pub fn record_concurrent_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
+    /// so it calls [`Self::take_status_written_in_background`] to replace its stale copy.
+    pub fn record_status_from_background_task(
+        &self,
+        cluster: &EtcdCluster,
+        status: EtcdClusterStatus,
+    ) {
         self.record_status_write(cluster, status);
         self.with_cluster_memory(cluster, |state| state.status.is_concurrent = true);
     }
 
     /// Returns the status that a background task wrote during the current reconcile, if any. Later calls return `None`.
     #[must_use]
-    pub fn take_concurrent_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
+    pub fn take_status_written_in_background(
+        &self,
+        cluster: &EtcdCluster,
+    ) -> Option<EtcdClusterStatus> {
         self.with_cluster_memory(cluster, |state| {
             let is_concurrent = std::mem::take(&mut state.status.is_concurrent);
             let written = state.status.written.as_ref().filter(|_| is_concurrent);
@@ -116,9 +126,9 @@ impl ReconcileMemory {
 
     /// Remembers the EtcdCluster that the API server just returned, because it may be newer than the copy in the watch
     /// cache.
-    pub fn record_live_cluster(&self, cluster: &EtcdCluster) {
-        let response = RecentApiResponse {
-            spec: DesiredStateVersion::from_cluster(cluster),
+    pub fn record_cluster_from_api_server(&self, cluster: &EtcdCluster) {
+        let response = RecentEtcdClusterResponse {
+            spec: DesiredStateFingerprint::from_cluster(cluster),
             version: cluster.resource_version(),
             status: cluster.status.clone().unwrap_or_default(),
             at: Instant::now(),
@@ -127,13 +137,16 @@ impl ReconcileMemory {
     }
 
     /// Returns the status of the EtcdCluster as the API server last returned it. Returns `None` if there has been no
-    /// such response within `API_RESPONSE_TTL`.
+    /// such response within `LIVE_STATUS_REUSE_PERIOD`.
     #[must_use]
-    pub fn recent_live_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
+    pub fn recent_status_from_api_server(
+        &self,
+        cluster: &EtcdCluster,
+    ) -> Option<EtcdClusterStatus> {
         self.read_recent_api_response(cluster, |response| response.status.clone())
     }
 
-    /// Returns the `resourceVersion` from the last API server response, unless that is older than `API_RESPONSE_TTL`.
+    /// Returns the `resourceVersion` from the last API server response, unless that is older than `LIVE_STATUS_REUSE_PERIOD`.
     #[must_use]
     pub fn recent_resource_version(&self, cluster: &EtcdCluster) -> Option<String> {
         self.read_recent_api_response(cluster, |response| response.version.clone())?
@@ -142,22 +155,26 @@ impl ReconcileMemory {
     /// Whether a recent API server response confirms that the spec of the cached `cluster` is still current.
     #[must_use]
     pub fn is_cached_spec_current(&self, cluster: &EtcdCluster) -> bool {
-        let spec = DesiredStateVersion::from_cluster(cluster);
+        let spec = DesiredStateFingerprint::from_cluster(cluster);
         self.read_recent_api_response(cluster, |it| it.spec == spec) == Some(true)
     }
 
     /// Whether the `cached` EtcdCluster has the same spec and operator shard as `live`, which the API server just
     /// returned. Also remembers `live` for later checks.
-    pub(crate) fn confirm_cached_spec(&self, cached: &EtcdCluster, live: &EtcdCluster) -> bool {
-        self.record_live_cluster(live);
-        let version = DesiredStateVersion::from_cluster;
-        version(live) == version(cached) && live.shard_lease() == cached.shard_lease()
+    pub(crate) fn record_live_and_check_cached_spec(
+        &self,
+        cached: &EtcdCluster,
+        live: &EtcdCluster,
+    ) -> bool {
+        self.record_cluster_from_api_server(live);
+        let version = DesiredStateFingerprint::from_cluster;
+        version(live) == version(cached) && live.shard_lease_name() == cached.shard_lease_name()
     }
 
     fn read_recent_api_response<T>(
         &self,
         cluster: &EtcdCluster,
-        read: impl FnOnce(&RecentApiResponse) -> T,
+        read: impl FnOnce(&RecentEtcdClusterResponse) -> T,
     ) -> Option<T> {
         self.with_cluster_memory(cluster, |state| {
             let response = state.status.response.as_ref()?;
@@ -185,12 +202,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn live_response_expires_and_is_tied_to_the_uid() {
         let (memory, demo) = demo_memory();
-        memory.record_live_cluster(&demo);
+        memory.record_cluster_from_api_server(&demo);
         assert!(memory.is_cached_spec_current(&demo));
         let mut another = demo.clone();
         another.metadata.uid = Some("another".to_owned());
         assert!(!memory.is_cached_spec_current(&another));
-        tokio::time::advance(API_RESPONSE_TTL).await;
+        tokio::time::advance(LIVE_STATUS_REUSE_PERIOD).await;
         assert!(!memory.is_cached_spec_current(&demo));
     }
 }

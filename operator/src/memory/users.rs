@@ -9,10 +9,10 @@ use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
-const SYNCED_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
+const USERS_AND_ROLES_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// Interval between checks of etcd's users in a cluster that has no EtcdUsers. The check costs one etcd call. It finds
 /// leftover users, such as one whose EtcdUser was deleted before the operator restarted.
-const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+const LEFTOVER_USERS_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const USER_SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct LastUserSync {
@@ -51,8 +51,8 @@ impl ReconcileMemory {
         outcome: UserSyncOutcome,
     ) {
         let time = match outcome {
-            UserSyncOutcome::Nobody => NO_USERS_RECHECK_INTERVAL,
-            UserSyncOutcome::Settled => SYNCED_USERS_RECHECK_INTERVAL,
+            UserSyncOutcome::Nobody => LEFTOVER_USERS_CHECK_INTERVAL,
+            UserSyncOutcome::Settled => USERS_AND_ROLES_RECHECK_INTERVAL,
             UserSyncOutcome::Unsettled => USER_SYNC_RETRY_INTERVAL,
         };
         let check = LastUserSync { fingerprint, until: Instant::now() + time };

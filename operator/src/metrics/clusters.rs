@@ -21,15 +21,15 @@ use crate::{
     cluster::identity::ClusterKey,
     memory::cluster_key,
     observe::Observed,
-    plan::{Plan, QuorumGate, quorum_size},
+    plan::{Plan, QuorumSafetyChecker, quorum_size},
     validate::Desired,
 };
 
 #[derive(Default)]
-pub(super) struct ClusterCollector(Mutex<CollectorState>);
+pub(super) struct ClusterMetricsCollector(Mutex<ClusterCollectorState>);
 
 #[derive(Default)]
-struct CollectorState {
+struct ClusterCollectorState {
     /// Caches of the clusters that exist, one for each namespace that is watched.
     alive: Vec<Store<EtcdCluster>>,
     clusters: BTreeMap<ClusterKey, ClusterMetricsEntry>,
@@ -67,19 +67,19 @@ struct ClusterGauges {
     certificate_expiry: Option<i64>,
 }
 
-impl fmt::Debug for ClusterCollector {
+impl fmt::Debug for ClusterMetricsCollector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Clusters").field(&self.lock().clusters.keys()).finish()
     }
 }
 
-impl ClusterCollector {
+impl ClusterMetricsCollector {
     pub(super) fn set_cluster_caches(&self, clusters: Vec<Store<EtcdCluster>>) {
         self.lock().alive = clusters;
     }
 
     pub(super) fn clear(&self) {
-        *self.lock() = CollectorState::default();
+        *self.lock() = ClusterCollectorState::default();
     }
 
     pub(super) fn register_cluster(&self, cluster: &EtcdCluster) {
@@ -103,26 +103,30 @@ impl ClusterCollector {
             Some(ClusterGauges::from_observation(desired, observed, plan, status));
     }
 
-    pub(super) fn record_success(&self, cluster: &EtcdCluster) {
+    pub(super) fn record_successful_reconcile(&self, cluster: &EtcdCluster) {
         let mut state = self.lock();
         let series = state.get_or_insert_cluster(cluster_key(cluster));
         series.success = Instant::now();
         series.failure = None;
     }
 
-    pub(super) fn record_failure(&self, cluster: &EtcdCluster, class: &str) -> bool {
+    pub(super) fn record_failure_and_check_if_new(
+        &self,
+        cluster: &EtcdCluster,
+        class: &str,
+    ) -> bool {
         let mut state = self.lock();
         let before =
             state.get_or_insert_cluster(cluster_key(cluster)).failure.replace(class.to_owned());
         before.as_deref() != Some(class)
     }
 
-    fn lock(&self) -> MutexGuard<'_, CollectorState> {
+    fn lock(&self) -> MutexGuard<'_, ClusterCollectorState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl CollectorState {
+impl ClusterCollectorState {
     fn get_or_insert_cluster(&mut self, key: ClusterKey) -> &mut ClusterMetricsEntry {
         let new_series =
             || ClusterMetricsEntry { success: Instant::now(), failure: None, gauges: None };
@@ -159,7 +163,7 @@ impl ClusterGauges {
             desired_size: desired.size,
             phase: format!("{:?}", status.phase),
             waiting: if desired.paused { Some("Paused") } else { waiting },
-            quorum_margin: quorum_margin(desired, observed, status),
+            quorum_margin: tolerable_voter_failures(desired, observed, status),
             members,
             learner_lag: learner_lag(desired, observed),
             quota_used: quota_used_ratio(desired, observed),
@@ -183,14 +187,14 @@ fn is_condition_true(status: &EtcdClusterStatus, condition_type: &str) -> Option
 }
 
 /// Returns how many more voters can fail before quorum is lost. Negative if it is already lost.
-fn quorum_margin(
+fn tolerable_voter_failures(
     desired: &Desired,
     observed: &Observed,
     status: &EtcdClusterStatus,
 ) -> Option<i64> {
     let (healthy, voters) = match observed.membership.members() {
         Some(members) => {
-            let gate = QuorumGate::new(observed, members);
+            let gate = QuorumSafetyChecker::new(observed, members);
             (gate.healthy_count(), gate.voter_count())
         }
         None if observed.membership.is_quorum_confirmed() => {
@@ -208,7 +212,7 @@ fn quorum_margin(
 }
 
 fn learner_lag(desired: &Desired, observed: &Observed) -> BTreeMap<String, u64> {
-    let leader = observed.leader().and_then(|id| observed.report_by_id(id));
+    let leader = observed.leader().and_then(|id| observed.status_response_by_member_id(id));
     let committed = leader.map_or(0, |leader| leader.raft_index);
     let lags = observed.reports.iter().filter_map(|(ordinal, report)| {
         let learner = report.as_ref().ok().filter(|report| report.learner)?;
@@ -247,7 +251,7 @@ const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
     ),
 ];
 
-impl Collector for ClusterCollector {
+impl Collector for ClusterMetricsCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut state = self.lock();
         state.prune_deleted_clusters();
@@ -258,43 +262,53 @@ impl Collector for ClusterCollector {
         family(
             "cluster_seconds_since_successful_pass",
             "Seconds since the cluster was last reconciled successfully",
-            &|series| single_sample(series.success.elapsed().as_secs_f64()),
+            &|series| single_unlabelled_sample(series.success.elapsed().as_secs_f64()),
         )?;
         family(
             "cluster_quorum_margin",
             "Number of healthy voters that can fail without losing quorum; negative if quorum \
              is lost",
-            &gauge_sampler(|gauges| optional_sample(gauges.quorum_margin)),
+            &sampler_from_cluster_gauges(|gauges| zero_or_one_sample(gauges.quorum_margin)),
         )?;
         family(
             "cluster_members_wanted",
             "Requested number of members",
-            &gauge_sampler(|gauges| single_sample(f64::from(gauges.desired_size))),
+            &sampler_from_cluster_gauges(|gauges| {
+                single_unlabelled_sample(f64::from(gauges.desired_size))
+            }),
         )?;
-        let members = gauge_sampler(member_samples);
+        let members = sampler_from_cluster_gauges(member_count_samples);
         family("cluster_members", "Members by role and health", &members)?;
         family(
             "cluster_learner_lag_entries",
             "Number of Raft log entries by which a learner lags behind the leader",
-            &gauge_sampler(learner_lag_samples),
+            &sampler_from_cluster_gauges(learner_lag_samples),
         )?;
         family(
             "cluster_quota_used_ratio",
             "Size of the largest database divided by its quota; at 1 etcd rejects writes",
-            &gauge_sampler(|gauges| gauges.quota_used.map_or_else(Vec::new, single_sample)),
+            &sampler_from_cluster_gauges(|gauges| {
+                gauges.quota_used.map_or_else(Vec::new, single_unlabelled_sample)
+            }),
         )?;
         for (name, help, value) in BACKUP_AND_TLS_GAUGES {
-            family(name, help, &gauge_sampler(|gauges| optional_sample(value(gauges))))?;
+            family(
+                name,
+                help,
+                &sampler_from_cluster_gauges(|gauges| zero_or_one_sample(value(gauges))),
+            )?;
         }
         family(
             "cluster_phase",
             "Always 1; the phase label is the cluster's current phase",
-            &gauge_sampler(|gauges| vec![(vec![("phase", gauges.phase.clone())], 1.0)]),
+            &sampler_from_cluster_gauges(|gauges| {
+                vec![(vec![("phase", gauges.phase.clone())], 1.0)]
+            }),
         )?;
         family(
             "cluster_waiting",
             "1 while the operator's next step for the cluster must wait; the reason label says why",
-            &gauge_sampler(|gauges| {
+            &sampler_from_cluster_gauges(|gauges| {
                 let waiting = gauges.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()
             }),
@@ -304,21 +318,21 @@ impl Collector for ClusterCollector {
 
 type Samples = Vec<(Vec<Label>, f64)>;
 
-fn single_sample(value: f64) -> Samples {
+fn single_unlabelled_sample(value: f64) -> Samples {
     vec![(Vec::new(), value)]
 }
 
-fn optional_sample(value: Option<i64>) -> Samples {
-    value.map_or_else(Vec::new, |value| single_sample(value as f64))
+fn zero_or_one_sample(value: Option<i64>) -> Samples {
+    value.map_or_else(Vec::new, |value| single_unlabelled_sample(value as f64))
 }
 
-fn gauge_sampler(
+fn sampler_from_cluster_gauges(
     values: impl Fn(&ClusterGauges) -> Samples,
 ) -> impl Fn(&ClusterMetricsEntry) -> Samples {
     move |series| series.gauges.as_ref().map(&values).unwrap_or_default()
 }
 
-fn member_samples(gauges: &ClusterGauges) -> Samples {
+fn member_count_samples(gauges: &ClusterGauges) -> Samples {
     let samples = gauges.members.iter().map(|((role, healthy), count)| {
         (vec![("role", role.clone()), ("healthy", healthy.to_string())], *count as f64)
     });

@@ -54,12 +54,12 @@ impl CacheSyncState {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ControllerCollector {
+pub(super) struct QueueAndCacheMetricsCollector {
     queues: Mutex<Vec<Weak<QueueGauges>>>,
     caches: Mutex<Vec<Weak<CacheSyncState>>>,
 }
 
-impl ControllerCollector {
+impl QueueAndCacheMetricsCollector {
     pub(super) fn register_work_queue(&self) -> Arc<QueueGauges> {
         register_weak_handle(&self.queues, QueueGauges::default())
     }
@@ -78,7 +78,7 @@ impl ControllerCollector {
     }
 }
 
-impl Collector for ControllerCollector {
+impl Collector for QueueAndCacheMetricsCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let queues = upgrade_weak_handles(&self.queues);
         let backlogs: Vec<_> = queues.iter().map(|it| *lock(&it.backlog)).collect();

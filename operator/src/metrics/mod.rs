@@ -33,8 +33,8 @@ use crate::{
 };
 
 pub use crate::compat::metrics::*;
-use clusters::ClusterCollector;
-use controllers::ControllerCollector;
+use clusters::ClusterMetricsCollector;
+use controllers::QueueAndCacheMetricsCollector;
 pub(crate) use controllers::{CacheSyncState, QueueGauges};
 pub use requests::CountRequestsLayer;
 
@@ -43,7 +43,7 @@ pub const PROMETHEUS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=ut
 
 /// The operator's overall state, as reported by `/readyz`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub enum OperatorState {
+pub enum OperatorReadinessState {
     /// The operator has not reached the API server yet.
     #[default]
     Starting,
@@ -55,7 +55,7 @@ pub enum OperatorState {
     Unable(String),
 }
 
-impl OperatorState {
+impl OperatorReadinessState {
     #[must_use]
     pub fn is_ready(&self) -> bool {
         matches!(self, Self::StandingBy | Self::Leading)
@@ -98,8 +98,8 @@ pub struct Metrics(Arc<MetricsInner>);
 
 #[derive(Debug)]
 struct MetricsInner {
-    clusters: Arc<ClusterCollector>,
-    controllers: Arc<ControllerCollector>,
+    clusters: Arc<ClusterMetricsCollector>,
+    controllers: Arc<QueueAndCacheMetricsCollector>,
     actions: Family<ActionLabels, Histogram>,
     reconciles: Histogram,
     errors: Family<ErrorLabels, Counter>,
@@ -107,7 +107,7 @@ struct MetricsInner {
     leading: Gauge,
     crds: Family<CrdLabels, Gauge>,
     crd_problem: Mutex<Option<CrdProblem>>,
-    state: Mutex<OperatorState>,
+    state: Mutex<OperatorReadinessState>,
     registry: Registry,
 }
 
@@ -119,14 +119,14 @@ fn duration_histogram() -> Histogram {
 
 impl Default for Metrics {
     fn default() -> Self {
-        let clusters = Arc::<ClusterCollector>::default();
+        let clusters = Arc::<ClusterMetricsCollector>::default();
         let actions = Family::new_with_constructor(duration_histogram as fn() -> Histogram);
         let (reconciles, errors, requests) =
             (duration_histogram(), Family::default(), Family::default());
         let leading = Gauge::default();
         let mut registry = Registry::with_prefix("etcd_operator");
         registry.register_collector(Box::new(Arc::clone(&clusters)));
-        let controllers = Arc::<ControllerCollector>::default();
+        let controllers = Arc::<QueueAndCacheMetricsCollector>::default();
         registry.register_collector(Box::new(Arc::clone(&controllers)));
         let help = "Time taken by each operator action, such as adding a member";
         registry.register("action_duration_seconds", help, actions.clone());
@@ -167,7 +167,7 @@ impl Metrics {
     }
 
     #[must_use]
-    pub fn operator_state(&self) -> OperatorState {
+    pub fn operator_state(&self) -> OperatorReadinessState {
         self.lock_state().clone()
     }
 
@@ -184,8 +184,8 @@ impl Metrics {
         self.0.crds.get_or_create(&CrdLabels { crd: crd.to_owned() }).set(i64::from(is_current));
     }
 
-    pub(crate) fn set_operator_state(&self, state: OperatorState) {
-        let leading = state == OperatorState::Leading;
+    pub(crate) fn set_operator_state(&self, state: OperatorReadinessState) {
+        let leading = state == OperatorReadinessState::Leading;
         self.0.leading.set(i64::from(leading));
         if !leading {
             self.0.clusters.clear();
@@ -236,14 +236,14 @@ impl Metrics {
 
     pub(crate) fn record_reconcile_success(&self, cluster: &EtcdCluster, took: Duration) {
         self.0.reconciles.observe(took.as_secs_f64());
-        self.0.clusters.record_success(cluster);
+        self.0.clusters.record_successful_reconcile(cluster);
     }
 
     /// Records a failed reconcile. Returns `true` if the failure is new, or `false` if the cluster's previous reconcile
     /// failed with the same error `class`.
     pub(crate) fn record_reconcile_failure(&self, cluster: &EtcdCluster, class: &str) -> bool {
         self.count_error(class);
-        self.0.clusters.record_failure(cluster, class)
+        self.0.clusters.record_failure_and_check_if_new(cluster, class)
     }
 
     pub(crate) fn count_error(&self, class: &str) {
@@ -254,7 +254,7 @@ impl Metrics {
         self.0.actions.get_or_create(&ActionLabels { action }).observe(took.as_secs_f64());
     }
 
-    fn lock_state(&self) -> MutexGuard<'_, OperatorState> {
+    fn lock_state(&self) -> MutexGuard<'_, OperatorReadinessState> {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -18,13 +18,14 @@ use kube::{
 };
 
 use crate::{
-    cluster::identity::ClusterIdentity, error::permanent_rejection, k8s::object::NamespacedResource,
+    cluster::identity::ClusterIdentity, error::status_if_permanently_rejected,
+    k8s::object::NamespacedResource,
 };
 
 /// Creates the pod and PVC of member `ordinal` as a dry run, and returns the API server's rejection, if any. Skips the
 /// PVC if it already exists (`has_claim`). Returns `None` if the objects are admitted, or if the dry run is
 /// inconclusive, for example because the operator lacks permission.
-pub async fn admission_rejection(
+pub async fn dry_run_pod_and_claim_admission(
     kube: &Client,
     identity: &ClusterIdentity,
     set: &StatefulSet,
@@ -32,16 +33,17 @@ pub async fn admission_rejection(
     has_claim: bool,
 ) -> Option<Box<Status>> {
     if !has_claim {
-        let claim = build_claim(identity, set, ordinal)?;
-        if let Some(answer) = dry_run_rejection(kube, identity, &claim).await {
+        let claim = build_pvc_from_template(identity, set, ordinal)?;
+        if let Some(answer) = rejection_from_dry_run_create(kube, identity, &claim).await {
             return Some(answer);
         }
     }
-    dry_run_rejection(kube, identity, &build_pod(identity, set, ordinal)?).await
+    rejection_from_dry_run_create(kube, identity, &build_pod_for_dry_run(identity, set, ordinal)?)
+        .await
 }
 
 /// Builds the PVC as the StatefulSet controller does (`getPersistentVolumeClaims` in its `stateful_set_utils.go`).
-fn build_claim(
+fn build_pvc_from_template(
     identity: &ClusterIdentity,
     set: &StatefulSet,
     ordinal: u32,
@@ -54,13 +56,17 @@ fn build_claim(
 
 /// Builds a member's pod as the StatefulSet controller would, for a dry-run create. The dry run works even if the pod
 /// already exists, because the API server runs all admission checks before it reports a name conflict.
-fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
+fn build_pod_for_dry_run(
+    identity: &ClusterIdentity,
+    set: &StatefulSet,
+    ordinal: u32,
+) -> Option<Pod> {
     let template = set.spec.as_ref()?.template.clone();
     let mut spec = template.spec?;
     let claim_name = identity.pvc_name(ordinal);
     let source = PersistentVolumeClaimVolumeSource { claim_name, read_only: None };
     spec.volumes.get_or_insert_default().push(Volume {
-        name: identity.volume_name(),
+        name: identity.data_volume_name(),
         persistent_volume_claim: Some(source),
         ..Volume::default()
     });
@@ -85,7 +91,7 @@ fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
 const DRY_RUN_UNAVAILABLE_ERRORS: [&str; 2] =
     ["cannot create resource", "does not support dry run"];
 
-async fn dry_run_rejection<K: NamespacedResource>(
+async fn rejection_from_dry_run_create<K: NamespacedResource>(
     kube: &Client,
     identity: &ClusterIdentity,
     object: &K,
@@ -93,7 +99,7 @@ async fn dry_run_rejection<K: NamespacedResource>(
     let api: Api<K> = Api::namespaced(kube.clone(), &identity.namespace);
     let params = PostParams { dry_run: true, ..PostParams::default() };
     let error = api.create(&params, object).await.err()?;
-    let answer = permanent_rejection(&error)?;
+    let answer = status_if_permanently_rejected(&error)?;
     let is_inconclusive =
         DRY_RUN_UNAVAILABLE_ERRORS.iter().any(|text| answer.message.contains(text));
     (!is_inconclusive).then(|| Box::new(answer.clone()))
@@ -129,7 +135,7 @@ mod tests {
             "spec": {"selector": {}, "serviceName": "demo", "template": {"spec": {"containers": []}}},
         }));
         let (set, kube) = (set.expect("a StatefulSet"), Client::new(server, "n"));
-        let answer = admission_rejection(&kube, &identity, &set, 0, true).await;
+        let answer = dry_run_pod_and_claim_admission(&kube, &identity, &set, 0, true).await;
         answer.map(|answer| answer.message)
     }
 

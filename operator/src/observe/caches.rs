@@ -24,8 +24,8 @@ use tokio::sync::Notify;
 use super::{
     AgentPod, AgentState, CompressedObject, LatestBackupTracker, LiveObjects, LogArchiverPodView,
     Observed, PodView, agent_pod_view,
-    indexes::{ClaimIndex, ClusterIndexes, cluster_name_of_pvc, cluster_name_of_user},
-    retained_claims::{belongs_to_other_cluster, claim_prefix_for_uid},
+    indexes::{ClusterIndexes, PvcIndex, cluster_name_of_pvc, cluster_name_of_user},
+    retained_claims::{belongs_to_other_cluster, pvc_name_prefix_for_cluster_uid},
     seeds::seed_pod_views,
     unowned, views,
 };
@@ -126,15 +126,15 @@ impl ObjectCaches {
     /// Like [`Self::cluster_objects`], but uses an existing index of the PVCs.
     pub(crate) fn cluster_objects_using_pvc_index(
         &self,
-        claims: &ClaimIndex,
+        claims: &PvcIndex,
         identity: &ClusterIdentity,
         cluster: &EtcdCluster,
     ) -> ClusterObjects {
         let is_new = !cluster.is_bootstrapped();
         let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
-        let live = self.live_objects(claims, identity, given);
+        let live = self.cached_objects_of_cluster(claims, identity, given);
         let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION);
-        let earlier = unowned::find_deleted_predecessors;
+        let earlier = unowned::find_deleted_clusters_with_same_name;
         let earlier = if is_new { earlier(claims, identity) } else { Vec::new() };
         let mut earlier = earlier.into_iter();
         let seen = |claims: &BTreeMap<u32, PersistentVolumeClaim>| {
@@ -142,7 +142,10 @@ impl ObjectCaches {
             seen.collect()
         };
         let given = given.is_some_and(|_| !live.left.is_empty());
-        let left = live.left.iter().map(|(o, it)| (*o, views::leftover_claim_view(it, identity)));
+        let left = live
+            .left
+            .iter()
+            .map(|(o, it)| (*o, views::view_of_pvc_left_by_other_cluster(it, identity)));
         let (set, config) = (live.stateful_set.as_ref(), live.config_map.as_ref());
         let config = config.filter(|config| views::is_owned_by_cluster(*config, identity));
         let newest = earlier.next();
@@ -171,14 +174,14 @@ impl ObjectCaches {
 
     /// Returns the state of the restore pod. The state is `Failed` if an edit of `spec.tls` has changed the peer URL
     /// since the pod was created: the restored data would contain the old URL, and no member could use it.
-    pub(crate) fn restore_pod_view(
+    pub(crate) fn observe_restore_pod(
         &self,
         identity: &ClusterIdentity,
         now: Timestamp,
     ) -> Option<AgentPod> {
         let pod = get_cached_arc(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
-        view.detect_stalled_start(&pod, now);
+        view.mark_stuck_if_not_started_in_time(&pod, now);
         let url = pod.annotations().get(PEER_URL_ANNOTATION);
         if url.is_some_and(|url| *url != identity.peer_url(0)) {
             let message =
@@ -208,9 +211,9 @@ impl ObjectCaches {
 
     /// Returns the cluster's Kubernetes objects from the caches. To include PVCs that are being adopted from a deleted
     /// cluster, pass `deleted_cluster_uid`.
-    fn live_objects(
+    fn cached_objects_of_cluster(
         &self,
-        claims: &ClaimIndex,
+        claims: &PvcIndex,
         identity: &ClusterIdentity,
         deleted_cluster_uid: Option<&String>,
     ) -> LiveObjects {
@@ -237,7 +240,7 @@ impl ObjectCaches {
             stateful_set,
             services: services.collect(),
             budget: clone_cached_object(&self.budgets, &identity.name, namespace),
-            policy: self.network_policy(identity),
+            policy: self.network_policy_if_cache_synced(identity),
             claims,
             left,
             volumes,
@@ -249,7 +252,7 @@ impl ObjectCaches {
     /// 2. the cluster's PVCs,
     /// 3. the PVCs that it is adopting from the deleted cluster `deleted_cluster_uid`.
     fn claim_template_name(
-        claims: &ClaimIndex,
+        claims: &PvcIndex,
         identity: &ClusterIdentity,
         set: Option<&StatefulSet>,
         deleted_cluster_uid: Option<&String>,
@@ -260,14 +263,17 @@ impl ObjectCaches {
                 templates.first()?.metadata.name.clone()
             }
             None => {
-                let of = |uid| claim_prefix_for_uid(claims, identity, uid);
+                let of = |uid| pvc_name_prefix_for_cluster_uid(claims, identity, uid);
                 of(&identity.uid).or_else(|| of(deleted_cluster_uid?.trim()))
             }
         }
     }
 
     /// Returns the NetworkPolicy: `None` until the cache has synced, `Some(None)` if the cluster has no policy.
-    fn network_policy(&self, identity: &ClusterIdentity) -> Option<Option<NetworkPolicy>> {
+    fn network_policy_if_cache_synced(
+        &self,
+        identity: &ClusterIdentity,
+    ) -> Option<Option<NetworkPolicy>> {
         self.policies.wait_until_ready().now_or_never()?.ok()?;
         Some(clone_cached_object(&self.policies, &identity.name, &identity.namespace))
     }
@@ -275,17 +281,20 @@ impl ObjectCaches {
     /// Returns the cluster's EtcdUsers, sorted by name. `None` until the cache has synced.
     #[must_use]
     pub fn etcd_users(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
-        ClusterIndexes::from_current_objects(self).users_within_limit(identity)
+        ClusterIndexes::from_current_objects(self).etcd_users_within_cluster_limit(identity)
     }
 
     pub(crate) fn has_config_map(&self, name: &str, namespace: &str) -> bool {
         self.config_maps.get(&ObjectRef::new(name).within(namespace)).is_some()
     }
 
-    pub(crate) fn pod_template_ca_bundle_name(&self, identity: &ClusterIdentity) -> Option<String> {
+    pub(crate) fn ca_bundle_name_in_pod_template(
+        &self,
+        identity: &ClusterIdentity,
+    ) -> Option<String> {
         let set = clone_cached_object(&self.stateful_sets, &identity.name, &identity.namespace)?;
         let annotations = set.spec?.template.metadata?.annotations?;
-        annotations.get(tls::CA_BUNDLE_ANNOTATION).cloned()
+        annotations.get(tls::CA_BUNDLE_NAME_ANNOTATION).cloned()
     }
 
     /// The members' pods, by ordinal.
@@ -332,5 +341,5 @@ fn get_cached_arc<K: NamespacedResource + Send + Sync + 'static>(
     name: &str,
     namespace: &str,
 ) -> Option<Arc<K>> {
-    store.get(&ObjectRef::new(name).within(namespace)).map(|found| found.unpack_cached())
+    store.get(&ObjectRef::new(name).within(namespace)).map(|found| found.get_cached_or_unpack())
 }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     PodView,
-    status_request::{STATUS_TIMEOUT, StatusError},
+    status_request::{MemberStatusRequestError, STATUS_TIMEOUT},
 };
 use crate::{
     api::EtcdCluster,
@@ -98,7 +98,7 @@ impl ConnectionPool {
 
     /// Returns the TLS clients to try, in order, for the external member at `host`. Each client is paired with a `bool`
     /// that is true if the client uses the credentials from `spec.bootstrap.join`.
-    pub(super) fn external_tls_clients(&self, host: &str) -> Vec<(TlsClient, bool)> {
+    pub(super) fn tls_clients_for_external_member(&self, host: &str) -> Vec<(TlsClient, bool)> {
         let for_host = |tls: &Option<TlsClient>| tls.as_ref()?.for_host(host).ok();
         let joined = for_host(&self.external.tls).map(|it| (it, true));
         // A manually added member may have its own certificate from this cluster's CA, or a copy of this cluster's
@@ -142,7 +142,7 @@ impl ConnectionPool {
         if let Some(client) = self.pooled_client(pod, address) {
             return Ok(client);
         }
-        let dialled = self.dial_pod(dial, pod, address);
+        let dialled = self.dial_pod_detecting_tls(dial, pod, address);
         let (client, over_tls) = with_connect_timeout(dialled).await??;
         let address = address.to_owned();
         let open = PooledConnection {
@@ -177,7 +177,7 @@ impl ConnectionPool {
     /// A user-facing message if the member is unreachable.
     pub async fn connect_to_url(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
         match self.connect_and_log_in(dial, url).await? {
-            (_, LoginOutcome::Rejected) => Err(StatusError::LoginRejected.to_string()),
+            (_, LoginOutcome::Rejected) => Err(MemberStatusRequestError::LoginRejected.to_string()),
             // Without a login, the member may still report its status.
             (client, _) => Ok(client),
         }
@@ -238,9 +238,9 @@ impl ConnectionPool {
     }
 
     async fn dial_url(&self, dial: &dyn Dial, url: &str) -> Result<PooledConnection, String> {
-        let (over_tls, host, port) = parse_endpoint(url)?;
+        let (over_tls, host, port) = parse_endpoint_into_tls_host_port(url)?;
         let attempts: Vec<(Option<TlsClient>, bool)> = if over_tls {
-            let clients = self.external_tls_clients(&host).into_iter();
+            let clients = self.tls_clients_for_external_member(&host).into_iter();
             clients.map(|(tls, is_joined)| (Some(tls), is_joined)).collect()
         } else {
             // If the joined cluster has TLS, a plaintext URL in its member list must not expose the password.
@@ -273,7 +273,7 @@ impl ConnectionPool {
     ///
     /// May try both TLS and plaintext, because the pod spec does not reliably say which one the member serves. A
     /// restarted container may have loaded an older or newer etcd configuration.
-    async fn dial_pod(
+    async fn dial_pod_detecting_tls(
         &self,
         dial: &dyn Dial,
         pod: &PodView,
@@ -307,7 +307,7 @@ impl ConnectionPool {
     }
 
     /// Whether the operator had to connect to the member over TLS, even though the pod's spec has no TLS settings.
-    pub(super) fn requires_unexpected_tls(&self, pod: &PodView) -> bool {
+    pub(super) fn is_unexpectedly_connected_over_tls(&self, pod: &PodView) -> bool {
         let open = self.lock();
         pod.tls.is_none() && open.get(&pod.uid).is_some_and(|open| open.over_tls)
     }
@@ -334,7 +334,7 @@ impl ConnectionPool {
         self.lock().remove(&pod.uid);
     }
 
-    pub(super) fn evict_url_connection(&self, url: &str) {
+    pub(super) fn evict_connection_to_url(&self, url: &str) {
         self.lock().remove(&self.pool_key_for_url(url));
     }
 
@@ -348,7 +348,7 @@ async fn with_connect_timeout<T>(connecting: impl Future<Output = T>) -> Result<
     result.map_err(|_| format!("connection timed out after {CONNECT_TIMEOUT:?}"))
 }
 
-pub(super) fn parse_endpoint(url: &str) -> Result<(bool, String, u16), String> {
+pub(super) fn parse_endpoint_into_tls_host_port(url: &str) -> Result<(bool, String, u16), String> {
     let wrong =
         || format!("{url:?} is not a valid etcd endpoint: use the form http://etcd.shop.svc:2379");
     let parsed: http::Uri = url.trim().parse().map_err(|_| wrong())?;
@@ -434,9 +434,9 @@ mod tests {
         let connections = ConnectionPool::default().with_tls(Some(tls), true);
         let (locked, open) = (test_pod(0), test_pod(1));
         assert!(connections.connect_to_pod(&TlsOnlyDialer, &locked).await.is_ok());
-        assert!(connections.requires_unexpected_tls(&locked));
+        assert!(connections.is_unexpectedly_connected_over_tls(&locked));
         assert!(connections.connect_to_pod(&CountingDialer::default(), &open).await.is_ok());
-        assert!(!connections.requires_unexpected_tls(&open));
+        assert!(!connections.is_unexpectedly_connected_over_tls(&open));
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,7 +24,7 @@ const INITIAL_PVC_CREATION_PERIOD: SignedDuration = SignedDuration::from_secs(1)
 
 impl Observed {
     /// Whether member `ordinal` joined after member `other`, judging by the age of their PVCs.
-    fn has_joined_after(&self, ordinal: u32, other: u32) -> bool {
+    fn has_member_joined_after_other(&self, ordinal: u32, other: u32) -> bool {
         let created = |ordinal| self.claims.get(&ordinal)?.created;
         let times = created(ordinal).zip(created(other));
         times.is_some_and(|(own, other)| own.duration_since(other) > INITIAL_PVC_CREATION_PERIOD)
@@ -40,7 +40,7 @@ struct KeyspaceHash {
 
 /// Finds the corrupt members during a CORRUPT alarm, by comparing the members' data hashes. Reuses the previous verdict
 /// in `observed` if it was inconclusive, or if a member that it found corrupt is still a voter.
-pub(super) async fn check_corruption(
+pub(super) async fn identify_corrupt_members(
     observed: &Observed,
     dial: &dyn Dial,
     connections: &ConnectionPool,
@@ -86,11 +86,11 @@ pub(super) async fn check_corruption(
     let joined_after = |id, other| {
         ordinal(id)
             .zip(ordinal(other))
-            .is_some_and(|(it, other)| observed.has_joined_after(it, other))
+            .is_some_and(|(it, other)| observed.has_member_joined_after_other(it, other))
     };
     match find_corrupt_members(&voters, &still) {
         CorruptionVerdict::Of(minority)
-            if may_majority_be_corrupt(&minority, voters.len(), &still, joined_after) =>
+            if is_majority_possibly_corrupt(&minority, voters.len(), &still, joined_after) =>
         {
             CorruptionVerdict::Unclear
         }
@@ -102,7 +102,7 @@ pub(super) async fn check_corruption(
 /// joined before a majority member, and its hash may be shared by a second member. Separate faults do not give equal
 /// hashes, so equal hashes on both sides mean that one side has copied corrupt data. A voter without a comparable hash
 /// counts as possibly sharing the minority's hash.
-fn may_majority_be_corrupt(
+fn is_majority_possibly_corrupt(
     minority: &BTreeSet<u64>,
     voter_count: usize,
     found: &[(u64, KeyspaceHash)],
@@ -166,7 +166,7 @@ mod tests {
         let is_in_doubt = |hashes: [u32; 5], is_majority_newer: bool| {
             let hashes = hashes.map(|hash| KeyspaceHash { revision: 1, compact_revision: 0, hash });
             let found: Vec<_> = (1..).zip(hashes).filter(|(_, it)| it.hash != 0).collect();
-            may_majority_be_corrupt(&[1, 2].into(), 5, &found, |_, _| is_majority_newer)
+            is_majority_possibly_corrupt(&[1, 2].into(), 5, &found, |_, _| is_majority_newer)
         };
         assert!(is_in_doubt([7, 7, 9, 9, 9], true));
         assert!(!is_in_doubt([7, 7, 9, 9, 9], false));
@@ -179,7 +179,7 @@ mod tests {
         let hashes = [(7, 5), (8, 4), (9, 5), (9, 5), (9, 5)]
             .map(|(hash, compact_revision)| KeyspaceHash { revision: 9, compact_revision, hash });
         let found: Vec<_> = (1..).zip(hashes).collect();
-        assert!(may_majority_be_corrupt(&[1].into(), 5, &found, |_, _| true));
+        assert!(is_majority_possibly_corrupt(&[1].into(), 5, &found, |_, _| true));
     }
 
     #[test]

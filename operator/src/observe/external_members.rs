@@ -10,10 +10,13 @@ use kube::ResourceExt;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ConnectionPool, JoinTarget, JoinTargetAccess, JoinTargetCluster, JoinTargetMember, Observed,
-    connections::parse_endpoint,
+    ConnectionPool, ExternalClusterToJoin, JoinTargetAuthAndTlsFindings, JoinTargetCluster,
+    MemberOfClusterToJoin, Observed,
+    connections::parse_endpoint_into_tls_host_port,
     parse_member_id,
-    status_request::{MIN_UNHEALTHY_MEMBER_TIMEOUT, STATUS_TIMEOUT, StatusError},
+    status_request::{
+        MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, MemberStatusRequestError, STATUS_TIMEOUT,
+    },
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
@@ -49,17 +52,17 @@ pub struct ExternalMembers {
     /// Whether reading the leader's metrics failed. If so, it is unknown which members the leader is connected to.
     pub reach_is_unknown: bool,
     /// The existing etcd cluster that `spec.bootstrap.join` names. `None` after the join.
-    pub host: Option<JoinTarget>,
+    pub host: Option<ExternalClusterToJoin>,
 }
 
 /// If the value of the `remove-members` annotation ends with this, external members are removed without a backup.
-pub(crate) const SKIP_BACKUP_ANNOTATION_SUFFIX: &str = "/anyway";
+pub(crate) const SKIP_BACKUP_ANNOTATION_VALUE_SUFFIX: &str = "/anyway";
 
 /// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.
-pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
+pub(crate) fn member_ids_approved_for_removal(cluster: &EtcdCluster) -> BTreeSet<u64> {
     let value = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
     let uid = cluster.uid().unwrap_or_default();
-    let value = value.map(|it| it.trim().trim_end_matches(SKIP_BACKUP_ANNOTATION_SUFFIX));
+    let value = value.map(|it| it.trim().trim_end_matches(SKIP_BACKUP_ANNOTATION_VALUE_SUFFIX));
     let value = value.and_then(|value| value.split_once('/'));
     let ids = value.filter(|(own, _)| uid.split('-').next() == Some(own.trim()));
     let ids = ids.into_iter().flat_map(|(_, ids)| ids.split(|it: char| !it.is_ascii_hexdigit()));
@@ -70,13 +73,15 @@ impl ExternalMembers {
     /// Builds the initial value from the spec and status of `cluster`, before any external member is queried.
     pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
-        let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
-            endpoints: join.endpoints.clone(),
-            found: Err(
-                "the operator has not queried spec.bootstrap.join.endpoints yet. No action \
+        let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| {
+            ExternalClusterToJoin {
+                endpoints: join.endpoints.clone(),
+                found: Err(
+                    "the operator has not queried spec.bootstrap.join.endpoints yet. No action \
                 is needed"
-                    .to_owned(),
-            ),
+                        .to_owned(),
+                ),
+            }
         });
         let members = observed.status.members.iter();
         // Once all of this operator's members have left the etcd cluster, no URL is queried any more.
@@ -92,9 +97,9 @@ impl ExternalMembers {
         let approval = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
         Self {
             skips_backup: approval
-                .is_some_and(|it| it.trim().ends_with(SKIP_BACKUP_ANNOTATION_SUFFIX)),
+                .is_some_and(|it| it.trim().ends_with(SKIP_BACKUP_ANNOTATION_VALUE_SUFFIX)),
             urls: urls.cloned().collect(),
-            dismissed: approved_removals(cluster),
+            dismissed: member_ids_approved_for_removal(cluster),
             host,
             ..Self::default()
         }
@@ -113,12 +118,12 @@ impl ExternalMembers {
 
 /// Whether `status.guest`, which records that this cluster joined an existing one, seems to have been lost. The API
 /// server prunes that field if the installed CRD is too old.
-pub(super) fn is_join_flag_pruned_by_old_crd(
+pub(super) fn was_join_status_pruned_by_old_crd(
     identity: &ClusterIdentity,
     observed: &Observed,
 ) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
-    let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
+    let external = observed.external_members_in_status(identity).filter(|it| !it.learner);
     // The same CRD also lacks `members[].endpoints`, so look for a majority of external voters without endpoints.
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum_size(voters)
 }
@@ -132,19 +137,19 @@ pub(super) async fn fetch_external_statuses(
     member_count: usize,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> BTreeMap<String, Result<MemberStatusResponse, StatusError>> {
+) -> BTreeMap<String, Result<MemberStatusResponse, MemberStatusRequestError>> {
     let asked =
         urls.iter().map(async |url| (url.clone(), fetch_status(url, dial, connections).await));
     let mut asked: FuturesUnordered<_> = asked.collect();
     let mut answers: BTreeMap<_, _> =
-        urls.iter().map(|url| (url.clone(), Err(StatusError::Timeout))).collect();
+        urls.iter().map(|url| (url.clone(), Err(MemberStatusRequestError::Timeout))).collect();
     let mut found = BTreeSet::new();
     let mut deadline = Instant::now() + connections.external_member_status_timeout();
     while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
         found.extend(answer.as_ref().ok().map(|it: &MemberStatusResponse| it.member_id));
         answers.insert(url, answer);
         if found.len() >= member_count {
-            deadline = deadline.min(Instant::now() + MIN_UNHEALTHY_MEMBER_TIMEOUT);
+            deadline = deadline.min(Instant::now() + MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT);
         }
     }
     answers
@@ -154,22 +159,22 @@ async fn fetch_status(
     url: &str,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> Result<MemberStatusResponse, StatusError> {
+) -> Result<MemberStatusResponse, MemberStatusRequestError> {
     let asked = async {
         let connected = connections.connect_and_log_in(dial, url).await;
-        let (client, login) = connected.map_err(StatusError::Failed)?;
+        let (client, login) = connected.map_err(MemberStatusRequestError::Failed)?;
         if login == LoginOutcome::Rejected {
-            return Err(StatusError::LoginRejected);
+            return Err(MemberStatusRequestError::LoginRejected);
         }
         client
             .fetch_member_status()
             .await
-            .map_err(|it| StatusError::from_error_after_login(it, login))
+            .map_err(|it| MemberStatusRequestError::from_error_after_login(it, login))
     };
     let answer = timeout(connections.external_member_status_timeout(), asked).await;
-    let answer = answer.unwrap_or(Err(StatusError::Timeout));
+    let answer = answer.unwrap_or(Err(MemberStatusRequestError::Timeout));
     if answer.is_err() {
-        connections.evict_url_connection(url);
+        connections.evict_connection_to_url(url);
     }
     answer
 }
@@ -199,11 +204,11 @@ pub(super) async fn observe_join_target(
     }
     let mut why = "spec.bootstrap.join.endpoints is empty".to_owned();
     for (url, answer) in &answers {
-        if *answer == Err(StatusError::LoginRequired) {
+        if *answer == Err(MemberStatusRequestError::LoginRequired) {
             return Ok(JoinTargetCluster { authenticates: true, ..JoinTargetCluster::default() });
         }
         let may_be_tls = answer.as_ref().is_err_and(|it| !it.is_login_failure());
-        match query_join_endpoint(url, answer, &endpoints, dial, connections).await {
+        match query_cluster_to_join(url, answer, &endpoints, dial, connections).await {
             Ok(found) => return Ok(found),
             Err(error) if may_be_tls && url.trim().starts_with("https://") => {
                 why = format!("{url}: {error}. {TLS_ENDPOINT_ADVICE}");
@@ -218,9 +223,9 @@ const TLS_ENDPOINT_ADVICE: &str = "For a TLS endpoint, spec.bootstrap.join.secre
      Secret with the server's CA (ca.crt) and a client certificate that the server accepts \
      (tls.crt, tls.key). The server's certificate must be valid for the endpoint's host";
 
-async fn query_join_endpoint(
+async fn query_cluster_to_join(
     url: &str,
-    answer: &Result<MemberStatusResponse, StatusError>,
+    answer: &Result<MemberStatusResponse, MemberStatusRequestError>,
     endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
     connections: &ConnectionPool,
@@ -235,7 +240,7 @@ async fn query_join_endpoint(
         .iter()
         .map(async |it| (it.id, fetch_member_details(it, endpoints, dial, connections).await));
     let says = join_all(says).await.into_iter().collect();
-    let access = JoinTargetAccess::default();
+    let access = JoinTargetAuthAndTlsFindings::default();
     Ok(JoinTargetCluster { id: report.cluster_id, members, says, authenticates, access })
 }
 
@@ -245,22 +250,21 @@ async fn fetch_member_details(
     endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> Result<JoinTargetMember, String> {
+) -> Result<MemberOfClusterToJoin, String> {
     let mut why = "the member advertises no client URL".to_owned();
     for url in member.client_urls.iter().chain(endpoints) {
         let asked = async {
             let (client, login) = connections.connect_and_log_in(dial, url).await?;
             if login == LoginOutcome::Rejected {
-                return Err(StatusError::LoginRejected.to_string());
+                return Err(MemberStatusRequestError::LoginRejected.to_string());
             }
-            client
-                .status()
-                .await
-                .map_err(|it| StatusError::from_error_after_login(it, login).to_string())
+            client.status().await.map_err(|it| {
+                MemberStatusRequestError::from_error_after_login(it, login).to_string()
+            })
         };
         let answer = timeout(connections.external_member_status_timeout(), asked).await;
         if !matches!(answer, Ok(Ok(_))) {
-            connections.evict_url_connection(url);
+            connections.evict_connection_to_url(url);
         }
         match answer {
             Ok(Ok((report, _))) if report.member_id != member.id => {
@@ -275,7 +279,7 @@ async fn fetch_member_details(
                 let counted = page.and_then(|page| parse_metric(&page, QUOTA_METRIC));
                 let counted = counted.and_then(|it| i64::try_from(it).ok());
                 let quota = reported.or(counted);
-                return Ok(JoinTargetMember { report, quota, serves_metrics });
+                return Ok(MemberOfClusterToJoin { report, quota, serves_metrics });
             }
             Ok(Err(error)) => why = format!("{url}: {error}"),
             Err(_) => why = format!("{url}: request timed out"),
@@ -293,10 +297,10 @@ async fn fetch_metrics_at(
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Option<String> {
-    let (over_tls, host, port) = parse_endpoint(url).ok()?;
+    let (over_tls, host, port) = parse_endpoint_into_tls_host_port(url).ok()?;
     let clients: Vec<_> = match over_tls {
         true => connections
-            .external_tls_clients(&host)
+            .tls_clients_for_external_member(&host)
             .iter()
             .map(|it| Some(it.0.for_http1()))
             .collect(),
@@ -306,7 +310,7 @@ async fn fetch_metrics_at(
         for tls in &clients {
             let page = match tls {
                 Some(tls) => {
-                    let page = dial.page_over_tls(&host, port, "/metrics", tls);
+                    let page = dial.http_get_over_tls(&host, port, "/metrics", tls);
                     timeout(STATUS_TIMEOUT, page).await.ok()?
                 }
                 None => dial.page(&host, port, "/metrics").await,
@@ -338,7 +342,7 @@ pub(super) async fn find_members_disconnected_from_leader(
             return !member.client_urls.is_empty();
         }
         identity.ordinal_of_member(&member.peer_urls).is_none()
-            && observed.report_by_id(member.id).is_none()
+            && observed.status_response_by_member_id(member.id).is_none()
     };
     let in_doubt: BTreeSet<u64> = members.iter().filter(is_in_doubt).map(|it| it.id).collect();
     if in_doubt.is_empty() || observed.others.urls.is_empty() {
@@ -376,11 +380,14 @@ mod tests {
 
     #[test]
     fn an_address_has_a_scheme_a_host_and_a_port() {
-        let read = |url| parse_endpoint(url).ok();
+        let read = |url| parse_endpoint_into_tls_host_port(url).ok();
         assert_eq!(read("http://etcd.shop.svc:2379"), Some((false, "etcd.shop.svc".into(), 2379)));
         assert_eq!(read(" https://[fd00::1]:4001"), Some((true, "fd00::1".into(), 4001)));
         for wrong in ["etcd.shop.svc:2379", "http://etcd", "ftp://a:1", ""] {
-            assert!(parse_endpoint(wrong).is_err_and(|why| why.contains("http://")), "{wrong}");
+            assert!(
+                parse_endpoint_into_tls_host_port(wrong).is_err_and(|why| why.contains("http://")),
+                "{wrong}"
+            );
         }
     }
 
@@ -395,7 +402,7 @@ mod tests {
                 endpoints: endpoints.to_vec(),
                 ..MemberStatus::default()
             }));
-            is_join_flag_pruned_by_old_crd(&identity, &observed)
+            was_join_status_pruned_by_old_crd(&identity, &observed)
         };
         assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
         assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));
@@ -411,7 +418,7 @@ mod tests {
                 "metadata": {"name": "demo", "uid": "5f3e1c00-1111",
                     "annotations": {REMOVE_MEMBERS_ANNOTATION: value}},
             });
-            approved_removals(&serde_json::from_value(cluster).expect("a cluster"))
+            member_ids_approved_for_removal(&serde_json::from_value(cluster).expect("a cluster"))
         };
         let both = BTreeSet::from([0x9f6c_83a4_152a_2d98, 0xac6d]);
         assert_eq!(named("5f3e1c00/9f6c83a4152a2d98,ac6d"), both);

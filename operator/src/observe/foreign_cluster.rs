@@ -5,7 +5,7 @@
 use super::{Membership, Observed, PodView};
 use crate::{cluster::identity::ClusterIdentity, etcd::MemberStatusResponse};
 
-const FREE_PORTS_HINT: &str = "If the pods use hostNetwork, choose nodes on which ports 2379 to \
+const HOST_NETWORK_PORT_CONFLICT_HINT: &str = "If the pods use hostNetwork, choose nodes on which ports 2379 to \
     2381 are free";
 
 /// Discards the status reports of an unrelated etcd cluster, if the observed member list came from that cluster. With
@@ -23,28 +23,28 @@ pub(super) fn discard_reports_from_unrelated_cluster(
         return false;
     }
     let foreign = *cluster_id;
-    discard_reports_where(observed, |_, report| report.cluster_id == foreign)
+    discard_foreign_member_statuses(observed, |_, report| report.cluster_id == foreign)
 }
 
 /// Discards status reports that came from an unrelated etcd on a pod's node (possible with `hostNetwork`).
 ///
 /// A report is discarded if the pod's own etcd has exited and the cluster ID is not ours. This check needs no member
 /// list, so it works even if the unrelated etcd has no leader.
-pub(super) fn discard_reports_of_exited_pods(observed: &mut Observed) {
+pub(super) fn discard_foreign_status_of_exited_pods(observed: &mut Observed) {
     let Some(recorded) = observed.status.cluster_id.clone() else { return };
     // After an in-place restore, the new cluster answers before the status has its ID.
     let current = match observed.membership {
         Membership::Known { cluster_id, .. } => Some(cluster_id),
         _ => None,
     };
-    discard_reports_where(observed, |pod, report| {
+    discard_foreign_member_statuses(observed, |pod, report| {
         let is_ours =
             Some(report.cluster_id) == current || format!("{:x}", report.cluster_id) == recorded;
         !is_ours && !pod.running && pod.last_exit.is_some()
     });
 }
 
-fn discard_reports_where(
+fn discard_foreign_member_statuses(
     observed: &mut Observed,
     is_foreign: impl Fn(&PodView, &MemberStatusResponse) -> bool,
 ) -> bool {
@@ -53,7 +53,7 @@ fn discard_reports_where(
         let Some(pod) = observed.pods.get_mut(ordinal) else { continue };
         if report.as_ref().is_ok_and(|it| is_foreign(pod, it)) {
             let why = format!(
-                "a different etcd cluster answers at this pod's address. {FREE_PORTS_HINT}"
+                "a different etcd cluster answers at this pod's address. {HOST_NETWORK_PORT_CONFLICT_HINT}"
             );
             (*report, pod.trouble) = (Err(why.clone()), Some(why));
             observed.databases.remove(ordinal);
@@ -66,10 +66,12 @@ fn discard_reports_where(
 /// Returns a message for the user if the pod's etcd exited because its port is in use. An unrelated etcd on the same
 /// node may hold the port. If that etcd uses TLS, the operator cannot query it, so the port conflict is the only sign
 /// of it.
-pub(super) fn port_conflict_message(pod: &PodView) -> Option<String> {
+pub(super) fn describe_port_conflict(pod: &PodView) -> Option<String> {
     let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
     let is_in_use = exit.message.contains("bind: address already in use");
-    is_in_use.then(|| format!("etcd failed to listen: address already in use. {FREE_PORTS_HINT}"))
+    is_in_use.then(|| {
+        format!("etcd failed to listen: address already in use. {HOST_NETWORK_PORT_CONFLICT_HINT}")
+    })
 }
 
 #[cfg(test)]
@@ -141,9 +143,9 @@ mod tests {
                 ..Observed::default()
             };
             observed.status.cluster_id = Some("c".into());
-            discard_reports_of_exited_pods(&mut observed);
-            assert!(observed.report_by_ordinal(0).is_some());
-            assert!(observed.report_by_ordinal(1).is_none());
+            discard_foreign_status_of_exited_pods(&mut observed);
+            assert!(observed.status_response_by_ordinal(0).is_some());
+            assert!(observed.status_response_by_ordinal(1).is_none());
         }
     }
 

@@ -13,18 +13,18 @@ use crate::{
     k8s::indexed_store::IndexedStore,
 };
 
-pub(crate) type ClaimIndex = IndexedStore<CompressedObject<PersistentVolumeClaim>>;
+pub(crate) type PvcIndex = IndexedStore<CompressedObject<PersistentVolumeClaim>>;
 
 /// Indexes of [`ObjectCaches`](super::ObjectCaches), by namespace and cluster name.
 #[derive(Clone)]
 pub(crate) struct ClusterIndexes {
-    pub(crate) claims: ClaimIndex,
+    pub(crate) claims: PvcIndex,
     pub(crate) users: IndexedStore<EtcdUser>,
 }
 
 /// The EtcdUsers that refer to one cluster, split into those accepted and those over the limit. Both lists are sorted
 /// by name.
-pub(crate) struct ClusterUsers {
+pub(crate) struct EtcdUsersOfCluster {
     pub(crate) accepted: Vec<Arc<EtcdUser>>,
     /// The users beyond [`MAX_USERS_PER_CLUSTER`]. They get neither a certificate nor access.
     pub(crate) over_limit: Vec<Arc<EtcdUser>>,
@@ -33,7 +33,7 @@ pub(crate) struct ClusterUsers {
 impl ClusterIndexes {
     /// Returns the cluster's EtcdUsers, except those rejected for exceeding [`MAX_USERS_PER_CLUSTER`]. `None` until the
     /// cache has synced.
-    pub(crate) fn users_within_limit(
+    pub(crate) fn etcd_users_within_cluster_limit(
         &self,
         identity: &ClusterIdentity,
     ) -> Option<Vec<Arc<EtcdUser>>> {
@@ -41,19 +41,19 @@ impl ClusterIndexes {
     }
 
     /// Returns the EtcdUsers that refer to the cluster `name`. `None` until the cache has synced.
-    pub(crate) fn cluster_users(&self, namespace: &str, name: &str) -> Option<ClusterUsers> {
+    pub(crate) fn cluster_users(&self, namespace: &str, name: &str) -> Option<EtcdUsersOfCluster> {
         self.users.store.wait_until_ready().now_or_never()?.ok()?;
-        let mut users = self.users.objects_in_group(namespace, name);
+        let mut users = self.users.objects_by_index_key(namespace, name);
         users.retain(|user| user.metadata.deletion_timestamp.is_none());
-        Some(apply_user_limit(users, name))
+        Some(partition_users_by_limit(users, name))
     }
 }
 
 /// Splits a cluster's EtcdUsers into the oldest ones, up to the limit, and the rest. A user that already has access
 /// keeps it even beyond the limit, because earlier operator releases had no limit.
-fn apply_user_limit(mut users: Vec<Arc<EtcdUser>>, cluster: &str) -> ClusterUsers {
+fn partition_users_by_limit(mut users: Vec<Arc<EtcdUser>>, cluster: &str) -> EtcdUsersOfCluster {
     if users.len() <= MAX_USERS_PER_CLUSTER {
-        return ClusterUsers { accepted: users, over_limit: Vec::new() };
+        return EtcdUsersOfCluster { accepted: users, over_limit: Vec::new() };
     }
     let has_access = |user: &EtcdUser| {
         user.status.as_ref().is_some_and(|it| it.cluster.as_deref() == Some(cluster))
@@ -64,7 +64,7 @@ fn apply_user_limit(mut users: Vec<Arc<EtcdUser>>, cluster: &str) -> ClusterUser
     for list in [&mut users, &mut over_limit] {
         list.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
     }
-    ClusterUsers { accepted: users, over_limit }
+    EtcdUsersOfCluster { accepted: users, over_limit }
 }
 
 /// Returns the cluster name in a PVC name of the form `data-UID-CLUSTER-ORDINAL`, or an empty string.
@@ -97,7 +97,11 @@ mod tests {
     fn only_the_newest_users_without_access_are_over_the_limit() {
         let (old, new) = ("2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z");
         let over_limit = |users| -> Vec<String> {
-            apply_user_limit(users, "demo").over_limit.iter().map(|it| it.name_any()).collect()
+            partition_users_by_limit(users, "demo")
+                .over_limit
+                .iter()
+                .map(|it| it.name_any())
+                .collect()
         };
         let full = |status| vec![user("z", old, status); MAX_USERS_PER_CLUSTER];
         assert_eq!(over_limit(full(None)), [""; 0]);

@@ -6,9 +6,9 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::{
-    ConnectionPool, JoinTargetAccess, JoinTargetCluster, Observed, PeerTlsProblem,
-    connections::parse_endpoint,
-    status_request::{STATUS_TIMEOUT, StatusError},
+    ConnectionPool, JoinTargetAuthAndTlsFindings, JoinTargetCluster, Observed, PeerTlsProblem,
+    connections::parse_endpoint_into_tls_host_port,
+    status_request::{MemberStatusRequestError, STATUS_TIMEOUT},
 };
 use crate::{
     api::{JoinStatus, MAX_USERS_PER_CLUSTER, Phase},
@@ -30,12 +30,14 @@ pub(super) async fn check_join_target_access(
     endpoints: &[String],
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> Result<JoinTargetAccess, String> {
+) -> Result<JoinTargetAuthAndTlsFindings, String> {
     let external = connections.external_member_credentials();
-    let mut access =
-        JoinTargetAccess { has_peer_ca_key: external.has_peer_signer, ..Default::default() };
+    let mut access = JoinTargetAuthAndTlsFindings {
+        has_peer_ca_key: external.has_peer_signer,
+        ..Default::default()
+    };
     if target.authenticates
-        && let Some((url, roles)) = list_roles_as_root(endpoints, dial, connections).await?
+        && let Some((url, roles)) = list_roles_if_root(endpoints, dial, connections).await?
     {
         let users = roles.iter().filter_map(|it| it.strip_prefix(MANAGED_ROLE_PREFIX));
         let users =
@@ -57,7 +59,7 @@ pub(super) async fn check_join_target_access(
 
 /// Lists etcd's roles, and returns them with the endpoint that answered. Returns `None` if etcd denies the request,
 /// which means that the operator's credentials lack the `root` role.
-async fn list_roles_as_root(
+async fn list_roles_if_root(
     endpoints: &[String],
     dial: &dyn Dial,
     connections: &ConnectionPool,
@@ -65,11 +67,13 @@ async fn list_roles_as_root(
     let mut why = String::new();
     for url in endpoints {
         why = match connections.connect_and_log_in(dial, url).await {
-            Ok((_, LoginOutcome::Rejected)) => format!("{url}: {}", StatusError::LoginRejected),
+            Ok((_, LoginOutcome::Rejected)) => {
+                format!("{url}: {}", MemberStatusRequestError::LoginRejected)
+            }
             Ok((client, login)) => match client.list_roles().await {
                 Ok(roles) => return Ok(Some((url.clone(), roles))),
                 Err(_) if login == LoginOutcome::TimedOut => {
-                    format!("{url}: {}", StatusError::LoginTimedOut)
+                    format!("{url}: {}", MemberStatusRequestError::LoginTimedOut)
                 }
                 Err(EtcdCallError::WantsLogin | EtcdCallError::Refused { .. }) => return Ok(None),
                 Err(failed) => format!("{url}: {}", error_chain_to_string(&failed)),
@@ -87,7 +91,8 @@ async fn probe_peer_tls(
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Option<PeerTlsProblem> {
-    let mut urls = member.peer_urls.iter().filter_map(|url| parse_endpoint(url).ok());
+    let mut urls =
+        member.peer_urls.iter().filter_map(|url| parse_endpoint_into_tls_host_port(url).ok());
     let (_, host, port) = urls.find(|(is_secure, ..)| *is_secure)?;
     let tls = match tls.for_host(&host) {
         Ok(tls) => tls.for_http1(),
@@ -95,7 +100,7 @@ async fn probe_peer_tls(
     };
     let mut problem = None;
     for name in connections.host_names_to_try(&host) {
-        let answer = timeout(STATUS_TIMEOUT, dial.page_over_tls(&name, port, "/version", &tls));
+        let answer = timeout(STATUS_TIMEOUT, dial.http_get_over_tls(&name, port, "/version", &tls));
         match answer.await.unwrap_or(Err(HttpGetError::Silent)) {
             Ok(_) => return None,
             Err(failed) if matches!(problem, None | Some(PeerTlsProblem::Unreachable(_))) => {
@@ -126,7 +131,7 @@ fn classify_peer_failure(failed: &HttpGetError) -> PeerTlsProblem {
 /// Sets `observed.status.join.authentication` if a cluster that is being created from a backup already has etcd
 /// authentication enabled. Skips this if the data contains the operator's shared client role, which shows that an
 /// operator enabled authentication and not the user.
-pub(super) async fn record_restored_auth(
+pub(super) async fn record_auth_found_in_restored_data(
     observed: &mut Observed,
     dial: &dyn Dial,
     connections: &ConnectionPool,
@@ -149,7 +154,7 @@ pub(super) async fn record_restored_auth(
 
 /// Asks a voter whether etcd authentication, which was inherited from a joined cluster or a restored backup, is still
 /// enabled. If not, clears `authentication` and `users` in `observed.status.join`.
-pub(super) async fn clear_auth_status_if_disabled(
+pub(super) async fn clear_join_status_if_auth_disabled(
     observed: &mut Observed,
     dial: &dyn Dial,
     connections: &ConnectionPool,

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kube::{Api, Client, ResourceExt};
 
 use super::{
-    ConnectionPool, Membership, Observed, connections::parse_endpoint, join_access,
-    observe_etcd_members,
+    ConnectionPool, Membership, Observed, connections::parse_endpoint_into_tls_host_port,
+    join_access, observe_etcd_members,
 };
 use crate::{
     api::{EtcdCluster, TenantPolicy},
@@ -76,21 +76,21 @@ pub(crate) async fn observe_members_and_authorize_join(
     let mut denied = None;
     if let Some(host) = &mut observed.others.host {
         check.endpoints.clone_from(&host.endpoints);
-        if let Err(why) = check.check_endpoints(connections).await {
+        if let Err(why) = check.check_endpoints_permitted(connections).await {
             host.found = Err(why.to_string());
             denied = observed.others.host.take();
         }
     }
     let dial = backend.etcd.as_ref();
     let mut observed = observe_etcd_members(identity, observed, dial, connections).await;
-    join_access::record_restored_auth(&mut observed, dial, connections).await;
+    join_access::record_auth_found_in_restored_data(&mut observed, dial, connections).await;
     let is_tls_edit_held = desired.tls.as_ref().is_some_and(|it| it.kept.is_some());
     if is_tls_edit_held && observed.status.join.authentication {
-        join_access::clear_auth_status_if_disabled(&mut observed, dial, connections).await;
+        join_access::clear_join_status_if_auth_disabled(&mut observed, dial, connections).await;
     }
     if let Some(host) = &mut observed.others.host {
         if let Ok(target) = &host.found
-            && let Err(why) = check.check_target(&target.members).await
+            && let Err(why) = check.check_may_join_members(&target.members).await
         {
             host.found = Err(why.to_string());
         }
@@ -105,7 +105,7 @@ pub(crate) async fn observe_members_and_authorize_join(
     } else if let Membership::Known { members, .. } = &observed.membership
         && !observed.others.urls.is_empty()
         && !members.iter().any(|it| identity.ordinal_of_member(&it.peer_urls).is_some())
-        && let Err(why) = check.check_target(members).await
+        && let Err(why) = check.check_may_join_members(members).await
     {
         // The status already records the join, but no member has been added yet, or none is left.
         observed.others.dismissed.clear();
@@ -132,7 +132,10 @@ impl JoinPermissionChecker<'_> {
     /// Checks, before connecting, that the operator may contact the endpoints in `spec.bootstrap.join`. The operator
     /// must not send credentials to an EtcdCluster that has not approved the join, because the response would reveal
     /// whether the credentials are valid.
-    async fn check_endpoints(&self, connections: &ConnectionPool) -> Result<(), JoinDenied> {
+    async fn check_endpoints_permitted(
+        &self,
+        connections: &ConnectionPool,
+    ) -> Result<(), JoinDenied> {
         if let Some(endpoint) = self.endpoints.iter().find(|url| !self.is_url_allowed(url)) {
             let (endpoint, namespace) = (endpoint.clone(), self.identity.namespace.clone());
             return Err(JoinDenied::EndpointNotAllowed { endpoint, namespace });
@@ -149,7 +152,7 @@ impl JoinPermissionChecker<'_> {
         for (namespace, name) in owners {
             let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), &namespace);
             match clusters.get_opt(&name).await {
-                Ok(Some(cluster)) => self.check_consent(&cluster)?,
+                Ok(Some(cluster)) => self.check_target_cluster_allows_join(&cluster)?,
                 Ok(None) => {}
                 // The Service may belong to no EtcdCluster, which only the members' peer URLs show.
                 Err(kube::Error::Api(answer)) if answer.code == 403 => {}
@@ -159,7 +162,7 @@ impl JoinPermissionChecker<'_> {
         Ok(())
     }
 
-    async fn check_target(&self, members: &[Member]) -> Result<(), JoinDenied> {
+    async fn check_may_join_members(&self, members: &[Member]) -> Result<(), JoinDenied> {
         let peer_urls = || members.iter().flat_map(|it| &it.peer_urls);
         if !peer_urls().all(|url| self.is_url_allowed(url)) {
             return Err(JoinDenied::PeerNotAllowed);
@@ -170,7 +173,7 @@ impl JoinPermissionChecker<'_> {
         for (owner, host) in owners.iter().filter(|(it, _)| it.0 != self.identity.namespace) {
             let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), &owner.0);
             match clusters.get_opt(&owner.1).await {
-                Ok(Some(cluster)) => self.check_consent(&cluster)?,
+                Ok(Some(cluster)) => self.check_target_cluster_allows_join(&cluster)?,
                 Ok(None) => {}
                 Err(kube::Error::Api(answer)) if answer.code == 403 => {
                     if !self.is_host_in_allowlist(host) {
@@ -183,7 +186,7 @@ impl JoinPermissionChecker<'_> {
         Ok(())
     }
 
-    fn check_consent(&self, owner: &EtcdCluster) -> Result<(), JoinDenied> {
+    fn check_target_cluster_allows_join(&self, owner: &EtcdCluster) -> Result<(), JoinDenied> {
         let joiner = format!("{}/{}", self.identity.namespace, self.identity.name);
         let approved = owner.annotations().get(ALLOW_JOIN_ANNOTATION);
         let mut approved = approved.into_iter().flat_map(|it| it.split([',', ' ', '\n']));
@@ -220,7 +223,7 @@ impl JoinPermissionChecker<'_> {
 }
 
 fn host_of(url: &str) -> Option<String> {
-    let (_, host, _) = parse_endpoint(url).ok()?;
+    let (_, host, _) = parse_endpoint_into_tls_host_port(url).ok()?;
     Some(host.trim_end_matches('.').to_ascii_lowercase())
 }
 

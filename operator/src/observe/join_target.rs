@@ -6,7 +6,7 @@ use crate::etcd::{Member, MemberStatusResponse};
 
 /// The existing etcd cluster that `spec.bootstrap.join` names.
 #[derive(Clone, Debug, PartialEq)]
-pub struct JoinTarget {
+pub struct ExternalClusterToJoin {
     /// Client URLs from `spec.bootstrap.join.endpoints`.
     pub endpoints: Vec<String>,
     /// The cluster found at the endpoints, or why none was found.
@@ -19,15 +19,15 @@ pub struct JoinTargetCluster {
     pub id: u64,
     pub members: Vec<Member>,
     /// Status or error of each member, by member ID.
-    pub says: BTreeMap<u64, Result<JoinTargetMember, String>>,
+    pub says: BTreeMap<u64, Result<MemberOfClusterToJoin, String>>,
     /// Whether etcd authentication is enabled.
     pub authenticates: bool,
-    pub access: JoinTargetAccess,
+    pub access: JoinTargetAuthAndTlsFindings,
 }
 
 /// The observed state of one member of a cluster that is to be joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JoinTargetMember {
+pub struct MemberOfClusterToJoin {
     pub report: MemberStatusResponse,
     /// The member's backend quota in bytes. Some etcd releases do not report it.
     pub quota: Option<i64>,
@@ -37,7 +37,7 @@ pub struct JoinTargetMember {
 
 /// The results of checking the authentication and peer TLS of the etcd cluster that is to be joined.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct JoinTargetAccess {
+pub struct JoinTargetAuthAndTlsFindings {
     /// Whether authentication is enabled and the operator's credentials have the `root` role.
     pub is_root: bool,
     /// Whether the target cluster issues JWTs instead of simple tokens. `None` if the operator has no password.

@@ -18,15 +18,16 @@ use crate::{
         identity::{ClusterIdentity, DRILL_ANNOTATION},
     },
     observe::{
-        BackupsView, ClusterObjects, DrillCluster, ExternalMembers, LiveObjects, ObjectCaches,
-        Observed, RestoreResolver, admission_rejection, find_unowned_objects, find_unowned_pods,
-        find_unowned_pods_named, forget_deleted_volumes, members_receiving_snapshot,
-        observe_volume_reachability,
+        ClusterObjects, DrillCluster, ExternalMembers, LiveObjects, ObjectCaches, Observed,
+        ObservedBackupState, RestoreRequestResolver, dry_run_pod_and_claim_admission,
+        find_unowned_objects, find_unowned_pods, find_unowned_pods_named, forget_deleted_volumes,
+        members_receiving_snapshot, observe_volume_reachability,
     },
     resources::{
         backup::agent_pod::restore_pod_name,
         member_annotation::{
-            DROPPED_MEMBER_ANNOTATION, JOINED_AUTHENTICATION_ANNOTATION, MemberAnnotation,
+            AUTH_ALREADY_ENABLED_ANNOTATION, DROPPED_BY_QUORUM_RECOVERY_ANNOTATION,
+            PvcMemberAnnotation,
         },
         seed_pod::seed_pod_name,
     },
@@ -64,10 +65,15 @@ impl KubernetesObserver<'_> {
         let (kube, identity) = (&self.backend.kube, &self.desired.identity);
         let now = self.backend.clock.now();
         let ClusterObjects { observed, live } = objects;
-        rebuild_members_from_pvcs(identity, live, observed, self.desired.recovery_token.as_deref());
+        rebuild_member_statuses_from_pvcs(
+            identity,
+            live,
+            observed,
+            self.desired.recovery_token.as_deref(),
+        );
         let (stores, status) = (self.stores, &observed.status);
         observed.backups =
-            BackupsView::from_caches(stores, self.cluster, self.desired, status, now);
+            ObservedBackupState::from_caches(stores, self.cluster, self.desired, status, now);
         let drill = ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
         let drill = self.clusters.get(&drill);
         observed.drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
@@ -75,21 +81,21 @@ impl KubernetesObserver<'_> {
         observed.proves = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
         observed.is_backed_up = self.stores.is_backup_running(identity);
         let Self { cluster, desired, has_image, .. } = *self;
-        let resolver = RestoreResolver { kube, stores, cluster, desired, has_image };
+        let resolver = RestoreRequestResolver { kube, stores, cluster, desired, has_image };
         (observed.restore, observed.restore_request) =
             resolver.observe_requested_restore(observed, now).await;
         if observed.restore.is_none() {
             let name = restore_pod_name(identity);
             observed.unwanted_restore = self.stores.agent_pod(&name, identity);
         }
-        let is_continuous = |it: &BackupsView| it.options.continuous.is_some();
+        let is_continuous = |it: &ObservedBackupState| it.options.continuous.is_some();
         if !observed.backups.as_ref().is_some_and(is_continuous) {
             observed.unwanted_follower = self.stores.archiver_pod(identity);
         }
         // The cluster's other objects are not written during seeding, and checking each one takes a request.
         observed.strangers = match has_pvcs_but_no_cluster_id(observed) {
             true => {
-                let missing = missing_seed_pods(identity, observed, now);
+                let missing = overdue_seed_pod_names(identity, observed, now);
                 find_unowned_pods_named(kube, identity, missing).await.unwrap_or_default()
             }
             false => find_unowned_objects(kube, self.desired, live, self.is_ours).await?,
@@ -100,7 +106,7 @@ impl KubernetesObserver<'_> {
             observed.strangers.extend(found.unwrap_or_default());
         }
         let is_admitted = observed.strangers.is_empty()
-            && self.dry_run_missing_pod_creation(live, observed, &missing, now).await;
+            && self.check_missing_pod_would_be_admitted(live, observed, &missing, now).await;
         if has_overdue_learner(observed, self.learner_timeout, now) {
             observed.receiving =
                 members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
@@ -112,7 +118,7 @@ impl KubernetesObserver<'_> {
 
     /// Checks with a dry run whether the API server would accept the missing member pods. A rejection is recorded in
     /// `observed`. Only one pod is tried, because all pods share a template.
-    async fn dry_run_missing_pod_creation(
+    async fn check_missing_pod_would_be_admitted(
         &self,
         live: &LiveObjects,
         observed: &mut Observed,
@@ -135,7 +141,8 @@ impl KubernetesObserver<'_> {
         };
         let has_claim = observed.claims.contains_key(&ordinal);
         let refusal =
-            admission_rejection(&self.backend.kube, identity, set, ordinal, has_claim).await;
+            dry_run_pod_and_claim_admission(&self.backend.kube, identity, set, ordinal, has_claim)
+                .await;
         let is_admitted = refusal.is_none();
         observed.refused_pods.extend(refusal.map(|answer| (ordinal, answer.message)));
         is_admitted
@@ -146,7 +153,7 @@ impl KubernetesObserver<'_> {
 ///
 /// Also marks `recovery_token`, the value of the `recover-quorum` annotation, as used. Otherwise the user's approval
 /// for an earlier outage could start another quorum recovery.
-fn rebuild_members_from_pvcs(
+fn rebuild_member_statuses_from_pvcs(
     identity: &ClusterIdentity,
     live: &LiveObjects,
     observed: &mut Observed,
@@ -162,10 +169,10 @@ fn rebuild_members_from_pvcs(
     // Members that a quorum recovery dropped could form a second quorum. They start only if no other data is left.
     let (dropped, current): (Vec<_>, Vec<_>) = noted.partition(|(ordinal, ..)| {
         let claim = live.claims.get(*ordinal);
-        claim.is_some_and(|it| it.annotations().contains_key(DROPPED_MEMBER_ANNOTATION))
+        claim.is_some_and(|it| it.annotations().contains_key(DROPPED_BY_QUORUM_RECOVERY_ANNOTATION))
     });
     let noted = if current.is_empty() { dropped } else { current };
-    for (ordinal, claim, MemberAnnotation { cluster, member, version, over_tls, .. }) in noted {
+    for (ordinal, claim, PvcMemberAnnotation { cluster, member, version, over_tls, .. }) in noted {
         // Ignore PVCs with the data of a different etcd cluster.
         if observed.status.cluster_id.get_or_insert_with(|| cluster.clone()) == cluster {
             observed.status.members.push(MemberStatus {
@@ -177,7 +184,7 @@ fn rebuild_members_from_pvcs(
             });
             let annotations = live.claims.get(ordinal).map(ResourceExt::annotations);
             observed.status.join.authentication |=
-                annotations.is_some_and(|it| it.contains_key(JOINED_AUTHENTICATION_ANNOTATION));
+                annotations.is_some_and(|it| it.contains_key(AUTH_ALREADY_ENABLED_ANNOTATION));
             // So far the status describes a new cluster, but these members keep the peer URLs that they had.
             if let Some(tls) = &mut observed.status.tls {
                 tls.peers =
@@ -220,7 +227,7 @@ fn has_pvcs_but_no_cluster_id(observed: &Observed) -> bool {
 }
 
 /// Returns the names of the seed pods (which initialize the volumes) that should exist by now but do not.
-fn missing_seed_pods(
+fn overdue_seed_pod_names(
     identity: &ClusterIdentity,
     observed: &Observed,
     now: Timestamp,

@@ -8,10 +8,12 @@ use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ConnectionPool, JoinTarget, LogArchiverPodView, Membership, Observed, PodView,
-    corruption::check_corruption,
+    ConnectionPool, ExternalClusterToJoin, LogArchiverPodView, Membership, Observed, PodView,
+    corruption::identify_corrupt_members,
     external_members, foreign_cluster, seeds,
-    status_request::{MIN_UNHEALTHY_MEMBER_TIMEOUT, STATUS_TIMEOUT, StatusError},
+    status_request::{
+        MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, MemberStatusRequestError, STATUS_TIMEOUT,
+    },
 };
 use crate::{
     agent::protocol::LAST_ARCHIVED_REVISION_METRIC,
@@ -29,18 +31,20 @@ pub async fn observe_etcd_members(
     connections: &ConnectionPool,
 ) -> Observed {
     if observed.status.cluster_id.is_none() {
-        seeds::detect_initialized_data_dirs(&mut observed.seeds, dial).await;
+        seeds::mark_seed_pods_that_have_data(&mut observed.seeds, dial).await;
     }
-    observed.status.guest |= external_members::is_join_flag_pruned_by_old_crd(identity, &observed);
+    observed.status.guest |=
+        external_members::was_join_status_pruned_by_old_crd(identity, &observed);
     let (urls, expected) =
-        (&observed.others.urls, observed.recorded_external_members(identity).count());
+        (&observed.others.urls, observed.external_members_in_status(identity).count());
     let (reports, answers) = futures::join!(
         fetch_all_statuses(identity, &observed, dial, connections),
         external_members::fetch_external_statuses(urls, expected, dial, connections),
     );
-    let locked = store_status_responses(&mut observed, reports);
-    let denied =
-        answers.iter().filter(|(_, it)| it.as_ref().is_err_and(StatusError::is_login_failure));
+    let locked = record_status_responses(&mut observed, reports);
+    let denied = answers
+        .iter()
+        .filter(|(_, it)| it.as_ref().is_err_and(MemberStatusRequestError::is_login_failure));
     observed.others.locked = denied.map(|(url, _)| url.clone()).collect();
     let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
     // By now, a Service of the external members may route to one of our pods.
@@ -51,16 +55,16 @@ pub async fn observe_etcd_members(
     observed.others.answers = answers.filter(|(_, it)| is_theirs(it)).collect();
     let all_ask = observed.stateful_set.as_ref().is_some_and(|set| set.asks_for_restarts);
     for pod in observed.pods.values_mut() {
-        pod.misconfigured = connections.requires_unexpected_tls(pod);
+        pod.misconfigured = connections.is_unexpectedly_connected_over_tls(pod);
         pod.restart_asked &= !all_ask;
     }
-    observed.discard_split_brain_report();
+    observed.discard_status_of_split_brain_member();
     observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
     while foreign_cluster::discard_reports_from_unrelated_cluster(identity, &mut observed) {
         observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
     }
-    foreign_cluster::discard_reports_of_exited_pods(&mut observed);
-    observed.corruption = check_corruption(&observed, dial, connections).await;
+    foreign_cluster::discard_foreign_status_of_exited_pods(&mut observed);
+    observed.corruption = identify_corrupt_members(&observed, dial, connections).await;
     let unreached = external_members::find_members_disconnected_from_leader(
         identity,
         &observed,
@@ -70,20 +74,20 @@ pub async fn observe_etcd_members(
     .await;
     observed.others.reach_is_unknown = unreached.is_none();
     observed.others.unreached = unreached.unwrap_or_default();
-    if let Some(JoinTarget { endpoints, found }) = &mut observed.others.host {
+    if let Some(ExternalClusterToJoin { endpoints, found }) = &mut observed.others.host {
         *found = external_members::observe_join_target(endpoints, dial, connections).await;
     }
     let is_bootstrapped = observed.status.cluster_id.is_some();
     if is_bootstrapped && !observed.membership.is_quorum_confirmed() {
-        observe_recoverable_revisions(&mut observed, dial).await;
+        observe_member_and_archive_revisions(&mut observed, dial).await;
     }
-    observe_last_revision_of_disabled_archiver(&mut observed, dial).await;
+    observe_final_archived_revision(&mut observed, dial).await;
     observed
 }
 
 /// If continuous backup has been disabled, sets `observed.logged_revision` to the last revision that the log archiver
 /// stored. The operator keeps this revision because it can still be restored from the backup store.
-async fn observe_last_revision_of_disabled_archiver(observed: &mut Observed, dial: &dyn Dial) {
+async fn observe_final_archived_revision(observed: &mut Observed, dial: &dyn Dial) {
     let Some(backups) = observed.backups.as_ref().filter(|it| it.options.continuous.is_none())
     else {
         return;
@@ -92,7 +96,7 @@ async fn observe_last_revision_of_disabled_archiver(observed: &mut Observed, dia
     let pod = observed.unwanted_follower.as_ref();
     let reported =
         match pod.filter(|it| it.gone_by.is_none() || observed.status.logged_revision.is_some()) {
-            Some(pod) => scrape_archiver(pod, dial).await,
+            Some(pod) => scrape_last_archived_revision(pod, dial).await,
             None => None,
         };
     let store = &backups.options.store;
@@ -103,17 +107,17 @@ async fn observe_last_revision_of_disabled_archiver(observed: &mut Observed, dia
 }
 
 /// Records how recent the data is on each member and in the continuous backup. Used for advice after quorum loss.
-async fn observe_recoverable_revisions(observed: &mut Observed, dial: &dyn Dial) {
+async fn observe_member_and_archive_revisions(observed: &mut Observed, dial: &dyn Dial) {
     let (metrics, logged) = futures::join!(
-        scrape_metrics(observed, dial, [APPLIED_INDEX_METRIC, REVISION_METRIC]),
-        fetch_archived_revision(observed, dial)
+        scrape_metrics_by_ordinal(observed, dial, [APPLIED_INDEX_METRIC, REVISION_METRIC]),
+        fetch_last_archived_revision(observed, dial)
     );
     observed.logged_revision = logged.or(observed.status.logged_revision);
     // Ignore the metrics of a split-brain member: they describe a different cluster.
     let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
     let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();
     for (ordinal, [applied, revision]) in metrics {
-        if observed.report_by_ordinal(ordinal).is_none() {
+        if observed.status_response_by_ordinal(ordinal).is_none() {
             observed.unserved.extend(applied.map(|it| (ordinal, it)));
         }
         observed.revisions.extend(revision.map(|it| (ordinal, it)));
@@ -121,13 +125,16 @@ async fn observe_recoverable_revisions(observed: &mut Observed, dial: &dyn Dial)
 }
 
 /// Adds the status reports to `observed`. Returns the ordinals of the members that require authentication.
-fn store_status_responses(
+fn record_status_responses(
     observed: &mut Observed,
-    reports: BTreeMap<u32, Result<(MemberStatusResponse, DatabaseStatus), StatusError>>,
+    reports: BTreeMap<
+        u32,
+        Result<(MemberStatusResponse, DatabaseStatus), MemberStatusRequestError>,
+    >,
 ) -> Vec<u32> {
     let mut locked = Vec::new();
     for (ordinal, answer) in reports {
-        if answer.as_ref().is_err_and(|why| *why == StatusError::LoginRequired) {
+        if answer.as_ref().is_err_and(|why| *why == MemberStatusRequestError::LoginRequired) {
             locked.push(ordinal);
         }
         let report = answer.map(|(report, database)| {
@@ -139,14 +146,14 @@ fn store_status_responses(
     locked
 }
 
-async fn fetch_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option<i64> {
+async fn fetch_last_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option<i64> {
     let log = &observed.backups.as_ref()?.log;
     // An outdated pod may still report the log from before a recovery.
     let pod = log.follower.as_ref().filter(|it| it.made_from == log.made_from)?;
-    scrape_archiver(pod, dial).await
+    scrape_last_archived_revision(pod, dial).await
 }
 
-async fn scrape_archiver(pod: &LogArchiverPodView, dial: &dyn Dial) -> Option<i64> {
+async fn scrape_last_archived_revision(pod: &LogArchiverPodView, dial: &dyn Dial) -> Option<i64> {
     let page = dial.page(pod.ip.as_deref()?, archiver_pod::ARCHIVER_HTTP_PORT, "/metrics");
     let page = timeout(STATUS_TIMEOUT, page).await.ok()?.ok()?;
     let revision = parse_metric(&page, LAST_ARCHIVED_REVISION_METRIC)?;
@@ -156,13 +163,14 @@ async fn scrape_archiver(pod: &LogArchiverPodView, dial: &dyn Dial) -> Option<i6
 /// Returns the ordinals of the members that are receiving a Raft snapshot. The planner uses this to avoid removing a
 /// slow learner that is still making progress.
 pub async fn members_receiving_snapshot(observed: &Observed, dial: &dyn Dial) -> BTreeSet<u32> {
-    let metrics = scrape_metrics(observed, dial, [SNAPSHOT_RECEIVE_METRIC]).await.into_iter();
+    let metrics =
+        scrape_metrics_by_ordinal(observed, dial, [SNAPSHOT_RECEIVE_METRIC]).await.into_iter();
     let receiving = metrics.filter(|(_, [inflight])| inflight.is_some_and(|it| it > 0));
     receiving.map(|(ordinal, _)| ordinal).collect()
 }
 
 /// Scrapes the named metrics from all running members. Works without quorum and without the client port.
-async fn scrape_metrics<const N: usize>(
+async fn scrape_metrics_by_ordinal<const N: usize>(
     observed: &Observed,
     dial: &dyn Dial,
     names: [&str; N],
@@ -188,7 +196,7 @@ async fn fetch_all_statuses(
     observed: &Observed,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> BTreeMap<u32, Result<(MemberStatusResponse, DatabaseStatus), StatusError>> {
+) -> BTreeMap<u32, Result<(MemberStatusResponse, DatabaseStatus), MemberStatusRequestError>> {
     let began = Instant::now();
     let with_address = observed.pods.iter().filter(|(_, pod)| pod.ip.is_some());
     let mut silent: BTreeMap<u32, &PodView> = with_address.map(|(o, pod)| (*o, pod)).collect();
@@ -204,22 +212,27 @@ async fn fetch_all_statuses(
     while let Ok(Some((ordinal, answer))) = timeout_at(deadline, asked.next()).await {
         silent.remove(&ordinal);
         reports.insert(ordinal, answer);
-        let all_awaited =
-            !silent.keys().any(|ordinal| was_member_healthy(identity, observed, *ordinal));
+        let all_awaited = !silent
+            .keys()
+            .any(|ordinal| is_running_and_was_last_healthy(identity, observed, *ordinal));
         if all_awaited && reports.values().any(Result::is_ok) {
-            let limit = (began.elapsed() * 10).max(MIN_UNHEALTHY_MEMBER_TIMEOUT);
+            let limit = (began.elapsed() * 10).max(MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT);
             deadline = deadline.min(began + limit);
         }
     }
     for (ordinal, pod) in silent {
         connections.evict_pod_connection(pod);
-        reports.insert(ordinal, Err(StatusError::Timeout));
+        reports.insert(ordinal, Err(MemberStatusRequestError::Timeout));
     }
     reports
 }
 
 /// Whether the pod is running and its member was healthy in the last observation.
-fn was_member_healthy(identity: &ClusterIdentity, observed: &Observed, ordinal: u32) -> bool {
+fn is_running_and_was_last_healthy(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    ordinal: u32,
+) -> bool {
     let Some(pod) = observed.pods.get(&ordinal) else { return false };
     let mut members = observed.status.members.iter();
     pod.is_running_and_not_deleted()
@@ -231,13 +244,17 @@ async fn fetch_status(
     dial: &dyn Dial,
     connections: &ConnectionPool,
     pod: &PodView,
-) -> Result<(MemberStatusResponse, DatabaseStatus), StatusError> {
+) -> Result<(MemberStatusResponse, DatabaseStatus), MemberStatusRequestError> {
     let asked = async {
-        let client = connections.connect_to_pod(dial, pod).await.map_err(StatusError::Failed)?;
+        let client = connections
+            .connect_to_pod(dial, pod)
+            .await
+            .map_err(MemberStatusRequestError::Failed)?;
         Ok(client.status().await?)
     };
-    let answer = timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(StatusError::Timeout));
-    if answer.as_ref().is_err_and(|why| *why != StatusError::LoginRequired) {
+    let answer =
+        timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(MemberStatusRequestError::Timeout));
+    if answer.as_ref().is_err_and(|why| *why != MemberStatusRequestError::LoginRequired) {
         connections.evict_pod_connection(pod);
     }
     answer
@@ -257,12 +274,14 @@ async fn fetch_membership(
     let voters = observed.responding_voter_endpoints().into_iter();
     for (endpoint, report) in voters.filter(|(_, report)| report.leader.is_some()) {
         let answer = match connections.connect(dial, endpoint).await {
-            Ok(client) => client.linearizable_member_list().await.map_err(StatusError::from),
-            Err(error) => Err(StatusError::Failed(error)),
+            Ok(client) => {
+                client.linearizable_member_list().await.map_err(MemberStatusRequestError::from)
+            }
+            Err(error) => Err(MemberStatusRequestError::Failed(error)),
         };
         match answer {
             Ok(members) => return Membership::Known { cluster_id: report.cluster_id, members },
-            Err(StatusError::LoginRequired) => return Membership::Withheld,
+            Err(MemberStatusRequestError::LoginRequired) => return Membership::Withheld,
             Err(error) => why = error.to_string(),
         }
     }

@@ -43,33 +43,33 @@ use k8s_openapi::{
 use crate::{
     api::{DrillStatus, EtcdClusterStatus, MemberStatus, TlsMode},
     cluster::{
-        desired::{Desired, PeerListeners},
+        desired::{Desired, PeerListenerTlsMode},
         identity::ClusterIdentity,
     },
     etcd::{DatabaseStatus, Member, MemberStatusResponse, exit_cause::ExitCause},
-    resources::member_annotation::MemberAnnotation,
+    resources::member_annotation::PvcMemberAnnotation,
     tls::CertificatesState,
 };
 
 pub use crate::compat::observe::*;
-pub use admission::admission_rejection;
+pub use admission::dry_run_pod_and_claim_admission;
 pub use backups::{
-    BackupsView,
+    ObservedBackupState,
     agents::{AgentPod, AgentState, NO_ETCDUTL_MESSAGE, agent_pod_view},
     archiver::{ContinuousBackupView, LogArchiverPodView},
     drills::DrillCluster,
     latest_backup::{
-        BEFORE_REMOVAL_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackupTracker,
-        PreUpgradeBackup,
+        LatestBackup, LatestBackupTracker, PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION,
+        PRE_UPGRADE_BACKUP_ANNOTATION, PreUpgradeBackup,
     },
-    pre_restore_backup::{BEFORE_RESTORE_ANNOTATION, PreRestoreBackup},
-    restores::{RestoreRequest, RestoreResolver, RestoreView},
+    pre_restore_backup::{PRE_RESTORE_BACKUP_ANNOTATION, PreRestoreBackupProgress},
+    restores::{InPlaceRestoreRequest, RestoreRequestResolver, RestoreView},
 };
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,
-    latest_backup::cluster_of_backup_pod,
-    pre_restore_backup::{BeforeRestoreAnnotation, before_restore_annotation_value},
-    restore_annotation::OUTAGE_TIME_PREFIX,
+    latest_backup::cluster_name_of_backup_pod,
+    pre_restore_backup::{ParsedBeforeRestoreAnnotation, annotation_value_for_pre_restore_backup},
+    restore_annotation::OUTAGE_START_TIME_PREFIX,
     restores::{first_member_data_dir, has_member_0_been_restored},
 };
 pub(crate) use caches::fetch_uncached_objects;
@@ -77,20 +77,25 @@ pub use caches::{CachesClosed, CachesSynced, ClusterObjects, ObjectCaches};
 pub use connections::{ConnectionPool, MemberEndpoint};
 pub use corruption::CorruptionVerdict;
 pub use external_members::ExternalMembers;
-pub(crate) use external_members::{SKIP_BACKUP_ANNOTATION_SUFFIX, approved_removals};
+pub(crate) use external_members::{
+    SKIP_BACKUP_ANNOTATION_VALUE_SUFFIX, member_ids_approved_for_removal,
+};
 pub(crate) use indexes::{ClusterIndexes, cluster_name_of_pvc, cluster_name_of_user};
 pub(crate) use join_permission::observe_members_and_authorize_join;
 pub use join_target::{
-    JoinTarget, JoinTargetAccess, JoinTargetCluster, JoinTargetMember, PeerTlsProblem,
+    ExternalClusterToJoin, JoinTargetAuthAndTlsFindings, JoinTargetCluster, MemberOfClusterToJoin,
+    PeerTlsProblem,
 };
 pub(crate) use kubernetes::KubernetesObserver;
 pub use live_pods::list_live_pods;
 pub use members::{members_receiving_snapshot, observe_etcd_members};
 pub use packed::{CompressedObject, ObjectCompressor};
-pub use seeds::SeedPodView;
-pub use unowned::{DeletedCluster, UnownedObject, find_unowned_objects, find_unowned_pods};
+pub use seeds::DataDirSeedPodView;
+pub use unowned::{
+    DeletedClusterWithRetainedPvcs, UnownedObject, find_unowned_objects, find_unowned_pods,
+};
 pub(crate) use unowned::{detect_other_operator, find_unowned_pods_named};
-pub(crate) use views::{is_owned_by, minimum_pvc_size, pvc_capacity, requested_size};
+pub(crate) use views::{is_owned_by, minimum_pvc_size, pvc_capacity, requested_storage_size};
 pub use volume_topology::{
     forget_deleted_volumes, lookup_volume_reachability, observe_volume_reachability,
 };
@@ -101,7 +106,7 @@ pub struct Observed {
     /// Member pods by ordinal.
     pub pods: BTreeMap<u32, PodView>,
     /// The pods that create the data directories of a new cluster, by ordinal.
-    pub seeds: BTreeMap<u32, SeedPodView>,
+    pub seeds: BTreeMap<u32, DataDirSeedPodView>,
     /// PVCs by ordinal.
     pub claims: BTreeMap<u32, ClaimView>,
     /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
@@ -151,18 +156,18 @@ pub struct Observed {
     pub strangers: Vec<UnownedObject>,
     /// The most recently deleted EtcdCluster with this name whose PVCs still exist. `None` if the user has chosen to
     /// adopt or ignore those PVCs, or if this cluster is already bootstrapped.
-    pub earlier: Option<DeletedCluster>,
+    pub earlier: Option<DeletedClusterWithRetainedPvcs>,
     /// The older deleted EtcdClusters that had this cluster's name and left PVCs behind. Excludes the most recently
     /// deleted one, which is in the `earlier` field.
-    pub still_earlier: Vec<DeletedCluster>,
+    pub still_earlier: Vec<DeletedClusterWithRetainedPvcs>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
     /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
-    pub restore_request: Option<RestoreRequest>,
+    pub restore_request: Option<InPlaceRestoreRequest>,
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
     pub is_backed_up: bool,
     /// The state of the cluster's backups, if `spec.backup` is set.
-    pub backups: Option<BackupsView>,
+    pub backups: Option<ObservedBackupState>,
     /// The temporary cluster of a running drill (restore test).
     pub drill: Option<DrillCluster>,
     /// The name of the EtcdBackup under test, if this cluster was created for a restore test (drill).
@@ -239,7 +244,7 @@ pub struct PodView {
     pub rendering: u32,
     /// The member's client TLS mode. `None` if it does not serve clients over TLS.
     pub tls: Option<TlsMode>,
-    pub peers: PeerListeners,
+    pub peers: PeerListenerTlsMode,
     /// Name of the ConfigMap with the CAs that the member trusts.
     pub accepted: Option<String>,
     /// Whether etcd accepts only TLS although its pod is set up for plaintext. This happens if the pod started with a
@@ -309,7 +314,7 @@ pub struct ClaimView {
     /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
     /// The cluster and member whose data the PVC holds, according to its annotation.
-    pub data_of: Option<MemberAnnotation>,
+    pub data_of: Option<PvcMemberAnnotation>,
     /// The annotation that records the cluster size and pod template hash at bootstrap. Only the PVCs of the initial
     /// members have it.
     pub first_seed: Option<String>,
@@ -360,7 +365,7 @@ pub struct StatefulSetView {
     pub up_to_date: bool,
     /// Whether this EtcdCluster owns the StatefulSet. If not, the StatefulSet merely has the same name.
     pub owned: bool,
-    /// Version of the operator's pod template format: see [`crate::resources::rendering::RENDERING_VERSION`].
+    /// Version of the operator's pod template format: see [`crate::resources::rendering::POD_TEMPLATE_RENDERER_VERSION`].
     pub rendering: u32,
     /// Whether the pod template has the annotation that requests a pod restart. If so, the operator ignores that
     /// annotation on pods, because every new pod inherits it and would be restarted again.
@@ -414,7 +419,7 @@ impl Observed {
     /// Returns the etcd status response of the member with this ordinal, if any. A response proves that the member is
     /// running, even if the pod's status does not show that yet.
     #[must_use]
-    pub fn report_by_ordinal(&self, ordinal: u32) -> Option<&MemberStatusResponse> {
+    pub fn status_response_by_ordinal(&self, ordinal: u32) -> Option<&MemberStatusResponse> {
         self.reports.get(&ordinal)?.as_ref().ok()
     }
 
@@ -431,7 +436,7 @@ impl Observed {
 
     /// Returns the status response that carries this member ID, if any.
     #[must_use]
-    pub fn report_by_id(&self, id: u64) -> Option<&MemberStatusResponse> {
+    pub fn status_response_by_member_id(&self, id: u64) -> Option<&MemberStatusResponse> {
         self.all_reports().find(|report| report.member_id == id)
     }
 
@@ -481,7 +486,7 @@ impl Observed {
     }
 
     /// Returns the external members listed in `status.members`, whether or not they currently respond.
-    pub fn recorded_external_members(
+    pub fn external_members_in_status(
         &self,
         identity: &ClusterIdentity,
     ) -> impl Iterator<Item = &MemberStatus> {
@@ -494,10 +499,10 @@ impl Observed {
     /// only because etcd cannot remove a member without quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
-        let mut urls = self.recorded_external_members(identity).flat_map(|it| &it.endpoints);
+        let mut urls = self.external_members_in_status(identity).flat_map(|it| &it.endpoints);
         let any_answers = self.others.reports().next().is_some()
             || urls.any(|url| self.others.locked.contains(url));
-        self.recorded_external_members(identity)
+        self.external_members_in_status(identity)
             .any(|it| !it.learner && (any_answers || !self.others.is_removal_approved(it)))
     }
 
@@ -525,7 +530,7 @@ impl Observed {
                 None => "its pod is being deleted".to_owned(),
             };
         }
-        if let Some(conflict) = foreign_cluster::port_conflict_message(pod) {
+        if let Some(conflict) = foreign_cluster::describe_port_conflict(pod) {
             return conflict;
         }
         if let Some(problem) = &pod.trouble {
@@ -565,7 +570,7 @@ impl Observed {
 
     /// Returns a user-facing explanation of why an external member is not responding.
     #[must_use]
-    pub fn external_unresponsive_reason(&self, member: &Member) -> String {
+    pub fn why_external_member_is_unresponsive(&self, member: &Member) -> String {
         let mut answers = member.client_urls.iter().map(|url| (url, self.others.answers.get(url)));
         match answers.next() {
             None => "it advertises no client URL".to_owned(),

@@ -19,7 +19,7 @@ use kube::{Resource, ResourceExt, runtime::reflector::Lookup};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Number of objects per kind that are also kept decompressed: enough for the pods of the largest cluster.
-const MAX_UNPACKED_OBJECTS: usize = 16;
+const MAX_DECOMPRESSED_OBJECTS_PER_KIND: usize = 16;
 
 /// A Kubernetes object of kind `K`, stored as compressed JSON.
 #[derive(Clone, Debug)]
@@ -95,7 +95,7 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> CompressedObj
     }
 
     /// Returns the object, unpacking it only if it was not read recently.
-    pub(crate) fn unpack_cached(&self) -> Arc<K>
+    pub(crate) fn get_cached_or_unpack(&self) -> Arc<K>
     where
         K: Send + Sync + 'static,
     {
@@ -107,7 +107,7 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> CompressedObj
         };
         let object: Arc<K> = known.unwrap_or_else(|| Arc::new(self.unpack()));
         let mut unpacked = lock();
-        unpacked.truncate(MAX_UNPACKED_OBJECTS - 1);
+        unpacked.truncate(MAX_DECOMPRESSED_OBJECTS_PER_KIND - 1);
         unpacked.push_front((self.number, object.clone()));
         object
     }
@@ -180,13 +180,13 @@ mod tests {
             packer.pack(&serde_json::from_value::<StatefulSet>(set).unwrap())
         };
         let first = version(0);
-        let read = first.unpack_cached();
-        assert!(Arc::ptr_eq(&read, &first.unpack_cached()));
-        for later in (1..=MAX_UNPACKED_OBJECTS).map(version) {
-            assert_eq!(*later.unpack_cached(), later.unpack());
+        let read = first.get_cached_or_unpack();
+        assert!(Arc::ptr_eq(&read, &first.get_cached_or_unpack()));
+        for later in (1..=MAX_DECOMPRESSED_OBJECTS_PER_KIND).map(version) {
+            assert_eq!(*later.get_cached_or_unpack(), later.unpack());
         }
         assert_eq!(Arc::strong_count(&read), 1, "evicted from the cache");
-        assert_eq!(first.unpack_cached(), read);
+        assert_eq!(first.get_cached_or_unpack(), read);
     }
 
     #[test]

@@ -7,38 +7,40 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{ResourceExt, runtime::reflector::Lookup};
 
-use super::indexes::ClaimIndex;
+use super::indexes::PvcIndex;
 use crate::{
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity},
     resources::{
-        member_annotation::MEMBER_ANNOTATION,
+        member_annotation::PVC_MEMBER_IDENTITY_ANNOTATION,
         stateful_set::{ADOPTED_AT_ANNOTATION, RESTORE_IN_PROGRESS_ANNOTATION},
     },
 };
 
 /// Returns the PVCs of all current and deleted clusters with the name in `identity`, each with its name prefix
 /// (`data-UID`).
-pub(super) fn pvcs_of_same_name_clusters<'a>(
-    claims: &'a ClaimIndex,
+pub(super) fn pvcs_of_clusters_with_same_name<'a>(
+    claims: &'a PvcIndex,
     identity: &'a ClusterIdentity,
 ) -> impl Iterator<Item = (String, PersistentVolumeClaim)> + 'a {
-    claims.objects_in_group(&identity.namespace, &identity.name).into_iter().filter_map(|claim| {
-        let name = Lookup::name(claim.as_ref())?.into_owned();
-        // `data-UID-NAME-ORDINAL`
-        let (uid, member) = name.strip_prefix("data-")?.split_once('-')?;
-        identity.ordinal_of_name(member)?;
-        Some((format!("data-{uid}"), claim.unpack()))
-    })
+    claims.objects_by_index_key(&identity.namespace, &identity.name).into_iter().filter_map(
+        |claim| {
+            let name = Lookup::name(claim.as_ref())?.into_owned();
+            // `data-UID-NAME-ORDINAL`
+            let (uid, member) = name.strip_prefix("data-")?.split_once('-')?;
+            identity.ordinal_of_name(member)?;
+            Some((format!("data-{uid}"), claim.unpack()))
+        },
+    )
 }
 
 /// Looks up the name prefix (`data-UID`) of the PVCs of the EtcdCluster with this `uid`. The UID in the prefix can
 /// differ from `uid`: a PVC that was adopted from a deleted cluster keeps its name.
-pub(super) fn claim_prefix_for_uid(
-    claims: &ClaimIndex,
+pub(super) fn pvc_name_prefix_for_cluster_uid(
+    claims: &PvcIndex,
     identity: &ClusterIdentity,
     uid: &str,
 ) -> Option<String> {
-    let mut found = pvcs_of_same_name_clusters(claims, identity);
+    let mut found = pvcs_of_clusters_with_same_name(claims, identity);
     let is_theirs = |claim: &PersistentVolumeClaim| {
         claim.labels().get(CLUSTER_UID_LABEL).is_some_and(|it| it == uid)
             && claim.metadata.deletion_timestamp.is_none()
@@ -67,7 +69,7 @@ pub(super) fn is_left_by_deleted_cluster(
 ) -> bool {
     let noted = claim.annotations();
     let never_began = noted.contains_key(RESTORE_IN_PROGRESS_ANNOTATION)
-        && !noted.contains_key(MEMBER_ANNOTATION);
+        && !noted.contains_key(PVC_MEMBER_IDENTITY_ANNOTATION);
     may_have_data(claim)
         && !never_began
         && claim.metadata.deletion_timestamp.is_none()

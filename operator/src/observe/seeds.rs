@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{PodView, parse_member_id, status_request::MIN_UNHEALTHY_MEMBER_TIMEOUT, views};
+use super::{PodView, parse_member_id, status_request::MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, views};
 use crate::{
     api::MAX_CLUSTER_SIZE,
     backend::{
@@ -19,7 +19,7 @@ use crate::{
     etcd::exit_cause::ExitCause,
     resources::{
         pod::ETCD_CONTAINER,
-        seed_pod::{SEED_INPUTS_ANNOTATION, SEED_MEMBER_ID_ANNOTATION, seed_pod_name},
+        seed_pod::{SEED_CLUSTER_AND_PVC_ID_ANNOTATION, SEED_MEMBER_ID_ANNOTATION, seed_pod_name},
     },
 };
 
@@ -29,7 +29,7 @@ const WAL_SYNCS_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 const MAX_QUOTED_LOG_CHARS: usize = 300;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SeedPodView {
+pub struct DataDirSeedPodView {
     pub pod: PodView,
     /// ID of the member whose data directory the pod creates.
     pub member: Option<u64>,
@@ -49,7 +49,7 @@ pub struct SeedPodView {
 pub(super) fn seed_pod_views<P: Borrow<Pod>>(
     identity: &ClusterIdentity,
     get_pod: impl Fn(&str) -> Option<P>,
-) -> BTreeMap<u32, SeedPodView> {
+) -> BTreeMap<u32, DataDirSeedPodView> {
     let found = (0..MAX_CLUSTER_SIZE).filter_map(|ordinal| {
         let pod = get_pod(&seed_pod_name(identity, ordinal))?;
         views::is_owned_by_cluster(pod.borrow(), identity)
@@ -58,12 +58,12 @@ pub(super) fn seed_pod_views<P: Borrow<Pod>>(
     found.collect()
 }
 
-fn seed_pod_view(pod: &Pod) -> SeedPodView {
-    let inputs = pod.annotations().get(SEED_INPUTS_ANNOTATION).cloned();
+fn seed_pod_view(pod: &Pod) -> DataDirSeedPodView {
+    let inputs = pod.annotations().get(SEED_CLUSTER_AND_PVC_ID_ANNOTATION).cloned();
     let stripped = || {
         format!(
             "this pod initializes a member's volume, but the operator cannot use the result \
-             because the pod's annotation {SEED_INPUTS_ANNOTATION} was removed, probably by an \
+             because the pod's annotation {SEED_CLUSTER_AND_PVC_ID_ANNOTATION} was removed, probably by an \
              admission policy. Exempt the pods named *-seed from that policy"
         )
     };
@@ -71,7 +71,7 @@ fn seed_pod_view(pod: &Pod) -> SeedPodView {
     let view = views::pod_view(pod);
     let failure = seed_pod_failure_message(pod).or_else(|| inputs.is_none().then(stripped));
     let exits = terminated_containers(pod);
-    SeedPodView {
+    DataDirSeedPodView {
         member: pod.annotations().get(SEED_MEMBER_ID_ANNOTATION).and_then(|id| parse_member_id(id)),
         has_data: view.ready,
         pod: view,
@@ -87,15 +87,15 @@ fn seed_pod_view(pod: &Pod) -> SeedPodView {
 ///
 /// The metrics show the data up to a second earlier than the readiness probe does. If they cannot be read, `has_data`
 /// is left unchanged.
-pub(super) async fn detect_initialized_data_dirs(
-    seeds: &mut BTreeMap<u32, SeedPodView>,
+pub(super) async fn mark_seed_pods_that_have_data(
+    seeds: &mut BTreeMap<u32, DataDirSeedPodView>,
     dial: &dyn Dial,
 ) {
     let running = seeds.values_mut().filter(|seed| seed.pod.is_running_and_not_deleted());
     join_all(running.map(async |seed| {
         let Some((ip, member)) = seed.pod.ip.as_deref().zip(seed.member) else { return };
         let page = dial.page(ip, METRICS_PORT, "/metrics");
-        if let Ok(Ok(metrics)) = timeout(MIN_UNHEALTHY_MEMBER_TIMEOUT, page).await {
+        if let Ok(Ok(metrics)) = timeout(MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, page).await {
             seed.has_data = has_saved_initial_membership(&metrics, member);
         }
     }))

@@ -15,10 +15,10 @@ const SPLIT_BRAIN_MESSAGE: &str = "the member has bootstrapped an empty cluster 
 impl Observed {
     /// If the EtcdCluster's status marks a member as `beganAgain` (it has bootstrapped its own empty cluster), replaces
     /// that member's etcd status response with an error.
-    pub fn discard_split_brain_report(&mut self) {
+    pub fn discard_status_of_split_brain_member(&mut self) {
         let marked = self.status.members.iter().find(|it| it.began_again);
         self.second_cluster = marked.and_then(|it| parse_member_id(&it.id));
-        if self.second_cluster.is_some_and(|id| self.report_by_id(id).is_some()) {
+        if self.second_cluster.is_some_and(|id| self.status_response_by_member_id(id).is_some()) {
             self.reports.insert(0, Err(SPLIT_BRAIN_MESSAGE.to_owned()));
             self.databases.remove(&0);
         }
@@ -31,21 +31,21 @@ impl Observed {
         self.status.members.iter().any(|it| it.began_again)
     }
 
-    /// Calls [`Self::discard_split_brain_report`] if member 0 reports a one-member cluster in `list`.
-    #[deprecated = "split brain is now prevented, not detected; use `discard_split_brain_report`"]
+    /// Calls [`Self::discard_status_of_split_brain_member`] if member 0 reports a one-member cluster in `list`.
+    #[deprecated = "split brain is now prevented, not detected; use `discard_status_of_split_brain_member`"]
     pub fn hear_first_member(&mut self, _identity: &ClusterIdentity, list: &[Member]) {
         if list.len() == 1 {
-            self.discard_split_brain_report();
+            self.discard_status_of_split_brain_member();
         }
     }
 
-    /// Calls [`Self::discard_split_brain_report`] if a known voter is missing from `list`, the member list that member
+    /// Calls [`Self::discard_status_of_split_brain_member`] if a known voter is missing from `list`, the member list that member
     /// 0 reports.
-    #[deprecated = "split brain is now prevented, not detected; use `discard_split_brain_report`"]
+    #[deprecated = "split brain is now prevented, not detected; use `discard_status_of_split_brain_member`"]
     pub fn compare_first_member(&mut self, list: &[Member]) {
         let mut voters = self.membership.members().into_iter().flatten().filter(|it| !it.learner);
         if voters.any(|voter| list.iter().all(|listed| listed.id != voter.id)) {
-            self.discard_split_brain_report();
+            self.discard_status_of_split_brain_member();
         }
     }
 }

@@ -14,10 +14,10 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// Such a member gets ten times the latency of the slowest healthy member, but at least this long. With the full
 /// timeout, a starting learner would delay every reconcile.
-pub(super) const MIN_UNHEALTHY_MEMBER_TIMEOUT: Duration = Duration::from_millis(250);
+pub(super) const MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum StatusError {
+pub(super) enum MemberStatusRequestError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     LoginRequired,
     #[error(
@@ -36,8 +36,8 @@ pub(super) enum StatusError {
     Failed(String),
 }
 
-impl StatusError {
-    /// Converts the error of a status request into a `StatusError`. If the preceding `login` timed out, a "login
+impl MemberStatusRequestError {
+    /// Converts the error of a status request into a `MemberStatusRequestError`. If the preceding `login` timed out, a "login
     /// required" error becomes `LoginTimedOut`, because the timeout is the real cause.
     pub(super) fn from_error_after_login(error: EtcdCallError, login: LoginOutcome) -> Self {
         match (error, login) {
@@ -52,7 +52,7 @@ impl StatusError {
     }
 }
 
-impl From<EtcdCallError> for StatusError {
+impl From<EtcdCallError> for MemberStatusRequestError {
     fn from(failed: EtcdCallError) -> Self {
         match failed {
             EtcdCallError::WantsLogin => Self::LoginRequired,
@@ -67,13 +67,16 @@ mod tests {
 
     #[test]
     fn a_denial_after_a_slow_login_is_a_timeout_of_a_live_member() {
-        let denied = |login| StatusError::from_error_after_login(EtcdCallError::WantsLogin, login);
-        assert_eq!(denied(LoginOutcome::Admitted), StatusError::LoginRequired);
-        assert_eq!(denied(LoginOutcome::TimedOut), StatusError::LoginTimedOut);
+        let denied = |login| {
+            MemberStatusRequestError::from_error_after_login(EtcdCallError::WantsLogin, login)
+        };
+        assert_eq!(denied(LoginOutcome::Admitted), MemberStatusRequestError::LoginRequired);
+        assert_eq!(denied(LoginOutcome::TimedOut), MemberStatusRequestError::LoginTimedOut);
         assert!(denied(LoginOutcome::TimedOut).is_login_failure());
         let silent = EtcdCallError::Undecided(STATUS_TIMEOUT);
         assert!(
-            !StatusError::from_error_after_login(silent, LoginOutcome::TimedOut).is_login_failure()
+            !MemberStatusRequestError::from_error_after_login(silent, LoginOutcome::TimedOut)
+                .is_login_failure()
         );
     }
 }

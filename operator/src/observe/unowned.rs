@@ -21,10 +21,10 @@ use kube::{
 
 use super::{
     CompressedObject, LiveObjects,
-    indexes::ClaimIndex,
+    indexes::PvcIndex,
     is_owned_by,
     retained_claims::{
-        adoption_or_creation_time, is_left_by_deleted_cluster, pvcs_of_same_name_clusters,
+        adoption_or_creation_time, is_left_by_deleted_cluster, pvcs_of_clusters_with_same_name,
     },
 };
 use crate::{
@@ -47,23 +47,23 @@ pub struct UnownedObject {
 }
 
 /// Label on the PVCs of `etcd-k8s-operator`, another operator with an EtcdCluster kind in the same API group.
-const OTHER_OPERATOR_LABEL: &str = "etcd.etcd.io/cluster";
+const OTHER_OPERATOR_PVC_LABEL: &str = "etcd.etcd.io/cluster";
 
 /// Resources that another operator has created for an EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum OtherOperatorResources {
+pub(crate) enum ResourcesOfOtherOperator {
     /// The other operator's StatefulSet exists, so its members may be running.
     Members,
     /// Only the other operator's PVCs exist. Holds their names.
     Volumes(Vec<String>),
 }
 
-impl OtherOperatorResources {
+impl ResourcesOfOtherOperator {
     /// Returns the name prefix of the PVCs that another etcd operator creates for `cluster`, such as `data-demo`.
     ///
     /// While such PVCs exist, this operator does not bootstrap a cluster of that name. To get an empty cluster anyway,
     /// the user sets the `start-empty` annotation to this prefix.
-    fn claim_prefix(cluster: &str) -> String {
+    fn pvc_name_prefix(cluster: &str) -> String {
         format!("data-{cluster}")
     }
 
@@ -88,7 +88,7 @@ impl OtherOperatorResources {
                  name prefix {prefix}, run `kubectl annotate etcdcluster {name} -n {namespace} \
                  --overwrite {START_EMPTY_ANNOTATION}={prefix}`",
                 claims.join(", "),
-                prefix = Self::claim_prefix(name)
+                prefix = Self::pvc_name_prefix(name)
             ),
         }
     }
@@ -102,14 +102,14 @@ pub(crate) fn detect_other_operator(
     cluster: &EtcdCluster,
     set: Option<&StatefulSet>,
     claims: &Store<CompressedObject<PersistentVolumeClaim>>,
-) -> Option<OtherOperatorResources> {
+) -> Option<ResourcesOfOtherOperator> {
     let uid = cluster.metadata.uid.as_ref()?;
     let is_others =
         |set: &StatefulSet| is_owned_by(set, uid) && !set.labels().contains_key(CLUSTER_UID_LABEL);
     if set.is_some_and(is_others) {
-        return Some(OtherOperatorResources::Members);
+        return Some(ResourcesOfOtherOperator::Members);
     }
-    let prefix = OtherOperatorResources::claim_prefix(&cluster.name_any());
+    let prefix = ResourcesOfOtherOperator::pvc_name_prefix(&cluster.name_any());
     let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION);
     if cluster.is_bootstrapped() || start_empty == Some(&prefix) {
         return None;
@@ -119,15 +119,16 @@ pub(crate) fn detect_other_operator(
         let name = format!("{prefix}-{ordinal}");
         claims.get(&ObjectRef::new(&name).within(&namespace))
     });
-    let others = named.filter(|claim| claim.unpack().labels().contains_key(OTHER_OPERATOR_LABEL));
+    let others =
+        named.filter(|claim| claim.unpack().labels().contains_key(OTHER_OPERATOR_PVC_LABEL));
     let names: Vec<String> =
         others.filter_map(|it| Some(Lookup::name(it.as_ref())?.into_owned())).collect();
-    (!names.is_empty()).then_some(OtherOperatorResources::Volumes(names))
+    (!names.is_empty()).then_some(ResourcesOfOtherOperator::Volumes(names))
 }
 
 /// A deleted EtcdCluster with the same name whose PVCs were retained.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeletedCluster {
+pub struct DeletedClusterWithRetainedPvcs {
     pub uid: String,
     /// Names of the retained PVCs.
     pub claims: Vec<String>,
@@ -144,7 +145,7 @@ pub async fn find_unowned_objects(
     was_just_written: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<UnownedObject>, kube::Error> {
     let identity = &desired.identity;
-    let checker = OwnershipChecker { kube, identity, is_ours: was_just_written };
+    let checker = ObjectOwnershipChecker { kube, identity, is_ours: was_just_written };
     let [peers, clients] = [identity.peer_service_name(), identity.client_service_name()];
     let config = identity.config_map_name();
     let found = futures::try_join!(
@@ -187,36 +188,36 @@ pub(crate) async fn find_unowned_pods_named(
         let pod = pods.get_opt(&name).await?;
         let ours = |pod: &Pod| pod.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
         let foreign = pod.filter(|pod| !ours(pod));
-        found.extend(foreign.and_then(|pod| to_unowned_object(identity, &pod, &name)));
+        found.extend(foreign.and_then(|pod| to_unowned_object_unless_ours(identity, &pod, &name)));
     }
     Ok(found)
 }
 
-struct OwnershipChecker<'a> {
+struct ObjectOwnershipChecker<'a> {
     kube: &'a Client,
     identity: &'a ClusterIdentity,
     is_ours: &'a (dyn Fn(&str) -> bool + Sync),
 }
 
-impl OwnershipChecker<'_> {
+impl ObjectOwnershipChecker<'_> {
     async fn find_name_conflict<K: NamespacedResource>(
         &self,
         cached: Option<&K>,
         name: &str,
     ) -> Result<Option<UnownedObject>, kube::Error> {
         if let Some(cached) = cached {
-            return Ok(to_unowned_object(self.identity, cached, name));
+            return Ok(to_unowned_object_unless_ours(self.identity, cached, name));
         }
         if (self.is_ours)(&format!("{} {name}", K::kind(&()))) {
             return Ok(None);
         }
         let api: Api<K> = Api::namespaced(self.kube.clone(), &self.identity.namespace);
         let found = api.get_opt(name).await?;
-        Ok(found.and_then(|found| to_unowned_object(self.identity, &found, name)))
+        Ok(found.and_then(|found| to_unowned_object_unless_ours(self.identity, &found, name)))
     }
 }
 
-fn to_unowned_object<K: Resource<DynamicType = ()>>(
+fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
     identity: &ClusterIdentity,
     object: &K,
     name: &str,
@@ -249,23 +250,24 @@ fn is_cluster_with_same_name(owner: &OwnerReference, identity: &ClusterIdentity)
 
 /// Returns the deleted EtcdClusters that had this name and left PVCs behind, newest first.
 #[must_use]
-pub(super) fn find_deleted_predecessors(
-    claims: &ClaimIndex,
+pub(super) fn find_deleted_clusters_with_same_name(
+    claims: &PvcIndex,
     identity: &ClusterIdentity,
-) -> Vec<DeletedCluster> {
-    let kept = pvcs_of_same_name_clusters(claims, identity)
+) -> Vec<DeletedClusterWithRetainedPvcs> {
+    let kept = pvcs_of_clusters_with_same_name(claims, identity)
         .filter(|(_, claim)| is_left_by_deleted_cluster(claim, identity));
     let mut kept: Vec<_> = kept.collect();
     kept.sort_by_key(|(_, claim)| Reverse(adoption_or_creation_time(claim)));
-    let mut clusters: Vec<(String, DeletedCluster)> = Vec::new();
+    let mut clusters: Vec<(String, DeletedClusterWithRetainedPvcs)> = Vec::new();
     for (volumes, claim) in kept {
         let Some(uid) = claim.labels().get(CLUSTER_UID_LABEL).cloned() else { continue };
         // Group by name prefix (`data-UID`), so that PVCs stay together even if a later cluster adopted only some.
         match clusters.iter_mut().find(|(name, _)| *name == volumes) {
             Some((_, cluster)) => cluster.claims.push(claim.name_any()),
-            None => {
-                clusters.push((volumes, DeletedCluster { uid, claims: vec![claim.name_any()] }))
-            }
+            None => clusters.push((
+                volumes,
+                DeletedClusterWithRetainedPvcs { uid, claims: vec![claim.name_any()] },
+            )),
         }
     }
     let sorted = clusters.into_iter().map(|(_, mut cluster)| {
@@ -290,7 +292,7 @@ mod tests {
             });
             let set = json!({"metadata": {"name": "demo", "ownerReferences": [owner]}});
             let set: StatefulSet = serde_json::from_value(set).expect("a StatefulSet");
-            to_unowned_object(&identity, &set, "demo")
+            to_unowned_object_unless_ours(&identity, &set, "demo")
         };
         assert_eq!(owned("etcd.etcd.io/v1alpha1"), None);
         assert_eq!(owned("etcd.etcd.io/v1"), None, "of a later release");

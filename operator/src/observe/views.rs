@@ -25,16 +25,16 @@ use crate::{
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity, RESTART_ANNOTATION},
     k8s::quantity,
     resources::{
-        member_annotation::MEMBER_ANNOTATION,
+        member_annotation::PVC_MEMBER_IDENTITY_ANNOTATION,
         pod::{
-            CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, KUBELET_RESYNC_ANNOTATION, SERVING_LABEL,
-            TEMPLATE_HASH_ANNOTATION,
+            CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, IN_CLIENT_SERVICE_LABEL,
+            TEMPLATE_HASH_ANNOTATION, TRIGGER_KUBELET_RETRY_ANNOTATION,
         },
         rendering,
-        seed_pod::{INITIAL_SIZE_LIMIT_ANNOTATION, INITIAL_SPEC_ANNOTATION},
+        seed_pod::{INITIAL_MEMBER_LIMIT_ANNOTATION, SPEC_AT_PVC_CREATION_ANNOTATION},
         stateful_set::{
             BACKED_UP_DATA_DIR_ANNOTATION, DATA_RETENTION_ANNOTATION,
-            REPLACED_CLUSTER_ID_ANNOTATION, REQUESTED_STORAGE_ANNOTATION,
+            ORIGINAL_STORAGE_REQUEST_ANNOTATION, REPLACED_CLUSTER_ID_ANNOTATION,
             RESTORED_BACKUP_NAME_ANNOTATION, RETAIN_PVC_ANNOTATION_VALUE,
         },
         tls,
@@ -59,7 +59,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
     let statuses = status.and_then(|status| status.container_statuses.as_ref());
     let container = statuses.and_then(|all| all.iter().find(|it| it.name == ETCD_CONTAINER));
     let state = container.and_then(|container| container.state.as_ref());
-    let waiting = state.and_then(waiting_message);
+    let waiting = state.and_then(describe_why_container_waits);
     let unscheduled = status.and_then(unschedulable_message);
     let mut conditions = status.and_then(|it| it.conditions.as_ref()).into_iter().flatten();
     PodView {
@@ -74,20 +74,20 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         withdrawn: readiness_lost_at(status, container),
         started: state.and_then(|it| Some(it.running.as_ref()?.started_at.as_ref()?.0)),
         joined: container.is_some_and(|container| container.started == Some(true)),
-        resynced: pod.annotations().contains_key(KUBELET_RESYNC_ANNOTATION),
+        resynced: pod.annotations().contains_key(TRIGGER_KUBELET_RETRY_ANNOTATION),
         refreshed: pod.annotations().contains_key(CONFIG_REFRESH_ANNOTATION),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         restarts: container.map_or(0, |it| u32::try_from(it.restart_count).unwrap_or(0)),
         last_exit: container.and_then(last_exit),
         template: pod.annotations().get(TEMPLATE_HASH_ANNOTATION).cloned(),
         image: etcd_image(pod.spec.as_ref()),
-        rendering: rendering::annotated_rendering_version(pod.metadata.annotations.as_ref()),
+        rendering: rendering::rendering_version_from_annotations(pod.metadata.annotations.as_ref()),
         tls: pod.annotations().get(tls::TLS_MODE_ANNOTATION).map(|it| tls::parse_tls_mode(it)),
-        peers: tls::parse_peer_listeners(pod.annotations().get(tls::PEER_LISTENERS_ANNOTATION)),
-        accepted: pod.annotations().get(tls::CA_BUNDLE_ANNOTATION).cloned(),
+        peers: tls::parse_peer_listener_mode(pod.annotations().get(tls::PEER_LISTENERS_ANNOTATION)),
+        accepted: pod.annotations().get(tls::CA_BUNDLE_NAME_ANNOTATION).cloned(),
         misconfigured: false,
         is_served: conditions.any(|it| it.type_ == "Ready" && it.status == "True"),
-        serving_label: pod.labels().get(SERVING_LABEL).map(|it| it == "true"),
+        serving_label: pod.labels().get(IN_CLIENT_SERVICE_LABEL).map(|it| it == "true"),
         restart_asked: pod.annotations().contains_key(RESTART_ANNOTATION),
     }
 }
@@ -97,7 +97,7 @@ fn etcd_image(spec: Option<&PodSpec>) -> Option<String> {
     containers.find(|it| it.name == ETCD_CONTAINER)?.image.clone()
 }
 
-pub(super) fn waiting_message(state: &ContainerState) -> Option<String> {
+pub(super) fn describe_why_container_waits(state: &ContainerState) -> Option<String> {
     let waiting = state.waiting.as_ref()?;
     let reason = waiting.reason.clone()?;
     Some(match &waiting.message {
@@ -155,7 +155,7 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         created: claim.creation_timestamp().map(|created| created.0),
         terminating: claim.metadata.deletion_timestamp.is_some(),
         bound: phase == Some("Bound"),
-        requested: requested_size(claim).cloned(),
+        requested: requested_storage_size(claim).cloned(),
         capacity: pvc_capacity(claim).cloned(),
         volume: claim.spec.as_ref().and_then(|it| it.volume_name.clone()),
         class: claim.spec.as_ref().and_then(|it| it.storage_class_name.clone()),
@@ -165,10 +165,13 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         restored: claim.annotations().get(RESTORED_BACKUP_NAME_ANNOTATION).cloned(),
         replaces: claim.annotations().get(REPLACED_CLUSTER_ID_ANNOTATION).cloned(),
         backed_up: claim.annotations().get(BACKED_UP_DATA_DIR_ANNOTATION).cloned(),
-        data_of: claim.annotations().get(MEMBER_ANNOTATION).and_then(|it| it.parse().ok()),
-        first_seed: claim.annotations().get(INITIAL_SPEC_ANNOTATION).cloned(),
-        seed_limit: claim.annotations().get(INITIAL_SIZE_LIMIT_ANNOTATION).cloned(),
-        created_for: claim.annotations().get(REQUESTED_STORAGE_ANNOTATION).cloned(),
+        data_of: claim
+            .annotations()
+            .get(PVC_MEMBER_IDENTITY_ANNOTATION)
+            .and_then(|it| it.parse().ok()),
+        first_seed: claim.annotations().get(SPEC_AT_PVC_CREATION_ANNOTATION).cloned(),
+        seed_limit: claim.annotations().get(INITIAL_MEMBER_LIMIT_ANNOTATION).cloned(),
+        created_for: claim.annotations().get(ORIGINAL_STORAGE_REQUEST_ANNOTATION).cloned(),
         kept: claim.annotations().get(DATA_RETENTION_ANNOTATION).map(|how| match how.as_str() {
             RETAIN_PVC_ANNOTATION_VALUE => DroppedMemberDataRetention::Claim,
             _ => DroppedMemberDataRetention::Volume,
@@ -177,7 +180,7 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
 }
 
 /// Builds the [`ClaimView`] of a PVC that another cluster left behind.
-pub(super) fn leftover_claim_view(
+pub(super) fn view_of_pvc_left_by_other_cluster(
     claim: &PersistentVolumeClaim,
     identity: &ClusterIdentity,
 ) -> ClaimView {
@@ -189,7 +192,7 @@ pub(crate) fn pvc_capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     claim.status.as_ref()?.capacity.as_ref()?.get("storage")
 }
 
-pub(crate) fn requested_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
+pub(crate) fn requested_storage_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     let resources = claim.spec.as_ref()?.resources.as_ref()?;
     resources.requests.as_ref()?.get("storage")
 }
@@ -198,7 +201,7 @@ pub(crate) fn requested_size(claim: &PersistentVolumeClaim) -> Option<&Quantity>
 /// larger if a pre-provisioned disk exceeds the request. The request is larger after a failed expansion, which the user
 /// may revert.
 pub(crate) fn minimum_pvc_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
-    Some(quantity::min_quantity(pvc_capacity(claim)?, requested_size(claim)?))
+    Some(quantity::min_quantity(pvc_capacity(claim)?, requested_storage_size(claim)?))
 }
 
 pub(super) fn is_owned_by_cluster(object: &impl Resource, identity: &ClusterIdentity) -> bool {
@@ -225,8 +228,8 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
         image: etcd_image(spec.and_then(|spec| spec.template.spec.as_ref())),
         up_to_date: seen >= set.metadata.generation,
         owned: is_owned_by_cluster(set, identity),
-        rendering: rendering::rendering_version(set),
-        has_serving_label: labels.is_some_and(|all| all.contains_key(SERVING_LABEL)),
+        rendering: rendering::pod_template_renderer_version(set),
+        has_serving_label: labels.is_some_and(|all| all.contains_key(IN_CLIENT_SERVICE_LABEL)),
         claim_template: claim.map(|claim| claim_view(claim, identity)),
         asks_for_restarts: annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION)),
     }

@@ -13,7 +13,7 @@ use super::{ClaimView, Observed, PodView, VolumeReachability};
 
 impl ClaimView {
     /// Whether a PersistentVolume was assigned to the PVC. Until then no pod can have mounted it.
-    pub(crate) fn has_volume(&self) -> bool {
+    pub(crate) fn has_persistent_volume(&self) -> bool {
         self.bound || self.volume.is_some()
     }
 }
@@ -22,7 +22,7 @@ impl ClaimView {
 /// still mount the volume. Makes no API calls in a healthy cluster.
 pub async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
     for (ordinal, pod) in &observed.pods {
-        if is_blocked_by_volume(pod)
+        if is_unschedulable_due_to_volume(pod)
             && let Some(claim) = observed.claims.get_mut(ordinal)
             && claim.home == VolumeReachability::Unknown
             && let Some(volume) = &claim.volume
@@ -33,7 +33,7 @@ pub async fn observe_volume_reachability(kube: &Client, observed: &mut Observed)
 }
 
 /// Whether the pod has no node and the scheduler's message mentions a volume.
-fn is_blocked_by_volume(pod: &PodView) -> bool {
+fn is_unschedulable_due_to_volume(pod: &PodView) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
     pod.node.is_none() && problem.to_lowercase().contains("volume")
 }

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::DataLoss;
+use super::DataLossEvidence;
 use crate::{api::version::EtcdVersion, cluster::identity::ClusterIdentity};
 
 /// A change to the cluster. A plan has at most one.
@@ -148,7 +148,7 @@ pub enum RemovalReason {
     /// adds it again.
     LearnerMisled,
     /// The member's data is lost. The operator removes the member and then adds it again.
-    DataLost(DataLoss),
+    DataLost(DataLossEvidence),
     /// The member's PVC has the wrong StorageClass or is larger than the spec asks for. The member is removed, and then
     /// added again with a new PVC.
     VolumeOutdated,
@@ -283,7 +283,7 @@ impl Action {
     }
 
     /// Describes the action after it has succeeded.
-    pub(crate) fn describe_finished(&self, identity: &ClusterIdentity) -> String {
+    pub(crate) fn describe_as_finished(&self, identity: &ClusterIdentity) -> String {
         format!("the operator finished this step: {}", self.describe(identity))
     }
 

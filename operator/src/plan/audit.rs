@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{Action, DataLoss, Plan, RemovalReason, RestartReason};
+use super::{Action, DataLossEvidence, Plan, RemovalReason, RestartReason};
 pub use crate::compat::plan_audit::*;
 use crate::{
-    cluster::desired::PeerListeners,
+    cluster::desired::PeerListenerTlsMode,
     etcd::Member,
-    observe::{Membership, Observed, PreRestoreBackup},
+    observe::{Membership, Observed, PreRestoreBackupProgress},
     validate::Desired,
 };
 
@@ -120,16 +120,18 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             let ordinals: BTreeSet<u32> =
                 urls.filter_map(|url| desired.identity.ordinal_of_url(url)).collect();
             findings.extend(check_every_member_keeps_pod(desired, observed, plan, &ordinals));
-            findings.extend(check_claim_deletion(plan, &ordinals));
-            findings.extend(check_peer_listener(observed, plan));
-            findings.extend(check_removal(observed, plan));
+            findings.extend(check_no_member_pvc_is_deleted(plan, &ordinals));
+            findings.extend(check_pod_listens_on_new_peer_url(observed, plan));
+            findings.extend(check_member_removal_keeps_quorum(observed, plan));
             findings.extend(check_restart_keeps_quorum(desired, observed, plan));
             findings.extend(check_rolling_restart_is_safe(observed, members, plan));
-            findings.extend(check_promotion(observed, plan));
-            findings.extend(check_external_members(desired, observed, members, plan));
-            findings.extend(check_data_loss_evidence(observed, plan));
-            findings.extend(check_enough_data_copies(desired, observed, plan));
-            findings.extend(check_no_change_during_recovery(desired, observed, members, plan));
+            findings.extend(check_promotion_keeps_quorum(observed, plan));
+            findings
+                .extend(check_external_member_change_approved(desired, observed, members, plan));
+            findings.extend(check_data_loss_is_proven(observed, plan));
+            findings.extend(check_replacement_leaves_enough_voters(desired, observed, plan));
+            findings
+                .extend(check_no_member_change_during_recovery(desired, observed, members, plan));
         }
     }
     findings
@@ -141,7 +143,7 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
         Action::GrowVolume { .. } | Action::WakeKubelet { .. } | Action::KeepVolume { .. } => true,
         Action::DeleteClaim { ordinal, .. } => {
             observed.stateful_set_replicas() == 0
-                && observed.claims.get(ordinal).is_some_and(|claim| !claim.has_volume())
+                && observed.claims.get(ordinal).is_some_and(|claim| !claim.has_persistent_volume())
         }
         Action::RestartPod { ordinal, .. } | Action::UpdateImage { ordinal, .. } => {
             let pod = observed.pods.get(ordinal);
@@ -186,29 +188,32 @@ fn is_pre_restore_backup_done(observed: &Observed) -> bool {
     let replaces = view.source.as_ref().ok().and_then(|it| it.replaces.as_ref());
     replaces.is_some()
         && replaces == observed.status.cluster_id.as_ref()
-        && view.first == PreRestoreBackup::Done
+        && view.first == PreRestoreBackupProgress::Done
 }
 
 /// Checks that the plan changes a member's peer URL only to one on which the member's pod already listens. A pod that
 /// is not running is exempt, because its replacement will listen on both the TLS and the plaintext URL.
-fn check_peer_listener(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+fn check_pod_listens_on_new_peer_url(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::UpdatePeerUrl { ordinal, secure, .. }) = plan.action else { return None };
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running)?;
     let is_not_listening = match pod.peers {
-        PeerListeners::Plain => secure,
-        PeerListeners::Both => false,
-        PeerListeners::Secure => !secure,
+        PeerListenerTlsMode::Plain => secure,
+        PeerListenerTlsMode::Both => false,
+        PeerListenerTlsMode::Secure => !secure,
     };
     is_not_listening.then_some(AuditFinding::NoListener(ordinal))
 }
 
-fn check_claim_deletion(plan: &Plan, member_ordinals: &BTreeSet<u32>) -> Option<AuditFinding> {
+fn check_no_member_pvc_is_deleted(
+    plan: &Plan,
+    member_ordinals: &BTreeSet<u32>,
+) -> Option<AuditFinding> {
     let Some(Action::DeleteClaim { ordinal, .. }) = plan.action else { return None };
     member_ordinals.contains(&ordinal).then_some(AuditFinding::MembersVolume(ordinal))
 }
 
 fn sees_leader(observed: &Observed, id: u64) -> bool {
-    observed.report_by_id(id).is_some_and(|report| report.leader.is_some())
+    observed.status_response_by_member_id(id).is_some_and(|report| report.leader.is_some())
 }
 
 /// Returns the number of voters, and how many of them see a leader.
@@ -219,7 +224,7 @@ fn count_all_and_healthy_voters(
     ids.fold((0, 0), |(all, led), id| (all + 1, led + usize::from(sees_leader(observed, id))))
 }
 
-fn check_promotion(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+fn check_promotion_keeps_quorum(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::Promote { id, .. }) = plan.action else { return None };
     let members = observed.membership.members()?;
     let after = members.iter().filter(|m| !m.learner || m.id == id);
@@ -229,7 +234,7 @@ fn check_promotion(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
 
 /// Checks that the user has approved an action that affects external members. Two actions need approval: removing an
 /// external member, and a promotion after which the external voters are no longer a majority.
-fn check_external_members(
+fn check_external_member_change_approved(
     desired: &Desired,
     observed: &Observed,
     members: &[Member],
@@ -289,10 +294,10 @@ fn check_force_new_cluster(
     }
 }
 
-fn check_data_loss_evidence(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+fn check_data_loss_is_proven(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::RemoveMember { ordinal, id, why }) = plan.action else { return None };
     let RemovalReason::DataLost(_) = why else { return None };
-    observed.report_by_id(id)?;
+    observed.status_response_by_member_id(id)?;
     (!observed.corruption.is_member_corrupt(id) && has_original_pvc(observed, ordinal, id))
         .then_some(AuditFinding::Unproven(id))
 }
@@ -301,26 +306,27 @@ fn has_original_pvc(observed: &Observed, ordinal: u32, id: u64) -> bool {
     let mut records = observed.status.members.iter();
     let record = records.find(|it| u64::from_str_radix(&it.id, 16) == Ok(id));
     let known = record.and_then(|it| it.volume.as_ref());
-    let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume());
+    let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_persistent_volume());
     claim.is_some_and(|claim| !claim.terminating && known.is_none_or(|known| claim.uid == *known))
 }
 
 /// Checks that, if the plan removes a responding voter in order to replace its volume, at least `spec.size` other
 /// voters respond and so still hold a copy of the data.
-fn check_enough_data_copies(
+fn check_replacement_leaves_enough_voters(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
 ) -> Option<AuditFinding> {
     let Some(Action::RemoveMember { id, why, .. }) = plan.action else { return None };
-    let (RemovalReason::DataLost(DataLoss::VolumeGoing) | RemovalReason::VolumeOutdated) = why
+    let (RemovalReason::DataLost(DataLossEvidence::VolumeGoing) | RemovalReason::VolumeOutdated) =
+        why
     else {
         return None;
     };
-    observed.report_by_id(id).filter(|leaving| !leaving.learner)?;
+    observed.status_response_by_member_id(id).filter(|leaving| !leaving.learner)?;
     let members = observed.membership.members()?.iter();
     let voters = members.filter(|member| !member.learner && member.id != id);
-    let left = voters.filter(|member| observed.report_by_id(member.id).is_some());
+    let left = voters.filter(|member| observed.status_response_by_member_id(member.id).is_some());
     let left = u32::try_from(left.count()).unwrap_or(u32::MAX);
     let wanted = desired.size;
     (left < wanted).then_some(AuditFinding::Copies { id, left, wanted })
@@ -341,10 +347,10 @@ fn check_pod_deletions(
         _ => None,
     };
     let mut ended = stopped.chain(restarted);
-    ended.find_map(|ordinal| check_pod_deletion(desired, observed, ordinal))
+    ended.find_map(|ordinal| check_pod_deletion_keeps_data(desired, observed, ordinal))
 }
 
-fn check_pod_deletion(
+fn check_pod_deletion_keeps_data(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
@@ -368,7 +374,7 @@ fn check_pod_deletion(
 }
 
 /// Checks that the membership does not change while a member runs with `force-new-cluster`.
-fn check_no_change_during_recovery(
+fn check_no_member_change_during_recovery(
     desired: &Desired,
     observed: &Observed,
     members: &[Member],
@@ -422,7 +428,7 @@ fn check_rolling_restart_is_safe(
 ) -> Option<AuditFinding> {
     let Some(Action::RestartPod { ordinal, why, .. }) = plan.action else { return None };
     let (RestartReason::Outdated | RestartReason::Requested) = why else { return None };
-    let report = observed.report_by_ordinal(ordinal)?;
+    let report = observed.status_response_by_ordinal(ordinal)?;
     let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
     let is_healthy = report.leader.is_some() && report.errors.is_empty();
     if !(serves && is_healthy) || report.learner {
@@ -439,7 +445,7 @@ fn check_rolling_restart_is_safe(
     }
 }
 
-fn check_removal(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+fn check_member_removal_keeps_quorum(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     use Action::{RemoveMember, RemoveOther};
     let Some(RemoveMember { id, .. } | RemoveOther { id, .. }) = plan.action else { return None };
     let members = observed.membership.members()?;

@@ -7,29 +7,29 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::SignedDuration;
 
-use super::QuorumGate;
+use super::QuorumSafetyChecker;
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
 /// How many Raft log entries a member may be behind the leader and still count as caught up.
 ///
 /// The operator waits for a learner to catch up, because etcd refuses to promote a learner that has reached less than
 /// 90 % of the leader's log index.
-pub(super) const MAX_LAG_ENTRIES: u64 = 1000;
+pub(super) const MAX_RAFT_ENTRIES_BEHIND_LEADER: u64 = 1000;
 
 /// How long a member must be unreachable to count as dead during a scale-down. The timeout is longer than a node
 /// reboot, so that a rebooting member is not mistaken for a dead one.
 pub(super) const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// A cluster whose membership is known, with each managed member mapped to its ordinal.
-pub(super) struct Cluster<'a> {
+pub(super) struct ClusterWithKnownMembers<'a> {
     pub(super) desired: &'a Desired,
     pub(super) observed: &'a Observed,
     pub(super) members: BTreeMap<u32, &'a Member>,
     pub(super) external_members: Vec<&'a Member>,
-    pub(super) gate: QuorumGate,
+    pub(super) gate: QuorumSafetyChecker,
 }
 
-impl<'a> Cluster<'a> {
+impl<'a> ClusterWithKnownMembers<'a> {
     /// Sorts the member `list` into managed and external members. Returns `None` if `list` is empty, two members share
     /// an ordinal, or a managed member has an unexpected peer URL.
     pub(super) fn from_membership(
@@ -52,7 +52,7 @@ impl<'a> Cluster<'a> {
             }
         }
         external_members.sort_by_key(|it| (&it.name, it.id));
-        let gate = QuorumGate::new(observed, list);
+        let gate = QuorumSafetyChecker::new(observed, list);
         (!list.is_empty()).then_some(Self { desired, observed, members, external_members, gate })
     }
 
@@ -60,11 +60,11 @@ impl<'a> Cluster<'a> {
         self.external_members.iter().copied().filter(|member| !member.learner)
     }
 
-    pub(super) fn required_replicas(&self) -> u32 {
+    pub(super) fn replicas_to_cover_all_members(&self) -> u32 {
         self.highest_ordinal().map_or(0, |highest| highest + 1)
     }
 
-    pub(super) fn member_ids(&self) -> BTreeMap<u32, u64> {
+    pub(super) fn member_ids_by_ordinal(&self) -> BTreeMap<u32, u64> {
         self.members.iter().map(|(ordinal, member)| (*ordinal, member.id)).collect()
     }
 
@@ -76,21 +76,21 @@ impl<'a> Cluster<'a> {
         let members = self.members.iter();
         let started = members.filter(|(ordinal, member)| {
             member.has_started()
-                || self.is_voter_with_recorded_volume(member)
-                || self.is_running(**ordinal)
+                || self.is_voter_with_volume_in_status(member)
+                || self.is_member_running_and_joined(**ordinal)
         });
         started.map(|(ordinal, _)| *ordinal).collect()
     }
 
     /// Whether `member` is a voter whose volume is recorded in the status. The record proves that the member has run,
     /// and so may have voted. etcd's member list is less reliable: it may still show an initial member as unstarted.
-    pub(super) fn is_voter_with_recorded_volume(&self, member: &Member) -> bool {
+    pub(super) fn is_voter_with_volume_in_status(&self, member: &Member) -> bool {
         !member.learner
             && self.observed.member_status_by_id(member.id).is_some_and(|it| it.volume.is_some())
     }
 
     /// Whether the member's pod is running and has passed its startup probe, which shows that it has joined.
-    pub(super) fn is_running(&self, ordinal: u32) -> bool {
+    pub(super) fn is_member_running_and_joined(&self, ordinal: u32) -> bool {
         let pod = self.observed.pods.get(&ordinal);
         pod.is_some_and(|pod| pod.running && pod.joined && !pod.terminating)
     }
@@ -135,20 +135,20 @@ impl<'a> Cluster<'a> {
         self.observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone())
     }
 
-    pub(super) fn is_terminating(&self, ordinal: u32) -> bool {
+    pub(super) fn is_pod_terminating(&self, ordinal: u32) -> bool {
         self.observed.pods.get(&ordinal).is_some_and(|pod| pod.terminating)
     }
 
-    pub(super) fn unhealthy_reason(&self, id: u64) -> String {
+    pub(super) fn why_member_is_unhealthy(&self, id: u64) -> String {
         let found = self.members.iter().find(|(_, member)| member.id == id);
-        match (self.observed.report_by_id(id), found) {
+        match (self.observed.status_response_by_member_id(id), found) {
             (Some(report), _) => {
                 let pod = found.and_then(|(ordinal, _)| self.observed.pods.get(ordinal));
                 self.observed.responding_voter_problem(report, pod).to_owned()
             }
             (None, Some((ordinal, _))) => self.observed.unresponsive_reason(*ordinal),
             (None, None) => match self.external_members.iter().find(|it| it.id == id) {
-                Some(other) => self.observed.external_unresponsive_reason(other),
+                Some(other) => self.observed.why_external_member_is_unresponsive(other),
                 None => "etcd no longer lists it as a member".to_owned(),
             },
         }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Action, DataLoss, Plan, RemovalReason, is_rendered_by_newer_operator};
+use super::{Action, DataLossEvidence, Plan, RemovalReason, is_rendered_by_newer_operator};
 use crate::{
     observe::{Observed, PodView},
     validate::Desired,
@@ -22,14 +22,14 @@ impl Action {
             Self::RestartPod { ordinal, why, .. } if why.can_be_postponed() => *ordinal,
             Self::RemoveMember {
                 ordinal,
-                why: ScaleDown | VolumeOutdated | DataLost(DataLoss::VolumeGoing),
+                why: ScaleDown | VolumeOutdated | DataLost(DataLossEvidence::VolumeGoing),
                 ..
             } => *ordinal,
             _ => return None,
         };
         let mut others = observed.pods.iter().filter(|(ordinal, _)| **ordinal != target);
-        let can_drain = template_has_serving_label(observed)
-            && observed.pods.get(&target).is_some_and(is_serving)
+        let can_drain = pod_template_has_serving_label(observed)
+            && observed.pods.get(&target).is_some_and(is_receiving_service_traffic)
             && others.any(|(_, pod)| is_serving_and_not_draining(pod));
         can_drain.then_some(target)
     }
@@ -43,7 +43,7 @@ impl Action {
         let Some(target) = self.member_to_drain(observed) else { return BTreeSet::new() };
         let is_scale_down =
             matches!(self, Self::RemoveMember { why: RemovalReason::ScaleDown, .. });
-        let surplus = drainable_surplus_members(desired, observed);
+        let surplus = surplus_members_safe_to_drain(desired, observed);
         if is_scale_down && surplus.contains(&target) { surplus } else { BTreeSet::from([target]) }
     }
 }
@@ -52,14 +52,14 @@ impl Plan {
     /// Returns the members that must stay out of the client Service if they are already drained. During a scale-down,
     /// members beyond the desired size stay out between one removal and the next. They go back into the Service as soon
     /// as the scale-down has to wait.
-    pub(crate) fn members_to_keep_drained(
+    pub(crate) fn members_to_keep_out_of_service(
         &self,
         desired: &Desired,
         observed: &Observed,
     ) -> BTreeSet<u32> {
         match &self.action {
             Some(Action::MoveLeader { .. } | Action::DeleteClaim { .. }) => {
-                drainable_surplus_members(desired, observed)
+                surplus_members_safe_to_drain(desired, observed)
             }
             Some(action) => action.members_to_drain(desired, observed),
             None => BTreeSet::new(),
@@ -75,7 +75,7 @@ impl Plan {
         {
             return Vec::new();
         }
-        let keep_drained = self.members_to_keep_drained(desired, observed);
+        let keep_drained = self.members_to_keep_out_of_service(desired, observed);
         let pods = observed.pods.iter();
         let drained = pods.filter(|(_, pod)| pod.serving_label == Some(false) && !pod.terminating);
         drained
@@ -93,7 +93,7 @@ impl Plan {
 fn may_return_to_service(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     let Some(members) = observed.membership.members() else {
         // Without a member list, a pod that does not respond returns only if clients have no other.
-        return observed.report_by_ordinal(ordinal).is_some()
+        return observed.status_response_by_ordinal(ordinal).is_some()
             || !observed.pods.values().any(is_serving_and_not_draining);
     };
     let mut voters = members.iter().filter(|it| !it.learner);
@@ -102,7 +102,7 @@ fn may_return_to_service(desired: &Desired, observed: &Observed, ordinal: u32) -
 
 /// Whether the pod with this ordinal is the only one that can serve clients.
 pub(super) fn is_only_serving_pod(observed: &Observed, ordinal: u32) -> bool {
-    let serving = observed.pods.iter().filter(|(_, pod)| is_serving(pod));
+    let serving = observed.pods.iter().filter(|(_, pod)| is_receiving_service_traffic(pod));
     serving.map(|(it, _)| *it).eq([ordinal])
 }
 
@@ -110,9 +110,9 @@ pub(super) fn is_only_serving_pod(observed: &Observed, ordinal: u32) -> bool {
 /// pod is being drained, so that the pod gets no traffic.
 ///
 /// False until all pods and the pod template have that label, because the selector would exclude unlabelled pods too.
-pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
+pub(crate) fn must_service_select_by_serving_label(observed: &Observed) -> bool {
     let pods = || observed.pods.values();
-    template_has_serving_label(observed)
+    pod_template_has_serving_label(observed)
         && pods().any(|pod| pod.serving_label == Some(false) && pod.is_served)
         && pods().all(|pod| pod.serving_label.is_some() || pod.terminating)
 }
@@ -120,7 +120,7 @@ pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
 /// Returns the ordinals of the members beyond the desired size that still serve clients. The set is empty unless every
 /// member that stays is healthy and in the client Service, because clients may otherwise still need the surplus
 /// members.
-fn drainable_surplus_members(desired: &Desired, observed: &Observed) -> BTreeSet<u32> {
+fn surplus_members_safe_to_drain(desired: &Desired, observed: &Observed) -> BTreeSet<u32> {
     // Pod readiness is not enough: a pod stays ready for most of a minute after its node fails.
     let can_take_clients = |ordinal| {
         let report = observed.reports.get(&ordinal).and_then(|it| it.as_ref().ok());
@@ -131,18 +131,21 @@ fn drainable_surplus_members(desired: &Desired, observed: &Observed) -> BTreeSet
         return BTreeSet::new();
     }
     let surplus = observed.pods.range(desired.size..);
-    surplus.filter(|(_, pod)| is_serving(pod)).map(|(ordinal, _)| *ordinal).collect()
+    surplus
+        .filter(|(_, pod)| is_receiving_service_traffic(pod))
+        .map(|(ordinal, _)| *ordinal)
+        .collect()
 }
 
-fn template_has_serving_label(observed: &Observed) -> bool {
+fn pod_template_has_serving_label(observed: &Observed) -> bool {
     observed.stateful_set.as_ref().is_some_and(|set| set.has_serving_label)
 }
 
-fn is_serving(pod: &PodView) -> bool {
+fn is_receiving_service_traffic(pod: &PodView) -> bool {
     pod.is_served && !pod.terminating
 }
 
 /// Whether `pod` serves clients and is not being drained.
 fn is_serving_and_not_draining(pod: &PodView) -> bool {
-    is_serving(pod) && pod.serving_label != Some(false)
+    is_receiving_service_traffic(pod) && pod.serving_label != Some(false)
 }

@@ -25,7 +25,7 @@ const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The spec that new pods are rendered from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum EffectiveSpec {
+pub(crate) enum SpecSourceForNewPods {
     /// The settings that the StatefulSet and the ConfigMap already have.
     Applied,
     /// The user's latest spec, including all pending edits.
@@ -34,42 +34,46 @@ pub(crate) enum EffectiveSpec {
     PendingOn(EtcdRelease),
 }
 
-pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp) -> EffectiveSpec {
+pub(crate) fn choose_effective_spec(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> SpecSourceForNewPods {
     let is_outside_window = maintenance::is_outside_maintenance_window(desired, now);
-    let held = current_release_if_change_pending(desired, observed).filter(|running| {
+    let held = etcd_release_before_pending_change(desired, observed).filter(|running| {
         is_outside_window
-            || awaits_upgrade_backup(desired, observed, running.version)
-            || external_members::runs_other_minor_version(desired, observed)
+            || is_waiting_for_pre_upgrade_backup(desired, observed, running.version)
+            || external_members::is_any_external_member_on_other_minor(desired, observed)
     });
     let is_applied = observed.stateful_set_replicas() > 0 && !observed.pods.is_empty();
     // If all pods match the spec, no edit is pending. The template may still hold an edit that the user has reverted.
     let has_pending_edit =
         observed.pods.values().any(|pod| pod.template.as_ref() != Some(&desired.template_hash));
     let waits = is_outside_window && has_pending_edit || held.is_some();
-    if waits && is_applied && !could_spec_edit_repair_cluster(desired, observed, now) {
-        return EffectiveSpec::Applied;
+    if waits && is_applied && !could_edited_spec_repair_cluster(desired, observed, now) {
+        return SpecSourceForNewPods::Applied;
     }
-    held.map_or(EffectiveSpec::Pending, EffectiveSpec::PendingOn)
+    held.map_or(SpecSourceForNewPods::Pending, SpecSourceForNewPods::PendingOn)
 }
 
 /// Whether the StatefulSet's pod template must stay unchanged, because a spec edit is postponed.
 ///
-/// If only the etcd version is postponed ([`EffectiveSpec::PendingOn`]), this returns `true`, but the controller then
+/// If only the etcd version is postponed ([`SpecSourceForNewPods::PendingOn`]), this returns `true`, but the controller then
 /// plans again with a copy of the spec that has the old version. That second plan applies the other edits.
-pub(super) fn keeps_current_pod_template(
+pub(super) fn must_keep_current_pod_template(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
-    choose_spec(desired, observed, now) != EffectiveSpec::Pending
+    choose_effective_spec(desired, observed, now) != SpecSourceForNewPods::Pending
 }
 
 /// Returns the members' current etcd release, if the spec names a different release that no member runs yet.
-fn current_release_if_change_pending(
+fn etcd_release_before_pending_change(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<EtcdRelease> {
-    let (versions, target) = (recorded_versions(desired, observed), desired.version);
+    let (versions, target) = (own_member_versions_from_status(desired, observed), desired.version);
     let version = versions.iter().copied().max()?;
     // The spec names an earlier minor release here only once etcd has prepared the databases for it.
     if versions.contains(&target) || version.is_later_minor_than(target) {
@@ -82,13 +86,14 @@ fn current_release_if_change_pending(
     let is_upgraded = |image: &&String| {
         version_from_image(image).is_some_and(|it| it == target || it.is_later_minor_than(version))
     };
-    if images.iter().any(is_upgraded) || restore_needs_upgrade(desired, observed, version) {
+    if images.iter().any(is_upgraded) || is_upgrade_required_for_restore(desired, observed, version)
+    {
         return None;
     }
     // Only the image in use is known to exist: the spec's repository may lack the old version, or tag it differently.
     let is_usable = |image: &&String| {
         version_from_image(image).is_none_or(|it| it == version)
-            && !(has_pull_error(observed, image)
+            && !(has_image_pull_error(observed, image)
                 && image_repository(image) != image_repository(&desired.image))
     };
     let image = images.into_iter().find(is_usable).cloned();
@@ -97,11 +102,11 @@ fn current_release_if_change_pending(
 }
 
 /// Returns the etcd versions that the status records for the members that this operator runs.
-fn recorded_versions(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion> {
+fn own_member_versions_from_status(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion> {
     let status = &observed.status;
     let ours =
         status.members.iter().filter(|it| desired.identity.ordinal_of_name(&it.name).is_some());
-    let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
+    let has_external = observed.external_members_in_status(&desired.identity).next().is_some();
     // `status.version` is only an extra source. It also covers external members, and is unset after the volumes of a
     // deleted cluster are adopted.
     let overall = status.version.iter().filter(|_| !has_external);
@@ -109,7 +114,7 @@ fn recorded_versions(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion>
     versions.filter_map(|it| it.parse().ok()).collect()
 }
 
-fn has_pull_error(observed: &Observed, image: &String) -> bool {
+fn has_image_pull_error(observed: &Observed, image: &String) -> bool {
     let pods = observed.pods.values().filter(|pod| pod.image.as_ref() == Some(image));
     let mut problems = pods.filter_map(|pod| pod.trouble.as_deref());
     problems.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
@@ -117,14 +122,22 @@ fn has_pull_error(observed: &Observed, image: &String) -> bool {
 
 /// Whether a requested in-place restore needs an etcd upgrade, because the version `running` cannot restore at all or
 /// cannot read the backup. The user's restore request then also counts as approval for the upgrade.
-fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
-    in_place::restore_source_if_ready(desired, observed).is_some_and(|source| {
+fn is_upgrade_required_for_restore(
+    desired: &Desired,
+    observed: &Observed,
+    running: EtcdVersion,
+) -> bool {
+    in_place::backup_to_restore_if_ready(desired, observed).is_some_and(|source| {
         running < MIN_ETCD_VERSION_FOR_RESTORE
             || source.etcd_version.is_some_and(|it| it.is_later_minor_than(running))
     })
 }
 
-fn awaits_upgrade_backup(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
+fn is_waiting_for_pre_upgrade_backup(
+    desired: &Desired,
+    observed: &Observed,
+    running: EtcdVersion,
+) -> bool {
     // No backup is requested before members on reused volumes have answered, and none is observed at size 0.
     let is_early = observed.status.version.is_none();
     let is_missing =
@@ -133,16 +146,20 @@ fn awaits_upgrade_backup(desired: &Desired, observed: &Observed, running: EtcdVe
 }
 
 /// Whether the cluster has a fault that recreating pods from the edited spec may repair.
-fn could_spec_edit_repair_cluster(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+fn could_edited_spec_repair_cluster(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
     let is_broken = |(ordinal, pod): (&u32, &PodView)| {
         !pod.terminating
-            && !fence::is_config_fenced(desired, observed, *ordinal)
+            && !fence::is_member_fenced_in_config(desired, observed, *ordinal)
             && (is_pod_unable_to_start(pod, now)
                 || is_stuck_unready(desired, observed, *ordinal, now))
     };
     // The repair of a full database is a larger quota.
     observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
-        || lost_ca::has_member_with_lost_ca(observed)
+        || lost_ca::has_member_trusting_only_lost_cas(observed)
         || observed.pods.iter().any(is_broken)
 }
 

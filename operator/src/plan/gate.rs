@@ -1,6 +1,6 @@
 //! Quorum safety checks: whether enough healthy voters remain after a step.
 //!
-//! Invariants: a [`QuorumGate`] is computed once per reconcile, and every step that changes voters must pass it.
+//! Invariants: a [`QuorumSafetyChecker`] is computed once per reconcile, and every step that changes voters must pass it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::{
 /// The error returned when a step would leave too few healthy voters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("only {healthy} of {voters} voters would be healthy, and the operator requires {needed}")]
-pub struct QuorumError {
+pub struct TooFewHealthyVotersError {
     /// Number of healthy voters after the step.
     pub healthy: usize,
     /// Number of voters after the step.
@@ -24,13 +24,13 @@ pub struct QuorumError {
 
 /// The health of each voter in the latest observation, with quorum safety checks based on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QuorumGate {
+pub struct QuorumSafetyChecker {
     voters: BTreeMap<u64, bool>,
     /// IDs of the voters that see a leader. They count towards quorum even if they are unhealthy.
     with_leader: BTreeSet<u64>,
 }
 
-impl QuorumGate {
+impl QuorumSafetyChecker {
     /// Determines which voters in `members` are healthy. A healthy voter serves reads, reports the same leader as the
     /// rest of the cluster, and is not corrupt.
     #[must_use]
@@ -38,16 +38,19 @@ impl QuorumGate {
         let leader = observed.leader();
         // Knowing the leader is not enough. After a partition heals, a voter may receive the leader's heartbeats while
         // its own messages still wait for a TCP retransmission (seen for 14 s on 3.5.21).
-        let staying = serving_members(observed);
+        let staying = serving_member_ids(observed);
         let ids = members.iter().filter(|member| !member.learner).map(|member| member.id);
         // A `NOSPACE` alarm is ignored, because every member reports it.
         let is_healthy = |id: u64| {
-            observed.report_by_id(id).is_some_and(|report| agrees_on_leader(report, leader))
+            observed
+                .status_response_by_member_id(id)
+                .is_some_and(|report| agrees_on_leader(report, leader))
                 && staying.contains(&id)
                 && !observed.corruption.is_member_corrupt(id)
         };
-        let sees_leader =
-            |id: &u64| observed.report_by_id(*id).is_some_and(|it| it.leader.is_some());
+        let sees_leader = |id: &u64| {
+            observed.status_response_by_member_id(*id).is_some_and(|it| it.leader.is_some())
+        };
         let voters = ids.clone().map(|id| (id, is_healthy(id))).collect();
         Self { voters, with_leader: ids.filter(sees_leader).collect() }
     }
@@ -81,7 +84,7 @@ impl QuorumGate {
     ///
     /// # Errors
     /// Fails if the remaining healthy voters would be no quorum.
-    pub fn check_removal(&self, id: u64) -> Result<(), QuorumError> {
+    pub fn check_removal(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
         let leaving = usize::from(self.voters.contains_key(&id));
         let sound = usize::from(self.is_healthy(id));
         Self::check_quorum(self.healthy_count() - sound, self.voter_count() - leaving)
@@ -91,7 +94,7 @@ impl QuorumGate {
     ///
     /// # Errors
     /// Fails if the healthy voters, including the new one, would be no quorum.
-    pub fn check_promotion(&self) -> Result<(), QuorumError> {
+    pub fn check_promotion(&self) -> Result<(), TooFewHealthyVotersError> {
         Self::check_quorum(self.healthy_count() + 1, self.voter_count() + 1)
     }
 
@@ -99,7 +102,7 @@ impl QuorumGate {
     ///
     /// # Errors
     /// Fails if the voters that are healthy now would not be a majority after one more voter is added.
-    pub fn check_unresponsive_learner_promotion(&self) -> Result<(), QuorumError> {
+    pub fn check_can_promote_unresponsive_learner(&self) -> Result<(), TooFewHealthyVotersError> {
         Self::check_quorum(self.healthy_count(), self.voter_count() + 1)
     }
 
@@ -109,20 +112,20 @@ impl QuorumGate {
     ///
     /// # Errors
     /// Fails if the voter has a leader and another voter is unhealthy.
-    pub fn check_restart(&self, id: u64) -> Result<(), QuorumError> {
+    pub fn check_restart(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
         let others = self.voter_count() - usize::from(self.voters.contains_key(&id));
         let sound = self.healthy_count() - usize::from(self.is_healthy(id));
         if !self.with_leader.contains(&id) || sound == others {
             return Ok(());
         }
-        Err(QuorumError { healthy: sound, voters: self.voter_count(), needed: others })
+        Err(TooFewHealthyVotersError { healthy: sound, voters: self.voter_count(), needed: others })
     }
 
     /// Whether the unhealthy voter `id` can be restarted without risking quorum. True if the voter reports no leader. A
     /// voter that does report a leader still counts towards quorum, so it may be restarted only if all other voters
     /// report a leader too.
     #[must_use]
-    pub fn can_restart_unhealthy(&self, id: u64) -> bool {
+    pub fn can_restart_unhealthy_voter(&self, id: u64) -> bool {
         !self.with_leader.contains(&id) || self.with_leader.len() == self.voter_count()
     }
 
@@ -130,16 +133,16 @@ impl QuorumGate {
     ///
     /// # Errors
     /// Fails if [`Self::check_restart`] fails, or if the other healthy voters would not be a majority.
-    pub fn check_stop(&self, id: u64) -> Result<(), QuorumError> {
+    pub fn check_indefinite_stop(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
         self.check_restart(id)?;
         let healthy = self.healthy_count() - usize::from(self.is_healthy(id));
         Self::check_quorum(healthy, self.voter_count())
     }
 
-    fn check_quorum(healthy: usize, voters: usize) -> Result<(), QuorumError> {
+    fn check_quorum(healthy: usize, voters: usize) -> Result<(), TooFewHealthyVotersError> {
         let needed = quorum_size(voters);
         let has_quorum = voters > 0 && healthy >= needed;
-        if has_quorum { Ok(()) } else { Err(QuorumError { healthy, voters, needed }) }
+        if has_quorum { Ok(()) } else { Err(TooFewHealthyVotersError { healthy, voters, needed }) }
     }
 }
 
@@ -151,12 +154,12 @@ fn agrees_on_leader(report: &MemberStatusResponse, leader: Option<u64>) -> bool 
 /// Returns the IDs of the responding members, except those whose pod is terminating or has become unready. During a
 /// `CORRUPT` alarm, readiness is ignored, because the alarm makes every member's readiness probe fail
 /// (`activeAlarmCheck` in etcd's `health.go`).
-fn serving_members(observed: &Observed) -> BTreeSet<u64> {
+fn serving_member_ids(observed: &Observed) -> BTreeSet<u64> {
     let mut reports = observed.all_reports();
     let alarmed = reports.any(|report| report.errors.iter().any(|it| it.contains("CORRUPT")));
     let pods = observed.pods.iter();
     let serving = pods.filter(|(_, pod)| !pod.terminating && (alarmed || pod.withdrawn.is_none()));
-    let ours = serving.filter_map(|(ordinal, _)| observed.report_by_ordinal(*ordinal));
+    let ours = serving.filter_map(|(ordinal, _)| observed.status_response_by_ordinal(*ordinal));
     ours.chain(observed.others.reports()).map(|report| report.member_id).collect()
 }
 
@@ -164,10 +167,10 @@ fn serving_members(observed: &Observed) -> BTreeSet<u64> {
 mod tests {
     use super::*;
 
-    fn gate(voters: &[bool]) -> QuorumGate {
+    fn gate(voters: &[bool]) -> QuorumSafetyChecker {
         let voters: BTreeMap<u64, bool> = (1..).zip(voters.iter().copied()).collect();
         let with_leader = voters.iter().filter(|(_, healthy)| **healthy);
-        QuorumGate { with_leader: with_leader.map(|(id, _)| *id).collect(), voters }
+        QuorumSafetyChecker { with_leader: with_leader.map(|(id, _)| *id).collect(), voters }
     }
 
     #[test]
@@ -195,8 +198,8 @@ mod tests {
         assert!(gate(&[true]).check_promotion().is_ok());
         assert!(gate(&[true, true, false]).check_promotion().is_ok());
         assert!(gate(&[true, false, false]).check_promotion().is_err());
-        assert!(gate(&[true]).check_unresponsive_learner_promotion().is_err());
-        assert!(gate(&[true, true]).check_unresponsive_learner_promotion().is_ok());
-        assert!(gate(&[true, true, false]).check_unresponsive_learner_promotion().is_err());
+        assert!(gate(&[true]).check_can_promote_unresponsive_learner().is_err());
+        assert!(gate(&[true, true]).check_can_promote_unresponsive_learner().is_ok());
+        assert!(gate(&[true, true, false]).check_can_promote_unresponsive_learner().is_err());
     }
 }

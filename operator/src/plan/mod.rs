@@ -30,29 +30,31 @@ mod waiting;
 use std::collections::BTreeMap;
 
 pub use action::{Action, RemovalReason, RestartReason};
-pub use bootstrap::seed::{SeedPodDeletionMode, SeedStep};
-use cluster::Cluster;
-pub(crate) use drain::must_select_by_serving_label;
-pub use gate::{QuorumError, QuorumGate};
+pub use bootstrap::seed::{EmptyClusterBootstrapStep, SeedPodDeletionMode};
+use cluster::ClusterWithKnownMembers;
+pub(crate) use drain::must_service_select_by_serving_label;
+pub use gate::{QuorumSafetyChecker, TooFewHealthyVotersError};
 use jiff::Timestamp;
-pub use membership::data_loss::DataLoss;
+pub use membership::data_loss::DataLossEvidence;
 pub(crate) use membership::{
-    deleted_claim::member_name_with_deleted_pvc, evacuate::deleted_pvc_wait_reason,
-    grow::LEARNER_TIMEOUT, removal_backup::is_pre_removal_backup_due,
+    deleted_claim::name_of_member_with_deleted_pvc, evacuate::deleted_pvc_wait_reason,
+    grow::LEARNER_NO_PROGRESS_TIMEOUT, removal_backup::is_pre_removal_backup_due,
 };
 use membership::{evacuate, external_members, external_removal, last_copy};
-use outcome::RuleOutcome;
+use outcome::PlannerRuleOutcome;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
 pub(crate) use pods::{
     maintenance::must_defer_maintenance, rollout::is_rendered_by_newer_operator,
 };
 pub use precondition::Precondition;
-pub use recovery::advice::STOP_EXTERNAL_MEMBERS_STEP;
+pub use recovery::advice::STOP_EXTERNAL_MEMBERS_ADVICE;
 pub(crate) use recovery::approval::{highest_commit_index, is_recovery_approval_expired};
 pub use recovery::quorum_loss::{QuorumLoss, Survivor};
 pub use restore::RestoreStep;
-pub(crate) use restore::{abort::is_restore_being_aborted, in_place::restored_cluster_id};
+pub(crate) use restore::{
+    abort::is_restore_being_aborted, in_place::unrecorded_cluster_id_after_restore,
+};
 pub(crate) use rules::is_rolling_restart;
 pub use rules::rule_names;
 pub(crate) use storage::{
@@ -90,7 +92,7 @@ pub struct Plan {
     pub on_hold: Option<Action>,
     pub restoring: Option<RestoreStep>,
     /// The next step in the bootstrap of an empty cluster.
-    pub seeding: Option<SeedStep>,
+    pub seeding: Option<EmptyClusterBootstrapStep>,
     /// Why the last restore attempt failed.
     pub restore_failure: Option<String>,
     /// The annotations that the advice in `waiting` asks the user to set.
@@ -110,29 +112,31 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
         return Plan::default();
     }
     if observed.restore.is_some()
-        && restore::request::rejection_message(desired, observed, now).is_some()
+        && restore::request::why_restore_request_is_rejected(desired, observed, now).is_some()
     {
         return plan(desired, &Observed { restore: None, ..observed.clone() }, now);
     }
-    let mut plan = plan_members(desired, observed, now);
-    if !bootstrap::needs_seed_pods(&plan, observed) {
+    let mut plan = plan_next_step_for_members(desired, observed, now);
+    if !bootstrap::needs_pods_to_seed_data_dirs(&plan, observed) {
         plan.seeding = bootstrap::seed::delete_all_seed_pods(observed);
     }
-    let mut tasks = backups::backup_tasks(desired, observed, &plan, now);
-    let refresh = bootstrap::refresh_bootstrap_config(desired, observed, now);
-    tasks.extend(refresh.or_else(|| recovery::recover::refresh_survivor_config(desired, observed)));
-    let keeps_template = effective_spec::keeps_current_pod_template(desired, observed, now);
+    let mut tasks = backups::plan_backup_tasks(desired, observed, &plan, now);
+    let refresh = bootstrap::task_to_refresh_config_after_bootstrap(desired, observed, now);
+    tasks.extend(
+        refresh.or_else(|| recovery::recover::task_to_refresh_survivor_config(desired, observed)),
+    );
+    let keeps_template = effective_spec::must_keep_current_pod_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
         // Pods with the old template must keep getting settings that work with it.
         plan.config = plan.config.map(|files| member_config::with_live_settings(files, live));
     }
-    if desired.paused { paused_plan(plan) } else { plan }
+    if desired.paused { restrict_plan_while_paused(plan) } else { plan }
 }
 
 /// Removes from `plan` everything that must not run while the cluster is paused. Keeps the information for the status,
 /// and the tasks that do not affect members.
-fn paused_plan(plan: Plan) -> Plan {
+fn restrict_plan_while_paused(plan: Plan) -> Plan {
     Plan {
         tasks: plan.tasks.into_iter().filter(|task| !task.affects_members()).collect(),
         on_hold: plan.action,
@@ -144,7 +148,7 @@ fn paused_plan(plan: Plan) -> Plan {
     }
 }
 
-fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn plan_next_step_for_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if let Some(unowned) = observed.strangers.first()
         && !bootstrap::is_bootstrapped(observed)
     {
@@ -159,30 +163,34 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
         let endpoints = observed.others.urls.iter().cloned().collect::<Vec<_>>().join(", ");
         return Plan::wait(Waiting::JoinRefused { endpoints, why }).with_rule(names::BEGIN);
     }
-    let mut plan = match restore::in_place::plan(desired, observed, now) {
-        Some(plan) => {
-            with_pod_repairs(plan, desired, observed, now).with_rule(names::RESTORE_IN_PLACE)
-        }
+    let mut plan = match restore::in_place::plan_in_place_restore(desired, observed, now) {
+        Some(plan) => with_pod_repair_during_restore(plan, desired, observed, now)
+            .with_rule(names::RESTORE_IN_PLACE),
         None => match evacuate::postpone_scale_to_zero(desired, observed) {
             Some(first) => plan_for_membership_state(&first, observed, now),
             None => plan_normal_operation(desired, observed, now),
         },
     };
     if plan.waiting.as_ref().is_some_and(Waiting::awaits_pod) {
-        plan.waiting = pod_rejection_wait_reason(desired, observed).or(plan.waiting);
+        plan.waiting = wait_reason_for_rejected_pod(desired, observed).or(plan.waiting);
     }
-    last_copy::retain_before_pod_deletion(plan, observed)
+    last_copy::retain_last_copy_before_pod_deletion(plan, observed)
 }
 
 /// Adds a pod repair, such as a restart, to the `plan` of an in-place restore, if the plan has nothing else to do and
 /// etcd's member list is unavailable. If the restored member fails to start, the user can thus fix it by editing the
 /// spec.
-fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn with_pod_repair_during_restore(
+    plan: Plan,
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
         return plan;
     }
-    plan.with_action_and_rule(rules::repair_without_quorum(desired, observed, now))
+    plan.with_action_and_rule(rules::find_repair_safe_without_quorum(desired, observed, now))
 }
 
 /// Plans the next step while no in-place restore is running. If a requested restore cannot start yet, the plan reports
@@ -198,10 +206,12 @@ fn plan_normal_operation(desired: &Desired, observed: &Observed, now: Timestamp)
 fn plan_for_membership_state(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     match &observed.membership {
         Membership::Known { cluster_id, members } => {
-            plan_known_membership(desired, observed, now, *cluster_id, members)
+            plan_for_known_membership(desired, observed, now, *cluster_id, members)
         }
         Membership::Unknown { why } => plan_without_quorum(desired, observed, now, why),
-        Membership::Withheld if desired.size > 0 => plan_without_etcd_login(desired, observed, now),
+        Membership::Withheld if desired.size > 0 => {
+            plan_when_etcd_login_fails(desired, observed, now)
+        }
         Membership::Withheld => plan_without_quorum(desired, observed, now, LOGIN_REQUIRED_MESSAGE),
         Membership::NotAsked => plan_without_quorum(desired, observed, now, "no member is running"),
     }
@@ -209,9 +219,9 @@ fn plan_for_membership_state(desired: &Desired, observed: &Observed, now: Timest
 
 /// Plans the next step when etcd requires a login and the operator cannot log in. The member list is unknown then, so
 /// only pods and volumes are repaired.
-fn plan_without_etcd_login(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn plan_when_etcd_login_fails(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     Plan::wait(Waiting::LoginRequired)
-        .with_action_and_rule(rules::repair_without_quorum(desired, observed, now))
+        .with_action_and_rule(rules::find_repair_safe_without_quorum(desired, observed, now))
 }
 
 /// Plans the next step for a cluster without quorum, such as a bootstrap or a quorum recovery. If that plan has no safe
@@ -222,26 +232,27 @@ fn plan_without_quorum(
     now: Timestamp,
     no_quorum_reason: &str,
 ) -> Plan {
-    let mut plan = plan_unknown_membership(desired, observed, now, no_quorum_reason);
+    let mut plan = plan_for_unknown_membership(desired, observed, now, no_quorum_reason);
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);
-    let guarded =
-        planned.map(|action| evacuate::prevent_data_loss_on_restart(desired, observed, action));
+    let guarded = planned
+        .map(|action| evacuate::replace_restart_that_would_lose_data(desired, observed, action));
     if let Some(ordinal) = ordinal.filter(|_| matches!(guarded, Some(Err(_))))
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
-        let advice = recovery::advice::deleted_claim_advice(desired, observed, ordinal, now);
+        let advice = recovery::advice::advice_for_deleted_pvc(desired, observed, ordinal, now);
         (*trouble, plan.approvals) = (Some(advice.message), advice.approvals);
     }
     match guarded {
         Some(Ok(action)) => Plan { action: Some(action), ..plan },
-        _ => plan.with_action_and_rule(rules::repair_without_quorum(desired, observed, now)),
+        _ => plan
+            .with_action_and_rule(rules::find_repair_safe_without_quorum(desired, observed, now)),
     }
 }
 
 /// Plans the next step when the operator cannot read etcd's member list. If `spec.size` is 0, the plan stops the
 /// cluster. Otherwise it recovers an existing cluster, or bootstraps a new one.
-fn plan_unknown_membership(
+fn plan_for_unknown_membership(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -249,16 +260,23 @@ fn plan_unknown_membership(
 ) -> Plan {
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
-        let plan = recovery::recover::plan(desired, observed, now, no_quorum_reason);
+        let plan = recovery::recover::plan_response_to_quorum_loss(
+            desired,
+            observed,
+            now,
+            no_quorum_reason,
+        );
         return bootstrap::report_startup_instead_of_outage(plan, desired, observed)
             .with_rule(names::RECOVER);
     }
     if desired.size > 0 {
-        let adoption = bootstrap::adopt_volumes::plan(desired, observed);
-        if let Some(plan) = adoption.or_else(|| bootstrap::join::plan(desired, observed)) {
+        let adoption = bootstrap::adopt_volumes::plan_volume_adoption(desired, observed);
+        if let Some(plan) =
+            adoption.or_else(|| bootstrap::join::plan_join_if_requested(desired, observed))
+        {
             return plan.with_rule(names::BEGIN);
         }
-        if observed.restore.is_some() || bootstrap::restored_backup_name(observed).is_some() {
+        if observed.restore.is_some() || bootstrap::bootstrap_backup_name(observed).is_some() {
             return restore::plan(desired, observed, now).with_rule(names::BEGIN);
         }
     }
@@ -271,7 +289,8 @@ fn plan_unknown_membership(
     if live > 0 && observed.has_external_voters(&desired.identity) {
         // Stopping all pods at once could cost the external members their quorum. Wait, and then remove members one by
         // one.
-        let (trouble, why) = (first_pod_problem(desired, observed), no_quorum_reason.to_owned());
+        let (trouble, why) =
+            (describe_first_pod_problem(desired, observed), no_quorum_reason.to_owned());
         let waiting = Waiting::MembershipUnknown { why, trouble, advice: None };
         return Plan { protected_voters, ..Plan::wait(waiting) };
     }
@@ -279,7 +298,7 @@ fn plan_unknown_membership(
     Plan { replicas: Some(0), protected_voters, waiting, ..Plan::default() }
 }
 
-fn plan_known_membership(
+fn plan_for_known_membership(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -294,21 +313,21 @@ fn plan_known_membership(
     if external_members::external_members_formed_new_cluster(observed, members) {
         return Plan::wait(Waiting::ExternalClusterRecreated);
     }
-    let Some(cluster) = Cluster::from_membership(desired, observed, members) else {
+    let Some(cluster) = ClusterWithKnownMembers::from_membership(desired, observed, members) else {
         return wait_for_peer_url_repair(desired, observed, members);
     };
-    if let Some(waiting) = recovery::recover::wait_until_recovery_is_recorded(&cluster) {
+    if let Some(waiting) = recovery::recover::wait_reason_if_recovery_not_recorded(&cluster) {
         return Plan::wait(waiting);
     }
     let files = || {
-        let (ids, started) = (cluster.member_ids(), cluster.started_ordinals());
-        let files = member_config::files_with_external_members(
+        let (ids, started) = (cluster.member_ids_by_ordinal(), cluster.started_ordinals());
+        let files = member_config::config_files_with_external_members(
             desired,
             &ids,
             &started,
             &cluster.external_members,
         );
-        pods::fence::apply_fences(&cluster, files)
+        pods::fence::add_fences_to_config_files(&cluster, files)
     };
     // With external members, size 0 removes our members and leaves the cluster running.
     if desired.size == 0 && cluster.external_members.is_empty() {
@@ -324,27 +343,27 @@ fn plan_known_membership(
         observed.status.guest && external_members::external_members_have_quorum(&cluster);
     let mut plan = Plan {
         config: Some(files()),
-        replicas: Some(cluster.required_replicas()),
+        replicas: Some(cluster.replicas_to_cover_all_members()),
         protected_voters: if externals_keep_quorum {
             1
         } else {
             cluster.voter_count().max(desired.size)
         },
-        shrinks_volumes: storage::outdated_volumes::can_shrink(desired, observed),
+        shrinks_volumes: storage::outdated_volumes::should_shrink_volumes(desired, observed),
         ..Plan::default()
     };
-    let (step, rule) = rules::evaluate_rules(&cluster, now);
+    let (step, rule) = rules::evaluate_rules_and_name_deciding_rule(&cluster, now);
     plan.rule = rule;
     match step {
-        RuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },
-        RuleOutcome::Wait(waiting) => {
+        PlannerRuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },
+        PlannerRuleOutcome::Wait(waiting) => {
             plan.approvals.extend(external_removal::suggested_removal_approval(&cluster, &waiting));
             plan.waiting = Some(waiting);
         }
-        RuleOutcome::Settled => {}
+        PlannerRuleOutcome::Settled => {}
     }
-    plan.waiting = evacuate::manual_repair_advice(desired, observed).or(plan.waiting);
-    plan.with_action_and_rule(rules::grow_volumes(desired, observed))
+    plan.waiting = evacuate::advice_if_restart_would_lose_data(desired, observed).or(plan.waiting);
+    plan.with_action_and_rule(rules::evaluate_grow_volumes_rule(desired, observed))
 }
 
 /// Returns the plan for a cluster in which a member has an unexpected or duplicate peer URL. The plan only waits: it
@@ -373,7 +392,7 @@ fn unrecognized_peer_urls(desired: &Desired, members: &[Member]) -> Vec<String> 
     members.iter().filter(is_foreign).flat_map(|member| member.peer_urls.clone()).collect()
 }
 
-fn first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
+fn describe_first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
     observed.pods.iter().find_map(|(ordinal, pod)| {
         pod.trouble.as_ref()?;
         let member = desired.identity.member_name(*ordinal);
@@ -382,7 +401,7 @@ fn first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
     })
 }
 
-fn pod_rejection_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+fn wait_reason_for_rejected_pod(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let (ordinal, why) = observed.refused_pods.first_key_value()?;
     let what = format!("create Pod {}", desired.identity.member_name(*ordinal));
     Some(Waiting::KubernetesRefuses { what, why: why.clone() })

@@ -4,7 +4,9 @@
 
 use std::fmt;
 
-use super::{Action, DataLoss, Plan, RemovalReason, RestartReason, Waiting, membership::last_copy};
+use super::{
+    Action, DataLossEvidence, Plan, RemovalReason, RestartReason, Waiting, membership::last_copy,
+};
 use crate::{
     observe::{ClaimView, Observed},
     validate::Desired,
@@ -17,7 +19,7 @@ pub enum Precondition {
     /// still has its PVC.
     IsTooMany(u64),
     /// The member with this ordinal still shows the same evidence of data loss.
-    IsLost(u32, DataLoss),
+    IsLost(u32, DataLossEvidence),
     /// The user still approves removing the external member with this ID, and every other responding voter sees a
     /// leader.
     IsDismissed(u64),
@@ -65,7 +67,7 @@ impl fmt::Display for Precondition {
 
 impl Plan {
     /// Returns all preconditions for scaling the StatefulSet to 0, if the plan does that.
-    pub(crate) fn shutdown_preconditions(
+    pub(crate) fn preconditions_for_scaling_to_zero(
         &self,
         desired: &Desired,
         observed: &Observed,
@@ -98,7 +100,7 @@ impl Action {
     pub fn preconditions(&self, observed: &Observed) -> Vec<Precondition> {
         let all = match self {
             Self::RemoveMember { ordinal, id, why } => {
-                removal_preconditions(*ordinal, *id, *why, observed)
+                preconditions_for_member_removal(*ordinal, *id, *why, observed)
             }
             Self::AddLearner { .. } => preconditions_for_adding_learner(observed),
             Self::RemoveOther { id, .. } => vec![
@@ -115,7 +117,7 @@ impl Action {
     }
 }
 
-fn removal_preconditions(
+fn preconditions_for_member_removal(
     ordinal: u32,
     id: u64,
     why: RemovalReason,
@@ -133,7 +135,7 @@ fn removal_preconditions(
         && !observed.others.urls.is_empty()
         && observed.is_pvc_intact(ordinal);
     // Unlike other members with a data loss, this one still serves a full copy.
-    let runs_on_deleted_pvc = why == RemovalReason::DataLost(DataLoss::VolumeGoing);
+    let runs_on_deleted_pvc = why == RemovalReason::DataLost(DataLossEvidence::VolumeGoing);
     vec![
         must_keep_volume.then_some(Precondition::KeepsVolume(ordinal)),
         cause,
@@ -147,10 +149,12 @@ fn removal_preconditions(
 ///
 /// Otherwise a stale cache could make the operator add a learner to replace a member whose data is intact.
 fn preconditions_for_adding_learner(observed: &Observed) -> Vec<Option<Precondition>> {
-    let serving =
-        observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());
+    let serving = observed
+        .pods
+        .keys()
+        .filter(|ordinal| observed.status_response_by_ordinal(**ordinal).is_some());
     let precondition = |ordinal: &u32| {
-        let is_usable = observed.claims.get(ordinal).is_some_and(ClaimView::has_volume);
+        let is_usable = observed.claims.get(ordinal).is_some_and(ClaimView::has_persistent_volume);
         (!is_usable).then_some(Precondition::LacksClaim(*ordinal))
     };
     serving.map(precondition).collect()
@@ -170,7 +174,7 @@ fn restart_preconditions(
     let is_volume_gone = why == RestartReason::VolumeGone;
     let relies_on_pvc = is_outdated || (observed.is_pvc_intact(ordinal) && !is_volume_gone);
     vec![
-        last_copy::voter_needed_for_pod_deletion(observed, ordinal).map(Precondition::KeepsVolume),
+        last_copy::voter_making_pod_deletion_safe(observed, ordinal).map(Precondition::KeepsVolume),
         is_volume_gone.then_some(Precondition::LacksClaim(ordinal)),
         runs.and_then(|pod| pod.node.clone()).map(Precondition::IsOpen),
         serves.then_some(Precondition::MayBeMade(ordinal)),

@@ -6,13 +6,13 @@
 use jiff::Timestamp;
 
 use super::{
-    Action, Cluster, Plan, Waiting,
+    Action, ClusterWithKnownMembers, Plan, Waiting,
     membership::{
         corruption, evacuate, external_members, external_removal, grow, peer_urls, replace,
         replace_volumes, shrink,
     },
     names::{GROW_VOLUMES, OTHER_RULES, RECOVER},
-    outcome::RuleOutcome,
+    outcome::PlannerRuleOutcome,
     pods::{
         blocking_pod, crash_backoff, fence, isolated_member, lost_ca, rollout, startup_deadlock,
     },
@@ -22,47 +22,56 @@ use super::{
 use crate::{observe::Observed, validate::Desired};
 
 /// A planner rule that runs while the membership is known.
-type RuleWithQuorum = fn(&Cluster<'_>, Timestamp) -> RuleOutcome;
+type PlannerRuleWithQuorum = fn(&ClusterWithKnownMembers<'_>, Timestamp) -> PlannerRuleOutcome;
 /// A planner rule that runs without quorum. It may only take harmless actions that could end the outage.
-type RuleWithoutQuorum = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
+type PlannerRuleForQuorumLoss = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
 
 const ROLLING_RESTART_RULE: &str = "restart outdated members";
 
 /// The rules in priority order: repairs, changes in progress, replacements, scale-up, scale-down, and, once the
 /// membership is stable, rolling restarts and defragmentation.
-const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 25] = [
+const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRuleForQuorumLoss>);
+    25] = [
     (
         "restart unusable pods",
-        replace::restart_unusable_pod,
-        Some(replace::restart_unusable_pod_without_quorum),
+        replace::restart_pod_that_cannot_start_etcd,
+        Some(replace::plan_restart_of_pod_with_lost_volume),
     ),
     (
         "restart pods that block another member's pod",
-        |cluster, _| action_to_rule_outcome(blocking_pod::restart_blocking_pod(cluster)),
-        Some(|desired, observed, _| blocking_pod::unblock_pods_without_quorum(desired, observed)),
+        |cluster, _| action_to_rule_outcome(blocking_pod::restart_pod_blocking_member_pod(cluster)),
+        Some(|desired, observed, _| {
+            blocking_pod::restart_blocking_pod_during_quorum_loss(desired, observed)
+        }),
     ),
     (
         "restart broken members with an outdated template",
         rollout::restart_broken_member,
-        Some(rollout::restart_broken_pod_without_quorum),
+        Some(rollout::restart_broken_pod_during_quorum_loss),
     ),
     (
         "restart members that trust only lost CAs",
-        |&Cluster { desired, observed, .. }, _| {
-            action_to_rule_outcome(lost_ca::restart_member_with_lost_ca(desired, observed))
+        |&ClusterWithKnownMembers { desired, observed, .. }, _| {
+            action_to_rule_outcome(lost_ca::restart_member_trusting_only_lost_cas(
+                desired, observed,
+            ))
         },
-        Some(|desired, observed, _| lost_ca::restart_member_with_lost_ca(desired, observed)),
+        Some(|desired, observed, _| {
+            lost_ca::restart_member_trusting_only_lost_cas(desired, observed)
+        }),
     ),
     (
         "skip the restart back-off of containers",
-        |&Cluster { desired, observed, .. }, now| {
-            action_to_rule_outcome(crash_backoff::skip_backoff(desired, observed, now))
+        |&ClusterWithKnownMembers { desired, observed, .. }, now| {
+            action_to_rule_outcome(crash_backoff::recreate_pod_to_skip_backoff(
+                desired, observed, now,
+            ))
         },
-        Some(crash_backoff::skip_backoff),
+        Some(crash_backoff::recreate_pod_to_skip_backoff),
     ),
     (
         "start members that are no longer fenced",
-        |&Cluster { desired, observed, .. }, _| {
+        |&ClusterWithKnownMembers { desired, observed, .. }, _| {
             action_to_rule_outcome(fence::restart_unfenced_member(desired, observed))
         },
         Some(|desired, observed, _| fence::restart_unfenced_member(desired, observed)),
@@ -70,13 +79,15 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 25] = [
     (
         "make the kubelet resync a stuck pod",
         |cluster, now| {
-            action_to_rule_outcome(crash_backoff::resync_stuck_pod(cluster.observed, now))
+            action_to_rule_outcome(crash_backoff::wake_kubelet_for_stuck_pod(cluster.observed, now))
         },
-        Some(|_, observed, now| crash_backoff::resync_stuck_pod(observed, now)),
+        Some(|_, observed, now| crash_backoff::wake_kubelet_for_stuck_pod(observed, now)),
     ),
     (
         "break a startup deadlock of new members",
-        |cluster, now| action_to_rule_outcome(startup_deadlock::break_deadlock(cluster, now)),
+        |cluster, now| {
+            action_to_rule_outcome(startup_deadlock::restart_deadlocked_member(cluster, now))
+        },
         None,
     ),
     (
@@ -84,20 +95,20 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 25] = [
         |cluster, now| {
             action_to_rule_outcome(isolated_member::restart_isolated_voter(cluster, now))
         },
-        Some(isolated_member::restart_isolated_voter_without_quorum),
+        Some(isolated_member::restart_isolated_voter_if_leaderless),
     ),
     ("promote learners", grow::reconcile_learners, None),
     ("replace members whose data is lost", replace::remove_member_with_lost_data, None),
     ("disarm CORRUPT alarms", |cluster, _| corruption::clear_corrupt_alarm(cluster), None),
     (
         "delete the PVCs of removed members",
-        |cluster, _| shrink::delete_leftover_claim(cluster),
+        |cluster, _| shrink::delete_pvc_of_removed_member(cluster),
         None,
     ),
     ("update peer URLs", |cluster, _| peer_urls::update_peer_url(cluster), None),
     (
         "replace members whose PVC was deleted",
-        |cluster, _| evacuate::replace_member_on_deleted_pvc(cluster),
+        |cluster, _| evacuate::replace_member_whose_pvc_was_deleted(cluster),
         None,
     ),
     ("replace outdated volumes", replace_volumes::replace_outdated_volumes, None),
@@ -105,25 +116,27 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 25] = [
     ("remove members", shrink::remove_surplus_member, None),
     (
         "remove external members",
-        |cluster, _| external_members::remove_approved_member(cluster),
+        |cluster, _| external_members::remove_external_member_if_approved(cluster),
         None,
     ),
     ("stop fenced members", |cluster, _| fence::stop_next_fenced_member(cluster), None),
     (ROLLING_RESTART_RULE, rollout::restart_next_outdated_member, None),
     ("prepare an etcd downgrade", downgrade::prepare_downgrade, None),
-    ("reclaim database space", defragment::reclaim_space, None),
+    ("reclaim database space", defragment::defragment_or_disarm_nospace_alarm, None),
     // Late, because a role or a policy that forbids this must not block the other rules.
     (
         "update the volume claim template",
-        |cluster, now| action_to_rule_outcome(replace_volumes::update_claim_template(cluster, now)),
+        |cluster, now| {
+            action_to_rule_outcome(replace_volumes::plan_claim_template_update(cluster, now))
+        },
         None,
     ),
-    ("wait for peer URL updates", |cluster, _| peer_urls::wait_for_url_updates(cluster), None),
+    ("wait for peer URL updates", |cluster, _| peer_urls::wait_for_peer_url_updates(cluster), None),
 ];
 
 /// Every name that [`Plan::rule`](super::Plan::rule) can have.
 pub fn rule_names() -> impl Iterator<Item = &'static str> {
-    OTHER_RULES.iter().copied().chain(RULES.into_iter().map(|(name, ..)| name))
+    OTHER_RULES.iter().copied().chain(PLANNER_RULES_BY_PRIORITY.into_iter().map(|(name, ..)| name))
 }
 
 /// Whether `plan` is a step in a rolling restart of healthy members, as opposed to a repair.
@@ -131,66 +144,74 @@ pub(crate) fn is_rolling_restart(plan: &Plan) -> bool {
     plan.rule == Some(ROLLING_RESTART_RULE)
 }
 
-fn action_to_rule_outcome(action: Option<Action>) -> RuleOutcome {
-    action.map_or(RuleOutcome::Settled, RuleOutcome::Act)
+fn action_to_rule_outcome(action: Option<Action>) -> PlannerRuleOutcome {
+    action.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Act)
 }
 
 /// Returns the first action that any rule proposes, or else the first reason to wait, with the name of that rule.
-pub(super) fn evaluate_rules(
-    cluster: &Cluster<'_>,
+pub(super) fn evaluate_rules_and_name_deciding_rule(
+    cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
-) -> (RuleOutcome, Option<&'static str>) {
+) -> (PlannerRuleOutcome, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let guard = |action| {
-        let action = corruption::block_scaling_during_alarm(cluster, action)?;
-        evacuate::prevent_data_loss_on_restart(desired, observed, action)
+        let action = corruption::block_scaling_during_corrupt_alarm(cluster, action)?;
+        evacuate::replace_restart_that_would_lose_data(desired, observed, action)
     };
     match recover::finish_recovery(cluster, now) {
-        RuleOutcome::Settled => {}
-        RuleOutcome::Act(action) => {
-            return (guard(action).map_or_else(RuleOutcome::Wait, RuleOutcome::Act), Some(RECOVER));
+        PlannerRuleOutcome::Settled => {}
+        PlannerRuleOutcome::Act(action) => {
+            return (
+                guard(action).map_or_else(PlannerRuleOutcome::Wait, PlannerRuleOutcome::Act),
+                Some(RECOVER),
+            );
         }
-        wait @ RuleOutcome::Wait(_) => return (wait, Some(RECOVER)),
+        wait @ PlannerRuleOutcome::Wait(_) => return (wait, Some(RECOVER)),
     }
     let mut waiting = None;
-    for (name, rule, _) in RULES {
+    for (name, rule, _) in PLANNER_RULES_BY_PRIORITY {
         match rule(cluster, now) {
-            RuleOutcome::Act(action) => match guard(action) {
-                Ok(action) => return (RuleOutcome::Act(action), Some(name)),
+            PlannerRuleOutcome::Act(action) => match guard(action) {
+                Ok(action) => return (PlannerRuleOutcome::Act(action), Some(name)),
                 Err(reason) => waiting = waiting.or(Some((reason, name))),
             },
-            RuleOutcome::Wait(reason) => waiting = waiting.or(Some((reason, name))),
-            RuleOutcome::Settled => {}
+            PlannerRuleOutcome::Wait(reason) => waiting = waiting.or(Some((reason, name))),
+            PlannerRuleOutcome::Settled => {}
         }
     }
     if let Some((reason, name)) = waiting {
-        return (RuleOutcome::Wait(reason), Some(name));
+        return (PlannerRuleOutcome::Wait(reason), Some(name));
     }
     let settled = match (report_unhealthy_voter(cluster), report_rejected_spec(desired, observed)) {
-        (RuleOutcome::Settled, RuleOutcome::Settled) => {
+        (PlannerRuleOutcome::Settled, PlannerRuleOutcome::Settled) => {
             external_members::report_external_members(cluster)
         }
-        (RuleOutcome::Settled, decided) | (decided, _) => decided,
+        (PlannerRuleOutcome::Settled, decided) | (decided, _) => decided,
     };
     (settled, None)
 }
 
 /// Returns the first repair action that is safe without quorum, and the name of the rule that proposed it. If no rule
 /// proposes a repair, falls back to a pending volume expansion, which needs no quorum either.
-pub(super) fn repair_without_quorum(
+pub(super) fn find_repair_safe_without_quorum(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<(Action, &'static str)> {
-    let mut rules = RULES.into_iter().filter_map(|(name, _, unknown)| Some((name, unknown?)));
+    let mut rules = PLANNER_RULES_BY_PRIORITY
+        .into_iter()
+        .filter_map(|(name, _, unknown)| Some((name, unknown?)));
     let found = rules.find_map(|(name, rule)| {
         let action = rule(desired, observed, now)?;
-        Some((evacuate::prevent_data_loss_on_restart(desired, observed, action).ok()?, name))
+        Some((
+            evacuate::replace_restart_that_would_lose_data(desired, observed, action).ok()?,
+            name,
+        ))
     });
-    found.or_else(|| grow_volumes(desired, observed))
+    found.or_else(|| evaluate_grow_volumes_rule(desired, observed))
 }
 
-pub(super) fn grow_volumes(
+pub(super) fn evaluate_grow_volumes_rule(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<(Action, &'static str)> {
@@ -199,21 +220,26 @@ pub(super) fn grow_volumes(
 
 /// Reports a spec that cannot be applied, or an object of another owner that has a name that this cluster needs. The
 /// planner reaches this rule only if no other rule has work to do.
-fn report_rejected_spec(desired: &Desired, observed: &Observed) -> RuleOutcome {
+fn report_rejected_spec(desired: &Desired, observed: &Observed) -> PlannerRuleOutcome {
     let version = desired.version_refused.map(Waiting::VersionRefused);
     let why = desired.refused.clone();
     let version = version.or(why.map(|why| Waiting::SpecRefused { why }));
     let unowned = || observed.strangers.first().cloned().map(Waiting::NotOurs);
-    let waiting = version.or_else(|| volumes::reject_unsupported_storage_edit(desired, observed));
-    waiting.or_else(unowned).map_or(RuleOutcome::Settled, RuleOutcome::Wait)
+    let waiting = version.or_else(|| volumes::find_unsupported_storage_edit(desired, observed));
+    waiting.or_else(unowned).map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
 }
 
-fn report_unhealthy_voter(cluster: &Cluster<'_>) -> RuleOutcome {
-    let Some(id) = cluster.gate.unhealthy_voters().next() else { return RuleOutcome::Settled };
-    if let Some(waiting) = fence::wait_while_fenced(cluster) {
-        return RuleOutcome::Wait(waiting);
+fn report_unhealthy_voter(cluster: &ClusterWithKnownMembers<'_>) -> PlannerRuleOutcome {
+    let Some(id) = cluster.gate.unhealthy_voters().next() else {
+        return PlannerRuleOutcome::Settled;
+    };
+    if let Some(waiting) = fence::why_fence_delays_scaling(cluster) {
+        return PlannerRuleOutcome::Wait(waiting);
     }
-    let why = [Some(cluster.unhealthy_reason(id)), external_removal::removal_advice(cluster, id)];
+    let why = [
+        Some(cluster.why_member_is_unhealthy(id)),
+        external_removal::advice_to_remove_external_member(cluster, id),
+    ];
     let why = why.into_iter().flatten().collect::<Vec<_>>().join(". ");
-    RuleOutcome::Wait(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
+    PlannerRuleOutcome::Wait(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

@@ -1,13 +1,13 @@
 //! The reasons why the planner waits. Each becomes a status condition and a log line.
 //!
 //! Invariants: a condition's `reason` string is never renamed. Its `message` says what the operator waits for and what
-//! the user can do. `Waiting::describe` defines both strings for each variant.
+//! the user can do. `Waiting::reason_category_and_message` defines both strings for each variant.
 
 use std::fmt;
 
 use jiff::Timestamp;
 
-use super::{QuorumError, QuorumLoss};
+use super::{QuorumLoss, TooFewHealthyVotersError};
 use crate::{
     api::{
         FENCED_ANNOTATION,
@@ -16,14 +16,14 @@ use crate::{
     },
     cluster::identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     etcd::LOGIN_REQUIRED_MESSAGE,
-    observe::{DeletedCluster, UnownedObject},
+    observe::{DeletedClusterWithRetainedPvcs, UnownedObject},
 };
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.
 const RESTORING_MESSAGE: &str = "the backup is being restored";
 /// The condition message for a restore that has a problem. Do not reword it:
-/// `legacy_messages::reported_restore_failure` looks for this text.
-const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
+/// `legacy_messages::restore_failure_message_from_conditions` looks for this text.
+const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
 /// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
 /// empty cluster at the old address.
 const DISABLE_RESTARTS_HINT: &str = "Leave the external members running, but disable their \
@@ -49,7 +49,7 @@ pub enum Waiting {
     /// A learner has not caught up with the leader's log.
     LearnerBehind { member: String, entries: u64 },
     /// The next step is on hold, because it would endanger quorum.
-    QuorumAtRisk { step: String, refusal: QuorumError },
+    QuorumAtRisk { step: String, refusal: TooFewHealthyVotersError },
     /// The pod or volume of a removed member must be deleted first.
     Leftovers { member: String, what: &'static str },
     /// A member's PVC is Terminating, and still exists only because the pod uses it. Deleting the pod would complete
@@ -135,8 +135,8 @@ pub enum Waiting {
     EarlierCluster {
         name: String,
         namespace: String,
-        earlier: DeletedCluster,
-        others: Vec<DeletedCluster>,
+        earlier: DeletedClusterWithRetainedPvcs,
+        others: Vec<DeletedClusterWithRetainedPvcs>,
         size: u32,
     },
     /// The user chose to adopt the volumes of an earlier cluster, and the adoption is not complete.
@@ -179,37 +179,40 @@ impl Waiting {
     /// Returns the stable reason used in conditions and metrics.
     #[must_use]
     pub fn reason(&self) -> &'static str {
-        self.describe(|_| ()).0
+        self.reason_category_and_message(|_| ()).0
     }
 
     /// Whether this wait is reported as a fault rather than as a normal step.
     #[must_use]
     pub fn is_fault(&self) -> bool {
         use WaitCategory::{Fault, Refused, Unhealthy};
-        matches!(self.describe(|_| ()).1, Unhealthy | Fault | Refused)
+        matches!(self.reason_category_and_message(|_| ()).1, Unhealthy | Fault | Refused)
     }
 
     /// Whether the spec cannot be applied, so that the cluster stays unchanged until the user acts.
     #[must_use]
     pub fn is_spec_rejected(&self) -> bool {
-        self.describe(|_| ()).1 == WaitCategory::Refused
+        self.reason_category_and_message(|_| ()).1 == WaitCategory::Refused
     }
 
     /// Whether the remaining work only waits for a maintenance window.
     #[must_use]
     pub fn awaits_maintenance_window(&self) -> bool {
-        self.describe(|_| ()).1 == WaitCategory::Scheduled
+        self.reason_category_and_message(|_| ()).1 == WaitCategory::Scheduled
     }
 
     /// Whether this wait may end once a member's pod is running.
     pub(crate) fn awaits_pod(&self) -> bool {
-        matches!(self.describe(|_| ()).1, WaitCategory::Start | WaitCategory::Unhealthy)
+        matches!(
+            self.reason_category_and_message(|_| ()).1,
+            WaitCategory::Start | WaitCategory::Unhealthy
+        )
     }
 
     /// Returns the condition reason, category and message that report this wait. The `render_message` callback receives
     /// the unformatted message, so a caller that needs no text pays nothing for formatting.
     #[expect(clippy::too_many_lines, reason = "one arm for each reason")]
-    fn describe<T>(
+    fn reason_category_and_message<T>(
         &self,
         render_message: impl FnOnce(fmt::Arguments<'_>) -> T,
     ) -> (&'static str, WaitCategory, T) {
@@ -228,7 +231,7 @@ impl Waiting {
                         0 => "no initial member is responding yet".to_owned(),
                         _ => format!("{answering} of {wanted} initial members are responding"),
                     },
-                    format_if_present(trouble, |trouble| format!(". Details: {trouble}"))
+                    format_or_empty(trouble, |trouble| format!(". Details: {trouble}"))
                 ),
             ),
             Self::Restoring { trouble: Some(why), fault: false }
@@ -237,8 +240,12 @@ impl Waiting {
                 ("Restoring", Step, message!("{why}"))
             }
             Self::Restoring { trouble, fault } => {
-                let what = if *fault { RESTORE_FAULT_MESSAGE } else { RESTORING_MESSAGE };
-                ("Restoring", fault_if(fault), message!("{what}{}", parenthesized_suffix(trouble)))
+                let what = if *fault { RESTORE_PROBLEM_MESSAGE } else { RESTORING_MESSAGE };
+                (
+                    "Restoring",
+                    fault_if(fault),
+                    message!("{what}{}", format_in_parentheses_if_present(trouble)),
+                )
             }
             Self::RestorePending { why, fault } => (
                 "RestorePending",
@@ -263,8 +270,8 @@ impl Waiting {
                 message!(
                     "the operator cannot confirm quorum ({why}), and makes no changes on its own \
                      until it can{}{}",
-                    format_if_present(trouble, |trouble| format!(". {trouble}")),
-                    format_if_present(advice, |advice| format!(". {}", capitalize(advice)))
+                    format_or_empty(trouble, |trouble| format!(". {trouble}")),
+                    format_or_empty(advice, |advice| format!(". {}", capitalize(advice)))
                 ),
             ),
             Self::QuorumLost { loss, advice } => {
@@ -278,7 +285,7 @@ impl Waiting {
                 message!(
                     "recovering lost quorum from the surviving member {member}, as requested by the \
                      recover-quorum annotation{}",
-                    format_if_present(trouble, |trouble| format!(". Current problem: {trouble}"))
+                    format_or_empty(trouble, |trouble| format!(". Current problem: {trouble}"))
                 ),
             ),
             Self::LearnerStarting { member, trouble } => (
@@ -290,7 +297,7 @@ impl Waiting {
                 ),
             ),
             Self::LearnerBehind { member, entries } => {
-                let entries = round_to_leading_digit(*entries);
+                let entries = round_down_to_one_significant_digit(*entries);
                 let message =
                     message!("learner {member} is about {entries} log entries behind the leader");
                 ("LearnerBehind", Step, message)
@@ -358,7 +365,7 @@ impl Waiting {
                             waiting for your approval"
                             .to_owned(),
                     },
-                    format_if_present(unread, |word| format!(
+                    format_or_empty(unread, |word| format!(
                         ". That command replaces the annotation's current value {word:?}, which \
                          is not a valid timestamp and has no effect"
                     ))
@@ -378,7 +385,7 @@ impl Waiting {
                     "the rollout is blocked, because the external members ({members}) run another \
                      minor version than spec.version. To continue, change their version or \
                      spec.version so that the two match{}",
-                    format_if_present(command, |command| format!(
+                    format_or_empty(command, |command| format!(
                         ". Alternatively, finish the migration. Point clients at this \
                          EtcdCluster. {DISABLE_RESTARTS_HINT}. Then run this command as is to \
                          remove the external members: {command}"
@@ -410,7 +417,7 @@ impl Waiting {
                      also needs room for the WAL and for defragmentation. Set spec.storage.size \
                      back to {has}. Alternatively, shrink the database: delete keys, compact and \
                      defragment",
-                    round_to_leading_digit(bytes.unsigned_abs() >> 20)
+                    round_down_to_one_significant_digit(bytes.unsigned_abs() >> 20)
                 ),
             ),
             Self::VolumeShrinkRefused { wanted, has, database: None } => (
@@ -529,8 +536,8 @@ impl Waiting {
                     "the operator will remove the external members once a backup{} is complete{}. \
                      If the backup fails, delete its EtcdBackup to retry. If the backup cannot \
                      succeed, you can skip it: {}",
-                    format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
-                    format_if_present(trouble, |trouble| format!(
+                    format_or_empty(backup, |name| format!(" (EtcdBackup {name})")),
+                    format_or_empty(trouble, |trouble| format!(
                         ". The backup reports \"{trouble}\""
                     )),
                     if trouble.is_some() {
@@ -616,7 +623,7 @@ impl Waiting {
 
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.describe(|message| f.write_fmt(message)).2
+        self.reason_category_and_message(|message| f.write_fmt(message)).2
     }
 }
 
@@ -627,11 +634,11 @@ pub(super) fn capitalize(text: &str) -> String {
     first.into_iter().chain(chars).collect()
 }
 
-fn parenthesized_suffix(trouble: &Option<String>) -> String {
-    format_if_present(trouble, |trouble| format!(" ({trouble})"))
+fn format_in_parentheses_if_present(trouble: &Option<String>) -> String {
+    format_or_empty(trouble, |trouble| format!(" ({trouble})"))
 }
 
-fn format_if_present(text: &Option<String>, format: fn(&str) -> String) -> String {
+fn format_or_empty(text: &Option<String>, format: fn(&str) -> String) -> String {
     text.as_deref().map_or_else(String::new, format)
 }
 
@@ -640,15 +647,15 @@ pub(super) fn describe_rollout(version_change: Option<&(String, String)>) -> Str
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let verb = if read(to) < read(from) { "downgrading" } else { "upgrading" };
     let caution = read(to).and_then(EtcdVersion::known_issue_warning).map(str::to_owned);
-    format!("{verb} from {from} to {to}{}", parenthesized_suffix(&caution))
+    format!("{verb} from {from} to {to}{}", format_in_parentheses_if_present(&caution))
 }
 
 /// Returns the message that asks the user to adopt the volumes of an earlier cluster or to start without them.
 fn leftover_pvcs_message(
     name: &str,
     namespace: &str,
-    DeletedCluster { uid, claims }: &DeletedCluster,
-    others: &[DeletedCluster],
+    DeletedClusterWithRetainedPvcs { uid, claims }: &DeletedClusterWithRetainedPvcs,
+    others: &[DeletedClusterWithRetainedPvcs],
     size: u32,
 ) -> String {
     let all = claims.len();
@@ -658,7 +665,7 @@ fn leftover_pvcs_message(
     );
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };
     let claims = claims.join(", ");
-    let others = others.iter().map(|DeletedCluster { uid, claims }| {
+    let others = others.iter().map(|DeletedClusterWithRetainedPvcs { uid, claims }| {
         let claims = claims.join(", ");
         format!(
             ". An even earlier cluster with the UID {uid} also left PVCs ({claims}). To reuse \
@@ -676,7 +683,7 @@ fn leftover_pvcs_message(
 }
 
 /// Rounds down to one significant digit, so that a changing number does not cause a status write on every reconcile.
-fn round_to_leading_digit(number: u64) -> u64 {
+fn round_down_to_one_significant_digit(number: u64) -> u64 {
     let unit = 10_u64.pow(number.checked_ilog10().unwrap_or(0));
     number / unit * unit
 }

@@ -16,11 +16,11 @@ use crate::{
     backup,
     error::abbreviate,
     etcd::{EtcdCallError, MemberStatusResponse, exit_cause::ExitCause},
-    execute::{ActionOutcome, DeferReason},
+    execute::{ActionDeferralReason, ActionOutcome},
     k8s::quantity,
     observe::{CorruptionVerdict, Observed, PodView},
     plan,
-    plan::{Action, Plan, QuorumGate, Waiting},
+    plan::{Action, Plan, QuorumSafetyChecker, Waiting},
     tls::CertificatesState,
     validate::Desired,
 };
@@ -36,13 +36,13 @@ pub(super) fn compute_conditions(
     observed: &Observed,
     plan: &Plan,
     outcome: &ActionOutcome,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
     phase: Phase,
     now: Timestamp,
 ) -> Vec<Condition> {
     let available = available_condition(desired, observed, plan, gate, now);
     let is_running = phase == Phase::Running && available.status == "True";
-    let refusal = rejected_change_reason(desired, observed, plan, outcome, now);
+    let refusal = change_rejection_reason_and_message(desired, observed, plan, outcome, now);
     let problem = refusal.or_else(|| deleted_pvc_reason_and_message(desired, observed));
     let ready = match problem.filter(|_| is_running) {
         Some((reason, message)) => new_condition(READY, false, reason, message),
@@ -66,10 +66,10 @@ pub(super) fn compute_conditions(
             Some(waiting @ (Waiting::RestorePending { .. } | Waiting::Restoring { .. }))
                 if is_running =>
             {
-                condition_from_waiting(READY, false, waiting)
+                condition_from_wait_reason(READY, false, waiting)
             }
             Some(waiting @ Waiting::OutsideWindow { is_edited: true, .. }) if is_running => {
-                condition_from_waiting(READY, false, waiting)
+                condition_from_wait_reason(READY, false, waiting)
             }
             Some(waiting) if is_running && waiting.awaits_maintenance_window() => {
                 let message = "the cluster is available, and pending work is waiting for its maintenance \
@@ -100,17 +100,21 @@ pub(super) fn compute_conditions(
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
 }
 
-fn rejected_change_reason(
+fn change_rejection_reason_and_message(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
     outcome: &ActionOutcome,
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
-    if let Some(why) = plan::restore::request::rejection_message(desired, observed, now) {
+    if let Some(why) =
+        plan::restore::request::why_restore_request_is_rejected(desired, observed, now)
+    {
         return Some((REASON_RESTORE_REJECTED, why));
     }
-    if let ActionOutcome::NotNow { why: why @ DeferReason::VolumeNotGrown(_), .. } = outcome {
+    if let ActionOutcome::NotNow { why: why @ ActionDeferralReason::VolumeNotGrown(_), .. } =
+        outcome
+    {
         return Some((why.label(), why.to_string()));
     }
     let describe = |waiting: &Waiting| (waiting.reason(), waiting.to_string());
@@ -230,14 +234,16 @@ fn paused_or_restoring_message(
 fn is_cluster_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
-    desired.size == 0 && plan::member_name_with_deleted_pvc(desired, observed).is_none() && !leaves
+    desired.size == 0
+        && plan::name_of_member_with_deleted_pvc(desired, observed).is_none()
+        && !leaves
 }
 
 fn available_condition(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
     now: Timestamp,
 ) -> Condition {
     if desired.deleting {
@@ -246,7 +252,7 @@ fn available_condition(
     if is_cluster_stopped(desired, observed) {
         // Members that were stopped without quorum are still in the membership.
         let have_left = observed.membership.is_quorum_confirmed()
-            || observed.recorded_external_members(&desired.identity).count()
+            || observed.external_members_in_status(&desired.identity).count()
                 == observed.status.members.len();
         if observed.status.guest && have_left {
             let endpoints = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
@@ -267,7 +273,8 @@ fn available_condition(
         };
         return new_condition(AVAILABLE, false, REASON_STOPPED, message);
     }
-    let (voters, healthy) = external_members::managed_voter_counts(desired, observed, gate);
+    let (voters, healthy) =
+        external_members::count_all_and_healthy_managed_voters(desired, observed, gate);
     if external_members::has_external_voters(desired, observed) && healthy == 0 {
         let why = if voters == 0 {
             "none of this operator's members is a voter"
@@ -290,7 +297,7 @@ fn available_condition(
     }
     let reason = match observed.status.cluster_id {
         Some(_) if matches!(plan.waiting, Some(Waiting::Restoring { .. })) => REASON_RESTORING,
-        Some(_) if is_first_start(observed, plan) => REASON_BOOTSTRAPPING,
+        Some(_) if is_still_bootstrapping(observed, plan) => REASON_BOOTSTRAPPING,
         Some(_) if is_scaling_up_from_zero(observed, now) => REASON_RESUMING,
         Some(_) => REASON_QUORUM_LOST,
         None => REASON_BOOTSTRAPPING,
@@ -304,7 +311,7 @@ fn available_condition(
 
 /// Whether the cluster is still bootstrapping: it has no cluster ID yet, or is waiting for its initial members. A
 /// cluster that has permanently lost quorum, or is in a quorum recovery, no longer counts as waiting.
-fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
+fn is_still_bootstrapping(observed: &Observed, plan: &Plan) -> bool {
     let is_lost =
         matches!(plan.waiting, Some(Waiting::QuorumLost { .. } | Waiting::Recovering { .. }));
     observed.status.cluster_id.is_none() || observed.status.is_awaiting_first_members() && !is_lost
@@ -364,7 +371,7 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
             busy(why.label(), deferred_step_message(&action.describe(identity), why))
         }
         (ActionOutcome::Done(action), _) => {
-            busy(action.event_reason(), action.describe_finished(identity))
+            busy(action.event_reason(), action.describe_as_finished(identity))
         }
         (ActionOutcome::Nothing, Some(waiting)) => busy(waiting.reason(), waiting.to_string()),
         (ActionOutcome::Nothing, None) => match &plan.action {
@@ -374,13 +381,13 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
     }
 }
 
-fn deferred_step_message(step: &str, why: &DeferReason) -> String {
+fn deferred_step_message(step: &str, why: &ActionDeferralReason) -> String {
     match why {
-        DeferReason::Etcd(EtcdCallError::WantsLogin) => format!(
+        ActionDeferralReason::Etcd(EtcdCallError::WantsLogin) => format!(
             "the next step is to {step}. This step must wait, because {why}. To let the operator \
              proceed, disable authentication temporarily (etcdctl auth disable)"
         ),
-        DeferReason::Etcd(_) => format!(
+        ActionDeferralReason::Etcd(_) => format!(
             "the next step is to {step}. The last request to etcd for this step ended in an error: \
              {why}. The operator retries if the step is still needed"
         ),
@@ -407,13 +414,13 @@ fn degraded_condition(
     observed: &Observed,
     plan: &Plan,
     outcome: &ActionOutcome,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
     now: Timestamp,
 ) -> Condition {
     if desired.deleting || is_cluster_stopped(desired, observed) {
         // The rejected edit may be the one that was meant to start the cluster.
         if let Some(why) = desired.refused.clone().filter(|_| !desired.deleting) {
-            return condition_from_waiting(DEGRADED, true, &Waiting::SpecRefused { why });
+            return condition_from_wait_reason(DEGRADED, true, &Waiting::SpecRefused { why });
         }
         let message = match desired.deleting {
             true => "the cluster is being deleted, so stopped members are not a fault",
@@ -422,13 +429,13 @@ fn degraded_condition(
         return new_condition(DEGRADED, false, "UpToDate", message);
     }
     if let Some(waiting @ Waiting::Restoring { fault, .. }) = &plan.waiting {
-        return condition_from_waiting(DEGRADED, *fault, waiting);
+        return condition_from_wait_reason(DEGRADED, *fault, waiting);
     }
-    if is_corrupt_member_unknown(observed) {
+    if is_corrupt_member_unidentified(observed) {
         return new_condition(DEGRADED, true, "DataCorrupt", CORRUPTION_MESSAGE);
     }
-    if is_first_start(observed, plan) && !observed.membership.is_quorum_confirmed() {
-        return degraded_during_bootstrap(observed, plan, now);
+    if is_still_bootstrapping(observed, plan) && !observed.membership.is_quorum_confirmed() {
+        return degraded_condition_during_bootstrap(observed, plan, now);
     }
     let unhealthy = gate.unhealthy_voters().count();
     let verb = if unhealthy == 1 { "is" } else { "are" };
@@ -440,10 +447,10 @@ fn degraded_condition(
         return new_condition(DEGRADED, false, "Starting", message);
     }
     if let Some(waiting) = fault {
-        return condition_from_waiting(DEGRADED, true, waiting);
+        return condition_from_wait_reason(DEGRADED, true, waiting);
     }
     if let Some(waiting) = plan::deleted_pvc_wait_reason(desired, observed) {
-        return condition_from_waiting(DEGRADED, true, &waiting);
+        return condition_from_wait_reason(DEGRADED, true, &waiting);
     }
     if unhealthy > 0 {
         let message = format!("{unhealthy} of {} voters {verb} unhealthy", gate.voter_count());
@@ -452,10 +459,12 @@ fn degraded_condition(
     if let Some(message) = nospace_alarm_message(desired, observed) {
         return new_condition(DEGRADED, true, "NoSpace", message);
     }
-    if let Some((reason, message)) = rejected_change_reason(desired, observed, plan, outcome, now) {
+    if let Some((reason, message)) =
+        change_rejection_reason_and_message(desired, observed, plan, outcome, now)
+    {
         return new_condition(DEGRADED, true, reason, message);
     }
-    if let Some(message) = quota_exceeds_volume_warning(desired, observed) {
+    if let Some(message) = warning_if_quota_exceeds_volume(desired, observed) {
         return new_condition(DEGRADED, true, "QuotaAboveVolume", message);
     }
     new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy")
@@ -463,10 +472,10 @@ fn degraded_condition(
 
 /// Returns a warning if the database quota in the spec is larger than the smallest volume. That volume would fill up
 /// and crash its member before etcd enforces the quota.
-fn quota_exceeds_volume_warning(desired: &Desired, observed: &Observed) -> Option<String> {
+fn warning_if_quota_exceeds_volume(desired: &Desired, observed: &Observed) -> Option<String> {
     let quota = desired.options.quota_backend_bytes?;
     let claims = observed.claims.values();
-    let sizes = claims.filter_map(|claim| quantity::to_whole_units(claim.capacity.as_ref()?));
+    let sizes = claims.filter_map(|claim| quantity::parse_as_whole_units(claim.capacity.as_ref()?));
     let smallest = sizes.min().filter(|size| i128::from(quota) > *size)?;
     Some(format!(
         "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB. The volume will \
@@ -479,7 +488,11 @@ fn quota_exceeds_volume_warning(desired: &Desired, observed: &Observed) -> Optio
 
 /// Computes `Degraded` during the first start. It turns true if the plan reports a fault, a member takes longer than
 /// `MEMBER_START_TIMEOUT` to start, a member exits with a known error, or a seed pod fails.
-fn degraded_during_bootstrap(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
+fn degraded_condition_during_bootstrap(
+    observed: &Observed,
+    plan: &Plan,
+    now: Timestamp,
+) -> Condition {
     let has_known_error = |pod: &PodView| {
         let exit = pod.last_exit.as_ref().filter(|_| !pod.running);
         exit.is_some_and(|exit| ExitCause::from_message(&exit.message).is_some())
@@ -493,7 +506,7 @@ fn degraded_during_bootstrap(observed: &Observed, plan: &Plan, now: Timestamp) -
         || observed.status.cluster_id.is_none()
             && observed.claims.values().any(|it| it.first_seed.is_some() && is_old(it.created));
     match plan.waiting.as_ref().filter(|it| it.is_fault() || is_stuck) {
-        Some(waiting) => condition_from_waiting(DEGRADED, true, waiting),
+        Some(waiting) => condition_from_wait_reason(DEGRADED, true, waiting),
         None => new_condition(
             DEGRADED,
             false,
@@ -504,7 +517,7 @@ fn degraded_during_bootstrap(observed: &Observed, plan: &Plan, now: Timestamp) -
 }
 
 /// Whether a `CORRUPT` alarm is raised, but the operator cannot tell which member is corrupt and so cannot replace it.
-fn is_corrupt_member_unknown(observed: &Observed) -> bool {
+fn is_corrupt_member_unidentified(observed: &Observed) -> bool {
     let is_unclear =
         matches!(observed.corruption, CorruptionVerdict::NotAsked | CorruptionVerdict::Unclear);
     is_unclear && observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm)
@@ -525,7 +538,11 @@ fn is_in_startup_grace_period(observed: &Observed, now: Timestamp) -> bool {
         && created.all(|it| it.is_some_and(|it| now.duration_since(it) < MEMBER_START_TIMEOUT))
 }
 
-pub(super) fn condition_from_waiting(kind: &str, is_true: bool, waiting: &Waiting) -> Condition {
+pub(super) fn condition_from_wait_reason(
+    kind: &str,
+    is_true: bool,
+    waiting: &Waiting,
+) -> Condition {
     new_condition(kind, is_true, waiting.reason(), waiting.to_string())
 }
 

@@ -35,14 +35,14 @@ pub(super) fn tls_status(desired: &Desired, observed: &Observed) -> Option<TlsSt
     Some(TlsStatus {
         client_secret_name: Some(desired.identity.client_tls_secret_name()),
         not_after: Some(Time(truncate_to_seconds(not_after))),
-        peers: peer_connections(desired, observed),
+        peers: current_peer_tls_mode(desired, observed),
     })
 }
 
 /// Returns whether peer connections use TLS, according to the membership. Falls back to the previous status, then to
 /// the members' configuration files, then to the desired state.
 #[must_use]
-pub fn peer_connections(desired: &Desired, observed: &Observed) -> PeerConnections {
+pub fn current_peer_tls_mode(desired: &Desired, observed: &Observed) -> PeerConnections {
     let identity = &desired.identity;
     let from_etcd = observed.membership.members().map(|members| {
         let urls = members.iter().flat_map(|member| &member.peer_urls);

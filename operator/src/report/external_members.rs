@@ -11,7 +11,7 @@ use crate::{
     api::{JoinStatus, MemberRole, MemberStatus, version::EtcdVersion},
     etcd::Member,
     observe::{JoinTargetCluster, Observed},
-    plan::{Plan, QuorumGate, Waiting, is_pre_removal_backup_due},
+    plan::{Plan, QuorumSafetyChecker, Waiting, is_pre_removal_backup_due},
     validate::Desired,
 };
 
@@ -27,7 +27,7 @@ pub(super) fn cluster_being_joined<'a>(
 ///
 /// `target` is the cluster to join, whose authentication settings are copied into the status. It is `Some` only in the
 /// reconcile that starts the join.
-pub(super) fn join_status(
+pub(super) fn compute_join_status(
     desired: &Desired,
     observed: &Observed,
     target: Option<&JoinTargetCluster>,
@@ -45,7 +45,7 @@ pub(super) fn join_status(
 }
 
 /// Returns initial statuses for the members of the cluster being joined, before the operator has observed them.
-pub(super) fn join_target_statuses(
+pub(super) fn member_statuses_of_join_target(
     desired: &Desired,
     target: &JoinTargetCluster,
 ) -> Vec<MemberStatus> {
@@ -95,10 +95,10 @@ pub(super) fn managed_member_count(desired: &Desired, members: &[Member]) -> u32
 }
 
 /// Returns the number of managed voters, and how many of them are healthy.
-pub(super) fn managed_voter_counts(
+pub(super) fn count_all_and_healthy_managed_voters(
     desired: &Desired,
     observed: &Observed,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
 ) -> (usize, usize) {
     let members = observed.membership.members().unwrap_or_default().iter();
     let ours = members.filter(|it| !it.learner && is_operator_managed(desired, it));

@@ -14,7 +14,7 @@ use crate::{
     cluster::identity::ClusterIdentity,
     etcd::Member,
     observe::{ClaimView, Membership, Observed, PodView},
-    plan::{InitialCluster, QuorumGate},
+    plan::{InitialCluster, QuorumSafetyChecker},
     validate::Desired,
 };
 
@@ -24,7 +24,7 @@ use crate::{
 pub(super) fn compute_member_statuses(
     desired: &Desired,
     observed: &Observed,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
     now: Timestamp,
 ) -> Vec<MemberStatus> {
     let mut members = observed_member_statuses(desired, observed, gate, now);
@@ -41,13 +41,13 @@ pub(super) fn compute_member_statuses(
 fn observed_member_statuses(
     desired: &Desired,
     observed: &Observed,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
     now: Timestamp,
 ) -> Vec<MemberStatus> {
     let Some(members) = observed.membership.members() else {
         let update = |member: &MemberStatus| match observed.membership {
             Membership::Withheld => status_from_pod_readiness(desired, observed, member, now),
-            _ => status_without_quorum(&desired.identity, observed, member, now),
+            _ => member_status_without_quorum(&desired.identity, observed, member, now),
         };
         return observed.status.members.iter().map(update).collect();
     };
@@ -79,12 +79,12 @@ pub(super) fn initial_member_statuses(
 fn member_status(
     desired: &Desired,
     observed: &Observed,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
     ordinal: Option<u32>,
     member: &Member,
     now: Timestamp,
 ) -> MemberStatus {
-    let report = observed.report_by_id(member.id);
+    let report = observed.status_response_by_member_id(member.id);
     let healthy = if member.learner { report.is_some() } else { gate.is_healthy(member.id) };
     let role = match report {
         None => MemberRole::Unknown,
@@ -94,7 +94,7 @@ fn member_status(
     };
     let before = observed.member_status_by_id(member.id);
     let old_size = before.and_then(|before| before.db_size);
-    let db_size = report.map(|report| debounce_db_size(report.db_size, old_size)).or(old_size);
+    let db_size = report.map(|report| db_size_to_report(report.db_size, old_size)).or(old_size);
     // A learner whose database is growing is slow, not stuck.
     let is_growing = before.is_some_and(|before| db_size > before.db_size);
     let recorded = before.and_then(|before| before.volume.clone());
@@ -110,7 +110,7 @@ fn member_status(
         role,
         learner: member.learner,
         healthy,
-        last_seen: last_seen(before, report.is_some(), now),
+        last_seen: unresponsive_since(before, report.is_some(), now),
         learner_since: member.learner.then(|| {
             let known = before.and_then(|before| before.learner_since.clone());
             let known = known.filter(|_| !is_growing);
@@ -129,19 +129,19 @@ fn member_status(
 /// Returns the status message of an unhealthy member. `ordinal` is `None` for an external member.
 fn unhealthy_reason(observed: &Observed, ordinal: Option<u32>, member: &Member) -> String {
     let pod = ordinal.and_then(|it| observed.pods.get(&it));
-    match (observed.report_by_id(member.id), ordinal) {
+    match (observed.status_response_by_member_id(member.id), ordinal) {
         (Some(report), None) => observed.responding_voter_problem(report, None).to_owned(),
         (Some(report), Some(_)) if !has_pod_problem(pod) => {
             observed.responding_voter_problem(report, pod).to_owned()
         }
         (_, Some(ordinal)) => observed.unresponsive_reason(ordinal),
-        (None, None) => observed.external_unresponsive_reason(member),
+        (None, None) => observed.why_external_member_is_unresponsive(member),
     }
 }
 
 /// Returns the status message of a member whose pod is not ready. `id` is the member ID in hexadecimal.
 fn unready_reason(observed: &Observed, ordinal: u32, id: &str) -> String {
-    let report = observed.report_by_ordinal(ordinal);
+    let report = observed.status_response_by_ordinal(ordinal);
     let responds = report.is_some_and(|it| format!("{:x}", it.member_id) == id);
     if responds && !has_pod_problem(observed.pods.get(&ordinal)) {
         return "it responds, but its pod is not ready".to_owned();
@@ -161,7 +161,7 @@ fn pvc_holding_member_data(
     ordinal: u32,
     has_recorded_pvc: bool,
 ) -> Option<&ClaimView> {
-    let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
+    let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_persistent_volume())?;
     let pod = observed.pods.get(&ordinal);
     let started = pod.and_then(|pod| pod.started.and(pod.started.max(pod.created)));
     // A member may not be running on a PVC that is newer than its container. But a slow node clock can make the
@@ -173,7 +173,11 @@ fn pvc_holding_member_data(
 
 /// Returns a member's `lastSeen` status field: the time at which it stopped responding. Returns `None` while the member
 /// responds, because an ever-changing timestamp would cause constant status writes for a healthy cluster.
-fn last_seen(before: Option<&MemberStatus>, is_responding: bool, now: Timestamp) -> Option<Time> {
+fn unresponsive_since(
+    before: Option<&MemberStatus>,
+    is_responding: bool,
+    now: Timestamp,
+) -> Option<Time> {
     if is_responding {
         return None;
     }
@@ -185,7 +189,7 @@ fn last_seen(before: Option<&MemberStatus>, is_responding: bool, now: Timestamp)
 /// Returns an updated copy of the status entry `member`, for use when the member list cannot be read because quorum is
 /// lost. Marks the member as unhealthy even if it responds. Leaves the entry of an external member unchanged if the
 /// external members were not queried.
-pub(super) fn status_without_quorum(
+pub(super) fn member_status_without_quorum(
     identity: &ClusterIdentity,
     observed: &Observed,
     member: &MemberStatus,
@@ -198,7 +202,7 @@ pub(super) fn status_without_quorum(
     }
     let is_it = |id: u64| format!("{id:x}") == member.id;
     let answers = match ordinal {
-        Some(ordinal) => observed.report_by_ordinal(ordinal).is_some(),
+        Some(ordinal) => observed.status_response_by_ordinal(ordinal).is_some(),
         None => observed.others.reports().any(|it| is_it(it.member_id)),
     };
     let message = if answers {
@@ -213,7 +217,7 @@ pub(super) fn status_without_quorum(
         healthy: false,
         learner: member.learner && !is_voter,
         learner_since: member.learner_since.clone().filter(|_| !is_voter),
-        last_seen: last_seen(Some(member), answers, now),
+        last_seen: unresponsive_since(Some(member), answers, now),
         message,
         began_again: member.began_again || observed.second_cluster.is_some_and(is_it),
         ..member.clone()
@@ -233,7 +237,7 @@ fn status_from_pod_readiness(
     MemberStatus {
         role: MemberRole::Unknown,
         healthy,
-        last_seen: last_seen(Some(member), healthy, now),
+        last_seen: unresponsive_since(Some(member), healthy, now),
         message: ordinal.filter(|_| !healthy).map(|it| unready_reason(observed, it, &member.id)),
         ..member.clone()
     }
@@ -241,10 +245,14 @@ fn status_from_pod_readiness(
 
 /// Returns the database size to report. Keeps `previous` unless `size` differs from it by at least 10 % and at least 1
 /// MiB, so that the status is not written on every reconcile.
-fn debounce_db_size(size: i64, previous: Option<i64>) -> i64 {
-    const MIN_CHANGE_BYTES: i64 = 1 << 20;
+fn db_size_to_report(size: i64, previous: Option<i64>) -> i64 {
+    const MIN_REPORTED_DB_SIZE_CHANGE_BYTES: i64 = 1 << 20;
     match previous {
-        Some(previous) if (size - previous).abs() < MIN_CHANGE_BYTES.max(previous / 10) => previous,
+        Some(previous)
+            if (size - previous).abs() < MIN_REPORTED_DB_SIZE_CHANGE_BYTES.max(previous / 10) =>
+        {
+            previous
+        }
         _ => size,
     }
 }

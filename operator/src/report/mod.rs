@@ -27,8 +27,9 @@ use crate::{
     execute::ActionOutcome,
     observe::{DroppedMemberDataRetention, Membership, Observed, PodView},
     plan::{
-        Plan, QuorumGate, SeedStep, Waiting, highest_commit_index, is_recovery_approval_expired,
-        is_rendered_by_newer_operator, largest_volume_size, pending_approvals, restored_cluster_id,
+        EmptyClusterBootstrapStep, Plan, QuorumSafetyChecker, Waiting, highest_commit_index,
+        is_recovery_approval_expired, is_rendered_by_newer_operator, largest_volume_size,
+        pending_approvals, unrecorded_cluster_id_after_restore,
     },
     validate::{Desired, InvalidSpec},
 };
@@ -36,7 +37,7 @@ use crate::{
 pub use crate::api::{AVAILABLE, DEGRADED, PROGRESSING, READY};
 pub use crate::compat::report::*;
 pub(crate) use conditions::{new_condition, set_transition_times};
-pub use connections::peer_connections;
+pub use connections::current_peer_tls_mode;
 pub use stopped::{has_unreported_quorum_loss, quorum_lost_status};
 pub use transitions::{Transition, transitions};
 
@@ -51,10 +52,10 @@ pub fn compute_status(
 ) -> EtcdClusterStatus {
     let previous = &observed.status;
     let members = observed.membership.members().unwrap_or_default();
-    let gate = QuorumGate::new(observed, members);
+    let gate = QuorumSafetyChecker::new(observed, members);
     let settled = is_cluster_settled(desired, observed, plan, outcome, &gate);
     let seeded = match &plan.seeding {
-        Some(SeedStep::Record { cluster, volumes }) => Some((cluster, volumes)),
+        Some(EmptyClusterBootstrapStep::Record { cluster, volumes }) => Some((cluster, volumes)),
         _ => None,
     };
     let phase = match plan.waiting {
@@ -63,7 +64,7 @@ pub fn compute_status(
         _ => compute_phase(desired, observed, &gate, settled),
     };
     let joined = external_members::cluster_being_joined(observed, plan);
-    let cluster_id = restored_cluster_id(desired, observed)
+    let cluster_id = unrecorded_cluster_id_after_restore(desired, observed)
         .or_else(|| joined.map(|it| it.id))
         .or_else(|| seeded.map(|(cluster, _)| cluster.cluster_id(&desired.identity)))
         .map(|id| format!("{id:x}"))
@@ -76,7 +77,7 @@ pub fn compute_status(
             None => previous.replicas,
         },
         observed_generation: desired.generation,
-        restore: restore::restore_status(desired, observed, plan, cluster_id.as_ref(), now),
+        restore: restore::compute_restore_status(desired, observed, plan, cluster_id.as_ref(), now),
         cluster_id,
         version: highest_member_version(observed)
             .or_else(|| external_members::join_target_version(joined?)),
@@ -87,25 +88,25 @@ pub fn compute_status(
         tls: connections::tls_status(desired, observed),
         selector: Some(pod_selector(&desired.identity)),
         members: match (joined, seeded) {
-            (Some(host), _) => external_members::join_target_statuses(desired, host),
+            (Some(host), _) => external_members::member_statuses_of_join_target(desired, host),
             (None, Some((cluster, volumes))) => {
                 members::initial_member_statuses(&desired.identity, cluster, volumes)
             }
             (None, None) => members::compute_member_statuses(desired, observed, &gate, now),
         },
         guest: external_members::has_joined_external_cluster(desired, observed, plan),
-        join: external_members::join_status(desired, observed, joined, now),
+        join: external_members::compute_join_status(desired, observed, joined, now),
         pending_approvals: pending_approvals(plan),
         kept_volumes: retained_volume_names(observed),
         shard_lease: previous.shard_lease.clone(),
         backup: match &observed.backups {
             Some(backups) => Some(backup::backup_status(backups)),
-            None => restore_test_status(observed).or_else(|| previous.backup.clone()),
+            None => backup_status_of_drill_cluster(observed).or_else(|| previous.backup.clone()),
         },
         conditions: conditions::compute_conditions(
             desired, observed, plan, outcome, &gate, phase, now,
         ),
-        ..status_with_recovery_fields(desired, observed, now)
+        ..status_with_only_recovery_fields(desired, observed, now)
     }
 }
 
@@ -115,7 +116,7 @@ fn pod_selector(identity: &ClusterIdentity) -> String {
     labels.collect::<Vec<_>>().join(",")
 }
 
-fn status_with_recovery_fields(
+fn status_with_only_recovery_fields(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -135,28 +136,28 @@ fn status_with_recovery_fields(
             + u32::from(is_recovery_approval_expired(desired, observed, now)),
         lost_at_index: commit_index_at_quorum_loss(desired, observed, now),
         // A recovery or restore starts a new history of revisions.
-        logged_revision: observed
-            .logged_revision
-            .filter(|_| !has_recovered && restored_cluster_id(desired, observed).is_none()),
+        logged_revision: observed.logged_revision.filter(|_| {
+            !has_recovered && unrecorded_cluster_id_after_restore(desired, observed).is_none()
+        }),
         ..EtcdClusterStatus::default()
     }
 }
 
 /// Returns `status.backup` for a temporary cluster that was restored only to test a backup (a "drill"). The status
 /// holds just the result of comparing the restored keys with the backup.
-fn restore_test_status(observed: &Observed) -> Option<BackupStatus> {
+fn backup_status_of_drill_cluster(observed: &Observed) -> Option<BackupStatus> {
     let drill = observed.compared.clone()?;
     Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
 }
 
 /// Counts the voters that just responded as healthy. If etcd refuses to answer without a login, counts the ready pods
 /// instead. Readiness is a good substitute, because its probe does a linearizable read and needs no credentials.
-fn ready_replicas(desired: &Desired, observed: &Observed, gate: &QuorumGate) -> u32 {
+fn ready_replicas(desired: &Desired, observed: &Observed, gate: &QuorumSafetyChecker) -> u32 {
     let ready = match observed.membership {
         Membership::Withheld => {
             observed.pods.values().filter(|it| it.ready && it.is_running_and_not_deleted()).count()
         }
-        _ => external_members::managed_voter_counts(desired, observed, gate).1,
+        _ => external_members::count_all_and_healthy_managed_voters(desired, observed, gate).1,
     };
     u32::try_from(ready).unwrap_or(u32::MAX)
 }
@@ -168,7 +169,12 @@ pub fn member_statuses(
     now: Timestamp,
 ) -> Vec<MemberStatus> {
     let members = observed.membership.members().unwrap_or_default();
-    members::compute_member_statuses(desired, observed, &QuorumGate::new(observed, members), now)
+    members::compute_member_statuses(
+        desired,
+        observed,
+        &QuorumSafetyChecker::new(observed, members),
+        now,
+    )
 }
 
 /// Returns the etcd cluster ID in hexadecimal: the ID recorded in the status, or else the one that the members report.
@@ -193,7 +199,7 @@ pub fn status_during_possible_election(
 ) -> EtcdClusterStatus {
     let previous = &observed.status;
     let members = previous.members.iter().map(|member| {
-        let seen = members::status_without_quorum(&desired.identity, observed, member, now);
+        let seen = members::member_status_without_quorum(&desired.identity, observed, member, now);
         MemberStatus {
             healthy: member.healthy && is_member_responding(observed, &member.id),
             message: seen.message.filter(|_| seen.last_seen.is_some()),
@@ -224,7 +230,7 @@ pub fn mark_stopped_members(
     let observed = Observed { pods: pods.clone(), ..Observed::default() };
     let members = previous.members.iter().map(|member| {
         if has_member_stopped(cluster.as_ref(), member, pods) {
-            members::status_without_quorum(cluster.as_ref(), &observed, member, now)
+            members::member_status_without_quorum(cluster.as_ref(), &observed, member, now)
         } else {
             member.clone()
         }
@@ -261,7 +267,7 @@ fn status_with_members(
 /// Whether the member with this hexadecimal ID responds, and is not in a terminating pod.
 fn is_member_responding(observed: &Observed, id: &str) -> bool {
     observed.pods.iter().any(|(ordinal, pod)| {
-        let answer = observed.report_by_ordinal(*ordinal);
+        let answer = observed.status_response_by_ordinal(*ordinal);
         !pod.terminating && answer.is_some_and(|it| format!("{:x}", it.member_id) == id)
     }) || observed.others.reports().any(|it| format!("{:x}", it.member_id) == id)
 }
@@ -276,7 +282,10 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
 /// Those two fields are informational, so the operator may skip the status write if it is about to act again. Other
 /// changes, such as to the member list, must be written, because later reconciles read them.
 #[must_use]
-pub fn differ_only_in_progressing(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
+pub fn is_equal_ignoring_progressing_text(
+    one: &EtcdClusterStatus,
+    other: &EtcdClusterStatus,
+) -> bool {
     statuses_equal_ignoring(one, other, |status| {
         for condition in status.conditions.iter_mut().filter(|it| it.type_ == PROGRESSING) {
             condition.reason.clear();
@@ -309,11 +318,11 @@ fn statuses_equal_ignoring(
     rest(one) == rest(other)
 }
 
-pub(crate) const BOOTSTRAP_PRUNED_REASON: &str = "BootstrapPruned";
+pub(crate) const BOOTSTRAP_FIELD_PRUNED_REASON: &str = "BootstrapPruned";
 
 /// Computes the status for an invalid spec: the previous status, with conditions that tell the user what to fix.
 #[must_use]
-pub fn invalid_spec_status(
+pub fn status_for_invalid_spec(
     previous: &EtcdClusterStatus,
     invalid: &InvalidSpec,
     now: Timestamp,
@@ -321,7 +330,7 @@ pub fn invalid_spec_status(
     let (reason, needs_attention) = match invalid {
         InvalidSpec::CertificateAwaited(_) => ("CertificateAwaited", false),
         InvalidSpec::PausedWithoutCertificates(_) => ("CertificatesMissing", true),
-        InvalidSpec::BootstrapPruned => (BOOTSTRAP_PRUNED_REASON, true),
+        InvalidSpec::BootstrapPruned => (BOOTSTRAP_FIELD_PRUNED_REASON, true),
         _ => ("InvalidSpec", true),
     };
     let degraded = new_condition(DEGRADED, needs_attention, reason, invalid.to_string());
@@ -337,8 +346,9 @@ fn quorum_recovery_count(
     previous: &EtcdClusterStatus,
     members: &[Member],
 ) -> u32 {
-    let under_way =
-        members.iter().filter_map(|member| desired.identity.parse_recovery_number(&member.name));
+    let under_way = members
+        .iter()
+        .filter_map(|member| desired.identity.parse_recovery_number_from_name(&member.name));
     under_way.max().unwrap_or(0).max(previous.recoveries)
 }
 
@@ -354,7 +364,7 @@ fn commit_index_at_quorum_loss(
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
     let is_offered = match observed.status.pending_approvals.as_slice() {
-        [] => legacy_messages::mentions_quorum_recovery(&observed.status),
+        [] => legacy_messages::mentions_recover_quorum_annotation(&observed.status),
         approvals => approvals.iter().any(|it| it.annotation == RECOVER_QUORUM_ANNOTATION),
     };
     let known =
@@ -392,7 +402,7 @@ fn is_cluster_settled(
     observed: &Observed,
     plan: &Plan,
     outcome: &ActionOutcome,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
 ) -> bool {
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     // A planned action without an outcome means that Kubernetes rejected it.
@@ -402,16 +412,17 @@ fn is_cluster_settled(
         && plan.on_hold.is_none()
         && (desired.downgrade.is_none() || is_scheduled)
         && plan.waiting.as_ref().is_none_or(|it| is_scheduled || it.is_spec_rejected())
-        && external_members::managed_voter_counts(desired, observed, gate).0 == size
+        && external_members::count_all_and_healthy_managed_voters(desired, observed, gate).0 == size
 }
 
 /// Returns the highest etcd version among the members. For unresponsive members, uses the version in the status.
 fn highest_member_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
-    let reports = members.iter().filter_map(|member| observed.report_by_id(member.id));
+    let reports =
+        members.iter().filter_map(|member| observed.status_response_by_member_id(member.id));
     let reported: Vec<&String> = reports.map(|report| &report.version).collect();
     let all_answer = !members.is_empty() && reported.len() == members.len();
-    let recorded = if all_answer { Vec::new() } else { recorded_member_versions(observed) };
+    let recorded = if all_answer { Vec::new() } else { etcd_versions_in_status(observed) };
     let versions =
         recorded.into_iter().chain(reported).filter_map(|text| text.parse::<EtcdVersion>().ok());
     versions.max().map(|version| version.to_string())
@@ -421,7 +432,7 @@ fn highest_member_version(observed: &Observed) -> Option<String> {
 ///
 /// Right after an external member leaves, `status.version` may still be that member's version. In that case, returns
 /// the versions of the remaining members in `status.members`.
-fn recorded_member_versions(observed: &Observed) -> Vec<&String> {
+fn etcd_versions_in_status(observed: &Observed) -> Vec<&String> {
     let is_listed = |recorded: &&MemberStatus| {
         let members = observed.membership.members();
         members.is_none_or(|all| all.iter().any(|it| format!("{:x}", it.id) == recorded.id))
@@ -436,12 +447,13 @@ fn recorded_member_versions(observed: &Observed) -> Vec<&String> {
 fn compute_phase(
     desired: &Desired,
     observed: &Observed,
-    gate: &QuorumGate,
+    gate: &QuorumSafetyChecker,
     settled: bool,
 ) -> Phase {
     let previous = observed.status.phase;
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
-    let (voters, healthy) = external_members::managed_voter_counts(desired, observed, gate);
+    let (voters, healthy) =
+        external_members::count_all_and_healthy_managed_voters(desired, observed, gate);
     let is_complete = voters == size;
     let has_joined = observed.status.guest && healthy > 0;
     if desired.deleting {

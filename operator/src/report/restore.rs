@@ -12,7 +12,7 @@ use crate::{
     validate::Desired,
 };
 
-pub(super) fn restore_status(
+pub(super) fn compute_restore_status(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -29,7 +29,7 @@ pub(super) fn restore_status(
     }
     let request = observed.restore_request.as_ref().map(|it| it.value.clone());
     let new = RestoreStatus { request, requested_at: time.clone(), ..RestoreStatus::default() };
-    if let Some(why) = request::rejection_message(desired, observed, now) {
+    if let Some(why) = request::why_restore_request_is_rejected(desired, observed, now) {
         let restore = request::current_restore_request_status(observed).cloned().unwrap_or(new);
         let message = Some(why);
         return Some(RestoreStatus { phase: RestorePhase::Rejected, message, ..restore });
@@ -43,7 +43,7 @@ pub(super) fn restore_status(
     let runs = observed.stateful_set_replicas() > 0;
     match &plan.waiting {
         Some(Waiting::Restoring { .. }) if !(desired.paused && runs) || has_started(&current) => {
-            Some(in_progress_status(desired, observed, plan, current))
+            Some(status_for_restore_in_progress(desired, observed, plan, current))
         }
         Some(Waiting::RestorePending { why, fault: true }) => {
             let blocked_since = current.blocked_since.clone().or(time);
@@ -62,7 +62,7 @@ fn reset_to_pending(restore: RestoreStatus) -> RestoreStatus {
     RestoreStatus { request, requested_at, ..RestoreStatus::default() }
 }
 
-fn in_progress_status(
+fn status_for_restore_in_progress(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,

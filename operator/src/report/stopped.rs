@@ -38,7 +38,7 @@ pub fn has_unreported_quorum_loss(
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> bool {
-    let (running, voters) = count_running_voters(cluster.as_ref(), status, pods);
+    let (running, voters) = count_running_and_total_voters(cluster.as_ref(), status, pods);
     is_available(status) && running < quorum_size(voters)
 }
 
@@ -50,14 +50,14 @@ pub fn quorum_lost_status(
     pods: &BTreeMap<u32, PodView>,
     now: Timestamp,
 ) -> EtcdClusterStatus {
-    let (running, voters) = count_running_voters(cluster.as_ref(), previous, pods);
+    let (running, voters) = count_running_and_total_voters(cluster.as_ref(), previous, pods);
     let needed = quorum_size(voters);
     let why = format!("{running} of {voters} voters are running, and quorum needs {needed}");
     let waiting = Waiting::MembershipUnknown { why, trouble: None, advice: None };
     let mut all = vec![
         conditions::new_condition(AVAILABLE, false, REASON_QUORUM_LOST, waiting.to_string()),
-        conditions::condition_from_waiting(PROGRESSING, true, &waiting),
-        conditions::condition_from_waiting(DEGRADED, true, &waiting),
+        conditions::condition_from_wait_reason(PROGRESSING, true, &waiting),
+        conditions::condition_from_wait_reason(DEGRADED, true, &waiting),
         conditions::ready_condition(Phase::Failed, false),
     ];
     let rest = previous.conditions.iter();
@@ -75,7 +75,7 @@ pub fn quorum_lost_status(
 
 /// Returns `(running voters, all voters)`. A running pod counts only once its member has served requests, because a
 /// recreated pod may have started on a volume without the member's data.
-fn count_running_voters(
+fn count_running_and_total_voters(
     identity: &ClusterIdentity,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,

@@ -29,9 +29,9 @@ impl Transition {
 pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec<Transition> {
     let available = availability_transition(before, after);
     let degraded = health_transition(before, after);
-    let unused = recovery_approval_expired_event(before, after);
+    let unused = expired_recovery_approval_transition(before, after);
     let backups = backup_transition(before, after);
-    let certificates = certificate_transition(before, after);
+    let certificates = certificate_validity_transition(before, after);
     available.into_iter().chain(degraded).chain(unused).chain(backups).chain(certificates).collect()
 }
 
@@ -39,10 +39,11 @@ pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec
 /// because it is normal for a new cluster to have no backup.
 fn backup_transition(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
     let (was, is) = (find_condition(before, BACKED_UP)?, find_condition(after, BACKED_UP)?);
-    (was.status != is.status).then(|| transition_from_condition(is, ["BackupMissing", "BackedUp"]))
+    (was.status != is.status)
+        .then(|| event_for_changed_condition(is, ["BackupMissing", "BackedUp"]))
 }
 
-fn certificate_transition(
+fn certificate_validity_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
@@ -50,12 +51,12 @@ fn certificate_transition(
     let was_valid =
         find_condition(before, CERTIFICATES_VALID).is_none_or(|was| was.status == "True");
     let reasons = ["CertificateRefused", "CertificateAccepted"];
-    (was_valid != (is.status == "True")).then(|| transition_from_condition(is, reasons))
+    (was_valid != (is.status == "True")).then(|| event_for_changed_condition(is, reasons))
 }
 
 /// Builds the Kubernetes event for a condition that has changed. The event's reason is `normal_reason` if the condition
 /// is now `True`, and `fault_reason` otherwise.
-fn transition_from_condition(
+fn event_for_changed_condition(
     condition: &Condition,
     [fault_reason, normal_reason]: [&str; 2],
 ) -> Transition {
@@ -63,7 +64,7 @@ fn transition_from_condition(
     Transition::new(fault, if fault { fault_reason } else { normal_reason }, &condition.message)
 }
 
-fn recovery_approval_expired_event(
+fn expired_recovery_approval_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {

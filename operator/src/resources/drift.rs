@@ -11,14 +11,14 @@ use crate::k8s::quantity;
 /// NetworkPolicy ingress rules, where an extra field changes which traffic is allowed.
 #[must_use]
 pub fn is_in_sync(live: &Value, desired: &Value) -> bool {
-    contains_fields(live, desired)
-        && contains_fields(&desired["spec"]["ingress"], &live["spec"]["ingress"])
+    contains_desired_fields(live, desired)
+        && contains_desired_fields(&desired["spec"]["ingress"], &live["spec"]["ingress"])
 }
 
 /// Whether `live` has every field of `desired` with the same value. Maps may have extra keys. Lists must have the same
 /// length, because an extra container or port is drift.
 #[must_use]
-pub fn contains_fields(live: &Value, desired: &Value) -> bool {
+pub fn contains_desired_fields(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, desired)| {
             let live = live.get(key).unwrap_or(&Value::Null);
@@ -39,12 +39,15 @@ pub fn contains_fields(live: &Value, desired: &Value) -> bool {
                     Value::Object(desired),
                 ) => are_quantities_equal(live, desired),
                 ("sizeLimit" | "divisor", live, desired) => is_quantity_equal(live, desired),
-                _ => contains_fields(live, desired),
+                _ => contains_desired_fields(live, desired),
             }
         }),
         (Value::Array(live), Value::Array(desired)) => {
             live.len() == desired.len()
-                && live.iter().zip(desired).all(|(live, desired)| contains_fields(live, desired))
+                && live
+                    .iter()
+                    .zip(desired)
+                    .all(|(live, desired)| contains_desired_fields(live, desired))
         }
         // The API server leaves empty maps and lists out.
         (Value::Null, Value::Object(desired)) => desired.is_empty(),
@@ -167,14 +170,14 @@ mod tests {
     #[test]
     fn defaults_set_by_the_server_are_no_drift() {
         let live = json!({"spec": {"replicas": 3, "revisionHistoryLimit": 10}});
-        assert!(contains_fields(&live, &json!({"spec": {"replicas": 3}})));
+        assert!(contains_desired_fields(&live, &json!({"spec": {"replicas": 3}})));
     }
 
     #[test]
     fn an_edited_field_and_an_extra_container_are_drift() {
         let live = json!({"replicas": 5, "containers": [{"name": "etcd"}, {"name": "x"}]});
-        assert!(!contains_fields(&live, &json!({"replicas": 3})));
-        assert!(!contains_fields(&live, &json!({"containers": [{"name": "etcd"}]})));
+        assert!(!contains_desired_fields(&live, &json!({"replicas": 3})));
+        assert!(!contains_desired_fields(&live, &json!({"containers": [{"name": "etcd"}]})));
     }
 
     #[test]
@@ -184,13 +187,13 @@ mod tests {
         let mut more = etcd.clone();
         more["env"] = json!([{"name": "B"}, {"name": "A", "value": "1"}]);
         let (desired, live) = (pod(json!([etcd])), pod(json!([{"name": "proxy"}, more])));
-        assert!(!contains_fields(&live, &desired));
-        assert!(contains_fields(&without_extra_list_items(&live, &desired), &desired));
+        assert!(!contains_desired_fields(&live, &desired));
+        assert!(contains_desired_fields(&without_extra_list_items(&live, &desired), &desired));
         for (field, value) in [("args", json!(["a", "b"])), ("env", json!([{"name": "A"}]))] {
             let mut other = etcd.clone();
             other[field] = value;
             let live = pod(json!([other]));
-            assert!(!contains_fields(&without_extra_list_items(&live, &desired), &desired));
+            assert!(!contains_desired_fields(&without_extra_list_items(&live, &desired), &desired));
         }
     }
 
@@ -199,19 +202,19 @@ mod tests {
         let live = json!({"resources": {"limits": {"memory": "1Gi", "cpu": "500m"}}});
         let desired =
             |memory: &str| json!({"resources": {"limits": {"memory": memory, "cpu": "0.5"}}});
-        assert!(contains_fields(&live, &desired("1024Mi")));
-        assert!(!contains_fields(&live, &desired("1G")));
+        assert!(contains_desired_fields(&live, &desired("1024Mi")));
+        assert!(!contains_desired_fields(&live, &desired("1G")));
     }
 
     #[test]
     fn extra_selector_key_is_drift() {
         let service = |selector: Value| json!({"spec": {"selector": selector}});
         let ours = service(json!({"app": "demo"}));
-        assert!(contains_fields(&ours, &ours));
-        assert!(!contains_fields(&service(json!({"app": "demo", "pod": "demo-0"})), &ours));
+        assert!(contains_desired_fields(&ours, &ours));
+        assert!(!contains_desired_fields(&service(json!({"app": "demo", "pod": "demo-0"})), &ours));
         let budget = |labels: Value| service(json!({"matchLabels": labels}));
         let ours = budget(json!({"app": "demo"}));
-        assert!(!contains_fields(&budget(json!({"app": "demo", "x": "y"})), &ours));
+        assert!(!contains_desired_fields(&budget(json!({"app": "demo", "x": "y"})), &ours));
     }
 
     #[test]
@@ -231,8 +234,8 @@ mod tests {
 
     #[test]
     fn an_absent_empty_map_is_no_drift() {
-        assert!(contains_fields(&json!({"spec": {}}), &json!({"spec": {"emptyDir": {}}})));
-        assert!(!contains_fields(&json!({"spec": {}}), &json!({"spec": {"a": 1}})));
+        assert!(contains_desired_fields(&json!({"spec": {}}), &json!({"spec": {"emptyDir": {}}})));
+        assert!(!contains_desired_fields(&json!({"spec": {}}), &json!({"spec": {"a": 1}})));
     }
 
     #[test]
@@ -240,9 +243,9 @@ mod tests {
         let live = json!({"limits": {"cpu": "2"}, "overhead": {"cpu": "1"}, "divisor": "1Mi"});
         let desired =
             json!({"limits": {"cpu": 2}, "overhead": {"cpu": "1000m"}, "divisor": "1024Ki"});
-        assert!(contains_fields(&live, &desired));
-        assert!(!contains_fields(&live, &json!({"divisor": "1M"})));
-        assert!(!contains_fields(&live, &json!({"sizeLimit": "1Gi"})));
+        assert!(contains_desired_fields(&live, &desired));
+        assert!(!contains_desired_fields(&live, &json!({"divisor": "1M"})));
+        assert!(!contains_desired_fields(&live, &json!({"sizeLimit": "1Gi"})));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::tls::{read_key_pair, secret_bytes, secret_text};
 use crate::tls::{
-    InvalidJoinSecret, JoinCredentials, JoinedClusterCas, PasswordLogin, split_pem_bundle,
+    CaCertsOfJoinedCluster, InvalidJoinSecret, JoinCredentials, PasswordLogin, split_pem_bundle,
 };
 
 /// Reads the Secret that `spec.bootstrap.join.secretRef` names.
@@ -25,7 +25,7 @@ pub(crate) fn read_stored_credentials(secret: &Secret) -> JoinCredentials {
         server_cas: bundle("join-ca.crt"),
         client: read_key_pair(secret, "join-client"),
         login: login.map(|(username, password)| PasswordLogin { username, password }),
-        cas: JoinedClusterCas {
+        cas: CaCertsOfJoinedCluster {
             clients: bundle("join-client-ca.crt"),
             peers: bundle("join-peer-ca.crt"),
             peer_signer: read_key_pair(secret, "join-signer"),
@@ -36,7 +36,7 @@ pub(crate) fn read_stored_credentials(secret: &Secret) -> JoinCredentials {
 
 /// Writes `credentials` into `rendered`, the new manifest of the cluster's TLS Secret. A credential that only the
 /// `live` Secret still has is set to null, which deletes it.
-pub(crate) fn store_credentials(
+pub(crate) fn write_credentials_into_secret(
     rendered: &mut Value,
     credentials: &JoinCredentials,
     live: Option<&Secret>,

@@ -3,22 +3,22 @@
 
 use std::{fmt, str::FromStr};
 
-pub(crate) const MEMBER_ANNOTATION: &str = "etcd.etcd.io/member";
+pub(crate) const PVC_MEMBER_IDENTITY_ANNOTATION: &str = "etcd.etcd.io/member";
 
 /// The PVC annotation that holds a copy of `status.join.authentication`. The value is not part of
-/// [`MEMBER_ANNOTATION`], because earlier operator releases could not parse that annotation with an added field.
-pub(crate) const JOINED_AUTHENTICATION_ANNOTATION: &str = "etcd.etcd.io/joined-authentication";
+/// [`PVC_MEMBER_IDENTITY_ANNOTATION`], because earlier operator releases could not parse that annotation with an added field.
+pub(crate) const AUTH_ALREADY_ENABLED_ANNOTATION: &str = "etcd.etcd.io/joined-authentication";
 
 /// The annotation on the PVC of a member that was removed in a recovery from quorum loss. If a new cluster adopts the
 /// PVCs, it starts such members only if no other member has data, because they could form a second quorum.
-pub(crate) const DROPPED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/dropped-member";
+pub(crate) const DROPPED_BY_QUORUM_RECOVERY_ANNOTATION: &str = "etcd.etcd.io/dropped-member";
 
-/// The last `/`-separated part of a [`MemberAnnotation`] value. Present only if the cluster uses peer TLS.
+/// The last `/`-separated part of a [`PvcMemberAnnotation`] value. Present only if the cluster uses peer TLS.
 const PEER_TLS_SUFFIX: &str = "tls";
 
 /// The member whose data a volume holds, as recorded in an annotation on its PVC.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberAnnotation {
+pub struct PvcMemberAnnotation {
     /// The etcd cluster ID in hexadecimal.
     pub cluster: String,
     /// The member ID in hexadecimal, which is also the name of the data directory.
@@ -32,7 +32,7 @@ pub struct MemberAnnotation {
     pub over_tls: bool,
 }
 
-impl fmt::Display for MemberAnnotation {
+impl fmt::Display for PvcMemberAnnotation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { cluster, member, claim, version, over_tls } = self;
         write!(f, "{cluster}/{member}/{claim}/{version}")?;
@@ -44,7 +44,7 @@ impl fmt::Display for MemberAnnotation {
 #[error("{0:?} is not a valid member annotation")]
 pub struct InvalidMemberAnnotation(String);
 
-impl FromStr for MemberAnnotation {
+impl FromStr for PvcMemberAnnotation {
     type Err = InvalidMemberAnnotation;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -75,12 +75,12 @@ mod tests {
             "9d3f0c1b2a4e5f60/8e9e05c52164694d/u-1/3.6.17",
             "9d3f0c1b2a4e5f60/8e9e05c5/u-1/3.6.17/tls",
         ] {
-            let read: MemberAnnotation = text.parse().expect("a member");
+            let read: PvcMemberAnnotation = text.parse().expect("a member");
             assert_eq!(read.to_string(), text);
         }
         for text in ["", "8e9e05c52164694d", "9d3f0c1b2a4e5f60/8e9e05c5", "demo/demo-0/u-1/3.6.17"]
         {
-            assert!(text.parse::<MemberAnnotation>().is_err(), "{text}");
+            assert!(text.parse::<PvcMemberAnnotation>().is_err(), "{text}");
         }
     }
 }

@@ -2,7 +2,7 @@
 //! sidecar.
 //!
 //! Invariants:
-//! - Only [`bootstrap_config_files`] writes `initial-cluster-state: new`, and only [`force_new_cluster_file`] writes
+//! - Only [`bootstrap_config_files`] writes `initial-cluster-state: new`, and only [`config_file_with_force_new_cluster`] writes
 //!   `force-new-cluster`.
 //! - The data directory is named after the member ID.
 //! - A member that lost its data must not rejoin under its old ID (Raft 5.2). So after its first start, a member lists
@@ -22,14 +22,14 @@ use crate::{
     etcd::Member,
 };
 
-const CLUSTER_STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
+const INITIAL_CLUSTER_STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
 const CLUSTER_STATE_NEW_LINE: &str = "initial-cluster-state: new";
 const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// A deliberately invalid config line that keeps a member from starting ("fences" it). The value is not a boolean, so
 /// every etcd release exits before touching its data, even if the file also has a valid value for this key.
-const BLOCK_STARTUP_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
-/// The prefix of the comment line in which [`with_previous_pod_uid`] records a pod's UID in an etcd config file.
-const PREVIOUS_POD_LINE_PREFIX: &str = "# in place of pod";
+const CONFIG_LINE_TO_BLOCK_STARTUP: &str = "strict-reconfig-check: stopped by its user";
+/// The prefix of the comment line in which [`with_pre_recovery_pod_uid`] records a pod's UID in an etcd config file.
+const PREVIOUS_POD_UID_COMMENT_PREFIX: &str = "# in place of pod";
 
 /// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
 /// to finish a bootstrap that an earlier operator release started.
@@ -38,42 +38,48 @@ pub fn bootstrap_config_files(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
 ) -> BTreeMap<String, String> {
-    render_files(CLUSTER_STATE_NEW_LINE, desired, members, &BTreeSet::new(), &[])
+    render_member_config_files(CLUSTER_STATE_NEW_LINE, desired, members, &BTreeSet::new(), &[])
 }
 
 /// Renders the etcd config files for the members of an existing cluster, keyed by file name. `members` maps pod
 /// ordinals to member IDs. `started` holds the ordinals of the members that have run before. The `initial-cluster` of
 /// such a member lists only the member itself.
 #[must_use]
-pub fn config_files(
+pub fn config_files_for_existing_cluster(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
 ) -> BTreeMap<String, String> {
-    render_files(CLUSTER_STATE_EXISTING_LINE, desired, members, started, &[])
+    render_member_config_files(INITIAL_CLUSTER_STATE_EXISTING_LINE, desired, members, started, &[])
 }
 
 /// Renders the config files for a cluster that also has `external` members, which this operator does not run. In
 /// `initial-cluster`, each external member is listed under its ID, because its real name may not be unique. This is
 /// safe, because etcd compares only the URLs.
 #[must_use]
-pub fn files_with_external_members(
+pub fn config_files_with_external_members(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
     external: &[&Member],
 ) -> BTreeMap<String, String> {
-    render_files(CLUSTER_STATE_EXISTING_LINE, desired, members, started, external)
+    render_member_config_files(
+        INITIAL_CLUSTER_STATE_EXISTING_LINE,
+        desired,
+        members,
+        started,
+        external,
+    )
 }
 
-fn render_files(
+fn render_member_config_files(
     cluster_state_line: &str,
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
     external: &[&Member],
 ) -> BTreeMap<String, String> {
-    let (identity, files) = (&desired.identity, ConfigRenderer::new(desired));
+    let (identity, files) = (&desired.identity, MemberConfigRenderer::new(desired));
     let urls = external.iter().flat_map(|it| it.peer_urls.iter().map(|url| (it.id, url)));
     let external = urls.map(|(id, url)| format!("{id:x}={url}"));
     let ours =
@@ -94,27 +100,27 @@ fn render_files(
 /// Renders the config file of a member that has started before. Its `initial-cluster` lists only the member itself.
 #[must_use]
 pub fn config_for_started_member(desired: &Desired, ordinal: u32, id: u64) -> String {
-    ConfigRenderer::new(desired).render_for_started_member(ordinal, id)
+    MemberConfigRenderer::new(desired).render_for_started_member(ordinal, id)
 }
 
 /// Renders the config file that restarts a surviving member with `force-new-cluster`, to recover from quorum loss. The
 /// file also gives the member a new name. Once etcd lists that name, the operator knows that the file has taken effect.
 #[must_use]
-pub fn force_new_cluster_file(
+pub fn config_file_with_force_new_cluster(
     desired: &Desired,
     ordinal: u32,
     id: u64,
     recovery_number: u32,
 ) -> BTreeMap<String, String> {
     let identity = &desired.identity;
-    let name = identity.recovery_member_name(ordinal, recovery_number);
+    let name = identity.member_name_during_quorum_recovery(ordinal, recovery_number);
     let itself = format!("{name}={}", identity.peer_url(ordinal));
-    let file = ConfigRenderer::new(desired).render(
+    let file = MemberConfigRenderer::new(desired).render(
         ordinal,
         id,
         &name,
         &itself,
-        CLUSTER_STATE_EXISTING_LINE,
+        INITIAL_CLUSTER_STATE_EXISTING_LINE,
     );
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
@@ -124,60 +130,61 @@ pub fn force_new_cluster_file(
 /// By comparing this UID with the current pod's, the operator can tell whether the pod was recreated after the file was
 /// written. It cannot ask the member, which serves no requests at that stage of the recovery.
 #[must_use]
-pub fn with_previous_pod_uid(
+pub fn with_pre_recovery_pod_uid(
     mut files: BTreeMap<String, String>,
     pod_uid: &str,
 ) -> BTreeMap<String, String> {
     for file in files.values_mut() {
-        *file += &format!("{PREVIOUS_POD_LINE_PREFIX}: {pod_uid}\n");
+        *file += &format!("{PREVIOUS_POD_UID_COMMENT_PREFIX}: {pod_uid}\n");
     }
     files
 }
 
 /// Adds an invalid line to a member's config `file`, so that etcd exits at startup. This "fences" the member.
 #[must_use]
-pub fn with_startup_blocked(file: &str) -> String {
-    format!("{}{BLOCK_STARTUP_CONFIG_LINE}\n", with_startup_unblocked(file))
+pub fn config_with_startup_blocked(file: &str) -> String {
+    format!("{}{CONFIG_LINE_TO_BLOCK_STARTUP}\n", config_with_startup_unblocked(file))
 }
 
-/// Undoes [`with_startup_blocked`]: removes the invalid line from an etcd config `file`, so that the member can start
+/// Undoes [`config_with_startup_blocked`]: removes the invalid line from an etcd config `file`, so that the member can start
 /// again.
 #[must_use]
-pub fn with_startup_unblocked(file: &str) -> String {
-    file.replace(&format!("{BLOCK_STARTUP_CONFIG_LINE}\n"), "")
+pub fn config_with_startup_unblocked(file: &str) -> String {
+    file.replace(&format!("{CONFIG_LINE_TO_BLOCK_STARTUP}\n"), "")
 }
 
-/// Whether an etcd config `file` has the invalid line that [`with_startup_blocked`] adds to keep a member from
+/// Whether an etcd config `file` has the invalid line that [`config_with_startup_blocked`] adds to keep a member from
 /// starting.
 #[must_use]
-pub fn is_fenced(file: &str) -> bool {
-    file.lines().any(|line| line == BLOCK_STARTUP_CONFIG_LINE)
+pub fn is_startup_blocked(file: &str) -> bool {
+    file.lines().any(|line| line == CONFIG_LINE_TO_BLOCK_STARTUP)
 }
 
-/// Reads the UID of a member's previous pod from the comment that [`with_previous_pod_uid`] adds to a config file.
+/// Reads the UID of a member's previous pod from the comment that [`with_pre_recovery_pod_uid`] adds to a config file.
 #[must_use]
-pub fn previous_pod_uid(file: &str) -> Option<&str> {
-    setting_value(file, PREVIOUS_POD_LINE_PREFIX)
+pub fn previous_pod_uid_in_config(file: &str) -> Option<&str> {
+    setting_value(file, PREVIOUS_POD_UID_COMMENT_PREFIX)
 }
 
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
 #[must_use]
-pub fn with_cluster_state_existing(file: &str) -> String {
-    file.replace(CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE)
+pub fn with_existing_as_cluster_state(file: &str) -> String {
+    file.replace(CLUSTER_STATE_NEW_LINE, INITIAL_CLUSTER_STATE_EXISTING_LINE)
 }
 
 /// Updates a member's etcd config `file` to the desired settings. Keeps the member's name, ID, `initial-cluster` and
 /// `initial-cluster-state`, and returns `None` if any of these is missing from `file`.
 #[must_use]
-pub fn with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
+pub fn config_with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
     let (name, id) = (member_name(file)?, member_id(file)?);
     let initial_cluster = setting_value(file, "initial-cluster")?;
-    let state = [CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE]
+    let state = [CLUSTER_STATE_NEW_LINE, INITIAL_CLUSTER_STATE_EXISTING_LINE]
         .into_iter()
         .find(|state| file.lines().any(|line| line == *state))?;
-    let rendered = ConfigRenderer::new(desired).render(ordinal, id, name, initial_cluster, state);
-    Some(match previous_pod_uid(file) {
-        Some(pod) => format!("{rendered}{PREVIOUS_POD_LINE_PREFIX}: {pod}\n"),
+    let rendered =
+        MemberConfigRenderer::new(desired).render(ordinal, id, name, initial_cluster, state);
+    Some(match previous_pod_uid_in_config(file) {
+        Some(pod) => format!("{rendered}{PREVIOUS_POD_UID_COMMENT_PREFIX}: {pod}\n"),
         None => rendered,
     })
 }
@@ -202,7 +209,9 @@ pub fn with_live_settings(
     let as_before = |(name, desired_file): (String, String)| {
         let source = live.get_key_value(&name).or_else(|| live.first_key_value());
         let text = match source {
-            Some((source, text)) => merge_live_settings(&desired_file, &name, text, source),
+            Some((source, text)) => {
+                config_file_with_live_settings(&desired_file, &name, text, source)
+            }
             None => desired_file,
         };
         (name, text)
@@ -210,7 +219,7 @@ pub fn with_live_settings(
     files.into_iter().map(as_before).collect()
 }
 
-fn merge_live_settings(
+fn config_file_with_live_settings(
     desired_file: &str,
     desired_file_name: &str,
     live_file: &str,
@@ -218,8 +227,8 @@ fn merge_live_settings(
 ) -> String {
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
-        [FORCE_NEW_CLUSTER_LINE, BLOCK_STARTUP_CONFIG_LINE].contains(&line)
-            || line.starts_with(PREVIOUS_POD_LINE_PREFIX)
+        [FORCE_NEW_CLUSTER_LINE, CONFIG_LINE_TO_BLOCK_STARTUP].contains(&line)
+            || line.starts_with(PREVIOUS_POD_UID_COMMENT_PREFIX)
     };
     let lines = live_file.lines().filter(|line| !is_member_specific(line));
     let lines = lines.map(|line| {
@@ -246,8 +255,8 @@ pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
 
 /// Whether an etcd config `file` has `initial-cluster-state: existing`.
 #[must_use]
-pub fn joins_existing_cluster(file: &str) -> bool {
-    file.lines().any(|line| line == CLUSTER_STATE_EXISTING_LINE)
+pub fn is_config_for_existing_cluster(file: &str) -> bool {
+    file.lines().any(|line| line == INITIAL_CLUSTER_STATE_EXISTING_LINE)
 }
 
 #[must_use]
@@ -293,8 +302,9 @@ pub(super) fn shared_config_lines(desired: &Desired) -> String {
     // would disagree on the membership forever (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
     let learners = ("max-learners", desired.defaults.max_learners().to_string());
     let flags = render_flags(&desired.options.flags, desired.version.has_feature_gates());
-    let gates = merge_feature_gates(compact_hash_check_setting(desired), flags.gates);
-    let entries = desired.options.config_entries().into_iter().chain([learners]).chain(gates);
+    let gates =
+        merge_into_feature_gates_setting(config_entry_for_compact_hash_check(desired), flags.gates);
+    let entries = desired.options.config_file_entries().into_iter().chain([learners]).chain(gates);
     let entries = entries.map(|(name, value)| (name.to_owned(), value)).chain(flags.lines);
     let lines: String = entries.map(|(name, value)| format!("{name}: {value}\n")).collect();
     lines + &tls::tls_config_lines(desired)
@@ -305,7 +315,7 @@ pub(super) fn shared_config_lines(desired: &Desired) -> String {
 ///
 /// The operator uses this check because it identifies the member that differs from the majority. etcd's other check, at
 /// startup, cannot tell which of two members is corrupt, so it could keep the healthy one from starting.
-fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String)> {
+fn config_entry_for_compact_hash_check(desired: &Desired) -> Option<(&'static str, String)> {
     let is_on = desired.options.compact_hash_check?;
     let is_on = is_on && desired.version.is_compact_hash_check_safe();
     Some(if desired.version.has_feature_gates() {
@@ -315,7 +325,7 @@ fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String
     })
 }
 
-fn merge_feature_gates(
+fn merge_into_feature_gates_setting(
     hash_check_setting: Option<(&'static str, String)>,
     gates: Vec<String>,
 ) -> Option<(&'static str, String)> {
@@ -326,12 +336,12 @@ fn merge_feature_gates(
     Some(("feature-gates", check.into_iter().chain(gates).collect::<Vec<_>>().join(",")))
 }
 
-struct ConfigRenderer<'a> {
+struct MemberConfigRenderer<'a> {
     desired: &'a Desired,
     settings: String,
 }
 
-impl<'a> ConfigRenderer<'a> {
+impl<'a> MemberConfigRenderer<'a> {
     fn new(desired: &'a Desired) -> Self {
         Self { desired, settings: shared_config_lines(desired) }
     }
@@ -340,7 +350,7 @@ impl<'a> ConfigRenderer<'a> {
         let identity = &self.desired.identity;
         let name = identity.member_name(ordinal);
         let itself = format_initial_cluster(identity, [ordinal]);
-        self.render(ordinal, id, &name, &itself, CLUSTER_STATE_EXISTING_LINE)
+        self.render(ordinal, id, &name, &itself, INITIAL_CLUSTER_STATE_EXISTING_LINE)
     }
 
     fn render(
@@ -366,9 +376,10 @@ impl<'a> ConfigRenderer<'a> {
              initial-cluster-token: {token}\n\
              {settings}",
             data_dir = data_dir(id),
-            listen = tls::client_urls(desired, "0.0.0.0"),
+            listen = tls::comma_separated_client_urls(desired, "0.0.0.0"),
             listen_for_peers = tls::listen_peer_urls(desired),
-            client_url = tls::client_urls(desired, &identity.member_dns_name(ordinal)),
+            client_url =
+                tls::comma_separated_client_urls(desired, &identity.member_dns_name(ordinal)),
             peer_url = identity.peer_url(ordinal),
             token = identity.uid,
         )

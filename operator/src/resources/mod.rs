@@ -39,7 +39,7 @@ pub(crate) fn owned_object_metadata(desired: &Desired, name: &str) -> Value {
 }
 
 /// Adds the user's labels and annotations to `metadata`. `user` must not contain keys reserved for the operator.
-pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
+pub(crate) fn add_user_labels_and_annotations(metadata: &mut Value, user: &PodMetadata) {
     for (field, more) in [("labels", &user.labels), ("annotations", &user.annotations)] {
         for (key, value) in more {
             metadata[field][key] = json!(value);
@@ -51,7 +51,7 @@ pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
 /// namespace, duplicate members would start there and connect to the peers of the original cluster.
 const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
-/// The annotation that records which set of default etcd settings (`EtcdOptionDefaults`) a cluster was created with.
+/// The annotation that records which set of default etcd settings (`EtcdDefaultsProfile`) a cluster was created with.
 ///
 /// The PVCs always have it. The StatefulSet and ConfigMap have it only if that set differs from etcd's built-in
 /// defaults.
@@ -62,7 +62,7 @@ pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec"
 /// Returns [`owned_object_metadata`] plus the label that excludes the object from Velero backups. Use it for objects
 /// that members need in order to start. Otherwise a Velero restore would recreate those objects and could start
 /// duplicate members.
-pub(crate) fn metadata_excluded_from_velero(desired: &Desired, name: &str) -> Value {
+pub(crate) fn metadata_with_velero_exclude_label(desired: &Desired, name: &str) -> Value {
     let mut metadata = owned_object_metadata(desired, name);
     metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");
     if let Some(defaults) = desired.defaults.to_annotation_value() {
@@ -97,7 +97,7 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": metadata_excluded_from_velero(desired, &desired.identity.config_map_name()),
+        "metadata": metadata_with_velero_exclude_label(desired, &desired.identity.config_map_name()),
         "data": files,
     })
 }

@@ -22,11 +22,11 @@ use crate::{
 /// namespace is unknown: the policy admits operator pods from any namespace.
 #[must_use]
 pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Value {
-    network_policy_for_operator(desired, options, None)
+    network_policy_admitting_operator(desired, options, None)
 }
 
 /// Renders the NetworkPolicy. It admits operator pods from `operator_namespace`, or from any namespace if that is `None`.
-pub(crate) fn network_policy_for_operator(
+pub(crate) fn network_policy_admitting_operator(
     desired: &Desired,
     options: &NetworkPolicyOptions,
     operator_namespace: Option<&str>,

@@ -12,14 +12,14 @@ use sha1::{Digest, Sha1};
 
 use super::{
     annotation_patch, drift, member_config,
-    rendering::{RENDERING_VERSION, RENDERING_VERSION_ANNOTATION},
+    rendering::{POD_TEMPLATE_CODE_VERSION_ANNOTATION, POD_TEMPLATE_RENDERER_VERSION},
     tls,
 };
 pub use crate::compat::resources_pod::*;
 use crate::{
     api::PodTemplate,
     cluster::{
-        defaults::EtcdOptionDefaults,
+        defaults::EtcdDefaultsProfile,
         desired::Desired,
         identity::{CLIENT_PORT, CONFIG_MOUNT, DATA_MOUNT, METRICS_PORT, PEER_PORT},
     },
@@ -34,12 +34,12 @@ pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 
 /// The annotation that the operator sets on a pod once its volume is bound. The update makes the kubelet retry starting
 /// the pod.
-pub(crate) const KUBELET_RESYNC_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
+pub(crate) const TRIGGER_KUBELET_RETRY_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
 
-/// Returns a patch that sets [`KUBELET_RESYNC_ANNOTATION`], which makes the kubelet retry starting the pod. The API
+/// Returns a patch that sets [`TRIGGER_KUBELET_RETRY_ANNOTATION`], which makes the kubelet retry starting the pod. The API
 /// server rejects the patch unless the pod still has this `uid` and `resource_version`.
-pub(crate) fn trigger_kubelet_sync_patch(uid: &str, resource_version: &str) -> Value {
-    annotation_patch(uid, resource_version, json!({KUBELET_RESYNC_ANNOTATION: "true"}))
+pub(crate) fn patch_to_trigger_kubelet_sync(uid: &str, resource_version: &str) -> Value {
+    annotation_patch(uid, resource_version, json!({TRIGGER_KUBELET_RETRY_ANNOTATION: "true"}))
 }
 
 /// The pod annotation that the operator sets to make the kubelet refresh the mounted config file. Any update of a pod
@@ -47,16 +47,16 @@ pub(crate) fn trigger_kubelet_sync_patch(uid: &str, resource_version: &str) -> V
 pub(crate) const CONFIG_REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
 
 /// Returns the patch that makes the kubelet refresh a pod's config file, by setting [`CONFIG_REFRESH_ANNOTATION`].
-pub(crate) fn refresh_config_patch(uid: &str) -> Value {
+pub(crate) fn patch_to_refresh_config(uid: &str) -> Value {
     json!({"metadata": {"uid": uid, "annotations": {CONFIG_REFRESH_ANNOTATION: "true"}}})
 }
 
 /// The pod label that is `false` while the operator takes the pod out of the client Service, and otherwise `true`.
-pub const SERVING_LABEL: &str = "etcd.etcd.io/serving";
+pub const IN_CLIENT_SERVICE_LABEL: &str = "etcd.etcd.io/serving";
 
-/// Returns the patch that sets [`SERVING_LABEL`], if the pod is unchanged since it was observed.
-pub(crate) fn serving_label_patch(uid: &str, resource_version: &str, serves: bool) -> Value {
-    let labels = json!({SERVING_LABEL: serves.to_string()});
+/// Returns the patch that sets [`IN_CLIENT_SERVICE_LABEL`], if the pod is unchanged since it was observed.
+pub(crate) fn patch_to_set_serving_label(uid: &str, resource_version: &str, serves: bool) -> Value {
+    let labels = json!({IN_CLIENT_SERVICE_LABEL: serves.to_string()});
     json!({"metadata": {"uid": uid, "resourceVersion": resource_version, "labels": labels}})
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn add_pre_stop_sleep(template: &mut Value) {
 }
 
 /// Returns the patch that changes the etcd container's image, if the pod is unchanged since it was observed.
-pub(crate) fn image_patch(uid: &str, resource_version: &str, image: &str) -> Value {
+pub(crate) fn patch_to_change_etcd_image(uid: &str, resource_version: &str, image: &str) -> Value {
     json!({
         "metadata": {"uid": uid, "resourceVersion": resource_version},
         "spec": {"containers": [{"name": ETCD_CONTAINER, "image": image}]},
@@ -123,9 +123,12 @@ fn compute_template_hash(desired: &Desired) -> String {
 
 pub(super) fn member_pod_template(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
-    let rendering = (RENDERING_VERSION_ANNOTATION.to_owned(), RENDERING_VERSION.to_string());
+    let rendering = (
+        POD_TEMPLATE_CODE_VERSION_ANNOTATION.to_owned(),
+        POD_TEMPLATE_RENDERER_VERSION.to_string(),
+    );
     let mut template = pod_template_with_annotations(desired, [hash, rendering].into());
-    template["metadata"]["labels"][SERVING_LABEL] = json!("true");
+    template["metadata"]["labels"][IN_CLIENT_SERVICE_LABEL] = json!("true");
     add_linux_node_selector(&mut template["spec"]["nodeSelector"]);
     add_default_anti_affinity(&mut template["spec"]["affinity"], desired);
     drift::remove_unset_fields(&mut template["spec"]);
@@ -186,7 +189,7 @@ fn pod_spec(desired: &Desired) -> Value {
     });
     extend_list(&mut spec["volumes"], tls::tls_pod_volumes(desired));
     insert_optional_fields(&mut spec, scheduling_fields(pod));
-    pod.merge_into_pod(&mut spec, &desired.identity.volume_name());
+    pod.merge_into_pod(&mut spec, &desired.identity.data_volume_name());
     spec
 }
 
@@ -269,7 +272,7 @@ fn etcd_container(desired: &Desired) -> Value {
         // etcd reports its exit cause only in its log.
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
-            {"name": desired.identity.volume_name(), "mountPath": DATA_MOUNT},
+            {"name": desired.identity.data_volume_name(), "mountPath": DATA_MOUNT},
             {"name": "config", "mountPath": CONFIG_MOUNT, "readOnly": true},
         ],
         "startupProbe": startup_probe(desired),
@@ -313,7 +316,7 @@ fn etcd_env_vars(desired: &Desired) -> Value {
 /// Returns `GOMEMLIMIT` in bytes: 90 % of the memory limit. The rest is for memory that Go does not count (C stacks,
 /// page tables, the mapped database).
 fn go_memory_limit(limit: &Quantity) -> Option<i128> {
-    quantity::to_whole_units(limit).map(|bytes| bytes / 10 * 9).filter(|bytes| *bytes > 0)
+    quantity::parse_as_whole_units(limit).map(|bytes| bytes / 10 * 9).filter(|bytes| *bytes > 0)
 }
 
 /// Returns `GOMAXPROCS`: the CPU limit, rounded up to whole cores.
@@ -356,15 +359,17 @@ const LIVENESS_PERIOD_SECONDS: i64 = 10;
 const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 
 /// Returns the liveness probe's `failureThreshold`. Defragmentation blocks the probe, so the threshold allows twice the
-/// time needed to defragment a full database. The exception is a cluster with [`EtcdOptionDefaults::Etcd`], which
+/// time needed to defragment a full database. The exception is a cluster with [`EtcdDefaultsProfile::Etcd`], which
 /// always gets the minimum threshold.
 fn liveness_failure_threshold(desired: &Desired) -> i64 {
-    const MIN_FAILURE_THRESHOLD: i64 = 6;
+    const MIN_LIVENESS_FAILURE_THRESHOLD: i64 = 6;
     match desired.defaults {
-        EtcdOptionDefaults::Etcd => MIN_FAILURE_THRESHOLD,
-        EtcdOptionDefaults::Lasting | EtcdOptionDefaults::Bounded | EtcdOptionDefaults::Joined => {
+        EtcdDefaultsProfile::Etcd => MIN_LIVENESS_FAILURE_THRESHOLD,
+        EtcdDefaultsProfile::Lasting
+        | EtcdDefaultsProfile::Bounded
+        | EtcdDefaultsProfile::Joined => {
             let seconds = 2 * desired.options.effective_quota_bytes() / DEFRAG_BYTES_PER_SECOND;
-            (seconds / LIVENESS_PERIOD_SECONDS).max(MIN_FAILURE_THRESHOLD)
+            (seconds / LIVENESS_PERIOD_SECONDS).max(MIN_LIVENESS_FAILURE_THRESHOLD)
         }
     }
 }
@@ -459,7 +464,10 @@ mod tests {
             }),
             "1Gi",
         );
-        assert!(drift::contains_fields(&stored, &written), "{stored} does not cover {written}");
+        assert!(
+            drift::contains_desired_fields(&stored, &written),
+            "{stored} does not cover {written}"
+        );
         assert_eq!(written["tolerations"][0]["tolerationSeconds"], 0);
     }
 

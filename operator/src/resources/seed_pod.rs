@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{
     annotation_patch, backup::agent_template::never_passing_readiness_gates, member_config,
-    metadata_excluded_from_velero, pod,
+    metadata_with_velero_exclude_label, pod,
 };
 use crate::cluster::{
     desired::Desired,
@@ -21,21 +21,21 @@ use crate::cluster::{
 };
 
 /// The PVC annotation that records `spec.size` and the pod template hash at the time the PVC was created.
-pub(crate) const INITIAL_SPEC_ANNOTATION: &str = "etcd.etcd.io/first-seed";
+pub(crate) const SPEC_AT_PVC_CREATION_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
 /// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`.
 ///
-/// Its value is `MEMBER_COUNT/HASH`, where `HASH` is [`size_and_template_hash`]. Editing the size or the pod template
+/// Its value is `MEMBER_COUNT/HASH`, where `HASH` is [`cluster_size_with_template_hash`]. Editing the size or the pod template
 /// changes the hash, which cancels the limit.
-pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
+pub(crate) const INITIAL_MEMBER_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The annotation on a seed pod (which initializes a member's volume) that records the etcd cluster ID and PVC UID.
-pub(crate) const SEED_INPUTS_ANNOTATION: &str = "etcd.etcd.io/seed-inputs";
+pub(crate) const SEED_CLUSTER_AND_PVC_ID_ANNOTATION: &str = "etcd.etcd.io/seed-inputs";
 
 pub(crate) const SEED_MEMBER_ID_ANNOTATION: &str = "etcd.etcd.io/seed-member";
 
 /// A listen URL that is unreachable from outside the pod: loopback, on a port that the kernel chooses.
-const UNREACHABLE_URL: &str = "http://127.0.0.1:0";
+const LOOPBACK_ONLY_LISTEN_URL: &str = "http://127.0.0.1:0";
 
 /// Environment variables that keep etcd from reaching its peers. They route its outgoing connections through an HTTP
 /// proxy address on which nothing listens.
@@ -52,18 +52,18 @@ pub(crate) fn seed_pod_name(identity: &ClusterIdentity, ordinal: u32) -> String 
     format!("{}-seed", identity.member_name(ordinal))
 }
 
-pub(crate) fn size_and_template_hash(desired: &Desired) -> String {
+pub(crate) fn cluster_size_with_template_hash(desired: &Desired) -> String {
     format!("{}-{}", desired.size, desired.template_hash)
 }
 
-pub(crate) fn initial_size_limit_patch(
+pub(crate) fn patch_to_limit_initial_size(
     desired: &Desired,
     uid: &str,
     resource_version: &str,
     members: u32,
 ) -> Value {
-    let limit = format!("{members}/{}", size_and_template_hash(desired));
-    annotation_patch(uid, resource_version, json!({INITIAL_SIZE_LIMIT_ANNOTATION: limit}))
+    let limit = format!("{members}/{}", cluster_size_with_template_hash(desired));
+    annotation_patch(uid, resource_version, json!({INITIAL_MEMBER_LIMIT_ANNOTATION: limit}))
 }
 
 /// The initial membership of a new cluster, shared by all seed pods of one bootstrap attempt.
@@ -77,15 +77,15 @@ pub struct InitialCluster {
 impl InitialCluster {
     /// Computes the member count and `initial-cluster-token` for an attempt to bootstrap the cluster.
     ///
-    /// `initial_specs` holds each PVC's [`INITIAL_SPEC_ANNOTATION`], which identifies the spec that the PVC was created
-    /// for. `limit` is a PVC's [`INITIAL_SIZE_LIMIT_ANNOTATION`], which can lower the member count. A spec edit or a
+    /// `initial_specs` holds each PVC's [`SPEC_AT_PVC_CREATION_ANNOTATION`], which identifies the spec that the PVC was created
+    /// for. `limit` is a PVC's [`INITIAL_MEMBER_LIMIT_ANNOTATION`], which can lower the member count. A spec edit or a
     /// lower member count changes the token, so that data from an earlier attempt is not reused.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut initial_specs: impl Iterator<Item = Option<&'a str>>,
         limit: Option<&str>,
     ) -> Self {
-        let (uid, spec) = (&desired.identity.uid, size_and_template_hash(desired));
+        let (uid, spec) = (&desired.identity.uid, cluster_size_with_template_hash(desired));
         let limit = limit.and_then(|it| it.split_once('/')).filter(|(_, of)| *of == spec);
         let limit = limit.and_then(|(members, _)| members.parse().ok());
         let members = limit.filter(|it| (1..desired.size).contains(it)).unwrap_or(desired.size);
@@ -98,8 +98,8 @@ impl InitialCluster {
     }
 
     /// Returns the initial membership of a new EtcdCluster that is restored from a backup.
-    pub(crate) fn from_restore(identity: &ClusterIdentity, backup: &str) -> Self {
-        Self { members: 1, token: identity.restore_cluster_token(backup, None) }
+    pub(crate) fn for_restore_from_backup(identity: &ClusterIdentity, backup: &str) -> Self {
+        Self { members: 1, token: identity.cluster_token_for_restore(backup, None) }
     }
 
     pub(crate) fn member_id(&self, identity: &ClusterIdentity, ordinal: u32) -> u64 {
@@ -110,9 +110,9 @@ impl InitialCluster {
         compute_etcd_cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
     }
 
-    /// Returns `CLUSTER_ID/PVC_UID`, the expected value of [`SEED_INPUTS_ANNOTATION`] on the pod that initializes a
+    /// Returns `CLUSTER_ID/PVC_UID`, the expected value of [`SEED_CLUSTER_AND_PVC_ID_ANNOTATION`] on the pod that initializes a
     /// member's volume (the seed pod). A seed pod with a different value is outdated.
-    pub(crate) fn seed_inputs_annotation_value(
+    pub(crate) fn cluster_id_and_pvc_uid_annotation(
         &self,
         desired: &Desired,
         claim_uid: &str,
@@ -121,7 +121,7 @@ impl InitialCluster {
     }
 }
 
-pub(crate) fn seed_pod(
+pub(crate) fn render_seed_pod(
     desired: &Desired,
     cluster: &InitialCluster,
     ordinal: u32,
@@ -129,14 +129,15 @@ pub(crate) fn seed_pod(
 ) -> Value {
     let identity = &desired.identity;
     let mut template = pod::member_pod_template(desired);
-    let mut metadata = metadata_excluded_from_velero(desired, &seed_pod_name(identity, ordinal));
+    let mut metadata =
+        metadata_with_velero_exclude_label(desired, &seed_pod_name(identity, ordinal));
     for field in ["labels", "annotations"] {
         for (key, value) in template["metadata"][field].as_object().into_iter().flatten() {
             metadata[field][key] = value.clone();
         }
     }
-    metadata["annotations"][SEED_INPUTS_ANNOTATION] =
-        json!(cluster.seed_inputs_annotation_value(desired, claim_uid));
+    metadata["annotations"][SEED_CLUSTER_AND_PVC_ID_ANNOTATION] =
+        json!(cluster.cluster_id_and_pvc_uid_annotation(desired, claim_uid));
     metadata["annotations"][SEED_MEMBER_ID_ANNOTATION] =
         json!(format!("{:x}", cluster.member_id(identity, ordinal)));
     // The user's init containers may read these, as well as the host name.
@@ -150,7 +151,7 @@ pub(crate) fn seed_pod(
     spec["readinessGates"] = never_passing_readiness_gates();
     add_volumes(&mut spec, identity, ordinal);
     let arguments = seed_etcd_arguments(identity, cluster, ordinal);
-    isolate_seed_etcd_container(&mut spec["containers"][0], arguments);
+    isolate_etcd_container_of_seed_pod(&mut spec["containers"][0], arguments);
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
@@ -163,10 +164,10 @@ fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
         volume["configMap"]["optional"] = json!(true);
     }
     let claim = json!({"claimName": identity.pvc_name(ordinal)});
-    volumes.push(json!({"name": identity.volume_name(), "persistentVolumeClaim": claim}));
+    volumes.push(json!({"name": identity.data_volume_name(), "persistentVolumeClaim": claim}));
 }
 
-fn isolate_seed_etcd_container(etcd: &mut Value, arguments: Vec<String>) {
+fn isolate_etcd_container_of_seed_pod(etcd: &mut Value, arguments: Vec<String>) {
     // Since 3.5.6, etcd needs neither its peers nor DNS to bootstrap.
     if let Some(variables) = etcd["env"].as_array_mut() {
         variables.retain(|it| UNREACHABLE_PROXY_ENV.iter().all(|(name, _)| it["name"] != *name));
@@ -210,8 +211,8 @@ fn seed_etcd_arguments(
         format!("--initial-cluster-token={}", cluster.token),
         format!("--initial-advertise-peer-urls={}", identity.peer_url(ordinal)),
         format!("--advertise-client-urls={}", identity.client_url(ordinal)),
-        format!("--listen-client-urls={UNREACHABLE_URL}"),
-        format!("--listen-peer-urls={UNREACHABLE_URL}"),
+        format!("--listen-client-urls={LOOPBACK_ONLY_LISTEN_URL}"),
+        format!("--listen-peer-urls={LOOPBACK_ONLY_LISTEN_URL}"),
         format!("--listen-metrics-urls=http://0.0.0.0:{METRICS_PORT}"),
         // The longest timeout that etcd accepts, so that the seed of a single member does not elect itself.
         "--election-timeout=50000".to_owned(),

@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
-use super::{add_user_metadata, owned_object_metadata, pod::SERVING_LABEL};
+use super::{add_user_labels_and_annotations, owned_object_metadata, pod::IN_CLIENT_SERVICE_LABEL};
 pub use crate::compat::resources_services::*;
 use crate::{
     cluster::{
@@ -57,7 +57,7 @@ fn srv_discovery_ports(desired: &Desired) -> impl Iterator<Item = Value> {
 pub fn client_service(desired: &Desired) -> Value {
     let (identity, user) = (&desired.identity, &desired.client_service);
     let mut metadata = owned_object_metadata(desired, &identity.client_service_name());
-    add_user_metadata(&mut metadata, &user.metadata);
+    add_user_labels_and_annotations(&mut metadata, &user.metadata);
     if !user.is_default() {
         let hash = Sha1::digest(json!(user).to_string());
         metadata["annotations"][SERVICE_OVERRIDES_HASH_ANNOTATION] = json!(hex::encode(&hash[..8]));
@@ -84,6 +84,6 @@ pub fn client_service(desired: &Desired) -> Value {
 /// Renders the client Service with a selector that excludes the pods that the operator is draining.
 pub(crate) fn client_service_without_draining_pods(desired: &Desired) -> Value {
     let mut service = client_service(desired);
-    service["spec"]["selector"][SERVING_LABEL] = json!("true");
+    service["spec"]["selector"][IN_CLIENT_SERVICE_LABEL] = json!("true");
     service
 }

@@ -13,11 +13,11 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-pub use super::rendering::{RENDERING_VERSION, rendering_version};
+pub use super::rendering::{POD_TEMPLATE_RENDERER_VERSION, pod_template_renderer_version};
 use super::{
-    LAST_VALID_SPEC_ANNOTATION, add_user_metadata, annotation_patch,
-    member_annotation::MEMBER_ANNOTATION, metadata_excluded_from_velero, owner_reference, pod,
-    rendering::RENDERING_VERSION_ANNOTATION,
+    LAST_VALID_SPEC_ANNOTATION, add_user_labels_and_annotations, annotation_patch,
+    member_annotation::PVC_MEMBER_IDENTITY_ANNOTATION, metadata_with_velero_exclude_label,
+    owner_reference, pod, rendering::POD_TEMPLATE_CODE_VERSION_ANNOTATION,
 };
 pub use crate::compat::resources_stateful_set::*;
 use crate::{
@@ -36,13 +36,13 @@ pub(crate) fn replicas_patch(set: &StatefulSet, replicas: u32) -> Value {
 }
 
 /// The annotation that the operator sets to make the StatefulSet controller sync again when a pod is missing.
-pub(crate) const POD_MISSING_ANNOTATION: &str = "etcd.etcd.io/pod-missing-at";
+pub(crate) const POD_MISSING_AT_ANNOTATION: &str = "etcd.etcd.io/pod-missing-at";
 
-/// Returns a patch that sets [`POD_MISSING_ANNOTATION`] to `time`, which makes the StatefulSet controller sync again.
+/// Returns a patch that sets [`POD_MISSING_AT_ANNOTATION`] to `time`, which makes the StatefulSet controller sync again.
 /// The API server rejects the patch if the StatefulSet has changed since `set` was read.
-pub(crate) fn trigger_stateful_set_sync_patch(set: &StatefulSet, time: &str) -> Value {
+pub(crate) fn patch_to_trigger_stateful_set_sync(set: &StatefulSet, time: &str) -> Value {
     let seen = &set.metadata;
-    annotation_patch(&seen.uid, &seen.resource_version, json!({POD_MISSING_ANNOTATION: time}))
+    annotation_patch(&seen.uid, &seen.resource_version, json!({POD_MISSING_AT_ANNOTATION: time}))
 }
 
 /// The PVC annotation that preserves the data of a removed member, such as one that a quorum recovery dropped. The
@@ -66,13 +66,17 @@ pub(crate) const RESTORE_IN_PROGRESS_ANNOTATION: &str = "etcd.etcd.io/restoring"
 
 /// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails if the PVC
 /// has changed since it was observed. Otherwise a stale observation could mark a completed restore as running again.
-pub(crate) fn restore_started_patch(uid: &str, resource_version: &str, backup: &str) -> Value {
+pub(crate) fn patch_to_mark_restore_started(
+    uid: &str,
+    resource_version: &str,
+    backup: &str,
+) -> Value {
     annotation_patch(uid, resource_version, json!({RESTORE_IN_PROGRESS_ANNOTATION: backup}))
 }
 
 /// Returns the patch that annotates a PVC to mark its restore as complete. The API server rejects the patch if the
 /// PVC's UID or `resourceVersion` no longer equals `uid` or `resource_version`.
-pub(crate) fn restore_completed_patch(
+pub(crate) fn patch_to_mark_restore_completed(
     uid: &str,
     resource_version: &str,
     backup: &str,
@@ -90,14 +94,14 @@ pub(crate) fn restore_completed_patch(
 
 /// Replaces the backup name in [`RESTORED_BACKUP_NAME_ANNOTATION`] when the restored data is discarded. No backup can
 /// have this name, so a later restore never reuses the data.
-pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
+pub(crate) const BACKUP_NAME_OF_DISCARDED_RESTORE: &str = "@withdrawn";
 
 /// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.
-pub(crate) fn discard_restore_patch(uid: &str, resource_version: &str) -> Value {
+pub(crate) fn patch_to_mark_restore_discarded(uid: &str, resource_version: &str) -> Value {
     annotation_patch(
         uid,
         resource_version,
-        json!({RESTORED_BACKUP_NAME_ANNOTATION: DISCARDED_RESTORE_MARKER}),
+        json!({RESTORED_BACKUP_NAME_ANNOTATION: BACKUP_NAME_OF_DISCARDED_RESTORE}),
     )
 }
 
@@ -106,7 +110,7 @@ pub(crate) const ADOPTED_AT_ANNOTATION: &str = "etcd.etcd.io/taken-over";
 
 /// Returns the patch that labels a PVC as belonging to the EtcdCluster whose UID is `cluster_uid`. The patch fails if
 /// the PVC has changed since it was observed.
-pub(crate) fn adopt_claim_patch(
+pub(crate) fn patch_to_adopt_claim(
     uid: &str,
     resource_version: &str,
     cluster_uid: &str,
@@ -138,18 +142,18 @@ pub const PVC_REPLACEMENT_ALLOWED_ANNOTATION: &str = "etcd.etcd.io/replaceable-b
 ///
 /// It lets the operator recognize a PVC that differs from the spec only because an admission webhook changed it.
 /// Replacing that PVC would be pointless, because the webhook would change the new one too.
-pub(crate) const REQUESTED_STORAGE_ANNOTATION: &str = "etcd.etcd.io/created-for";
+pub(crate) const ORIGINAL_STORAGE_REQUEST_ANNOTATION: &str = "etcd.etcd.io/created-for";
 
-/// Formats a requested StorageClass and size as the value of [`REQUESTED_STORAGE_ANNOTATION`].
+/// Formats a requested StorageClass and size as the value of [`ORIGINAL_STORAGE_REQUEST_ANNOTATION`].
 pub(crate) fn format_class_and_size(class: Option<&str>, size: &Quantity) -> String {
     format!("{}/{}", class.unwrap_or_default(), size.0)
 }
 
-pub(crate) fn retain_reclaim_policy_patch() -> Value {
+pub(crate) fn patch_to_retain_volume() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
-pub(crate) fn mark_data_retained_patch(
+pub(crate) fn patch_to_mark_data_retained(
     uid: &str,
     resource_version: &str,
     retained_object: &str,
@@ -162,8 +166,9 @@ pub(crate) fn mark_data_retained_patch(
 #[must_use]
 pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) -> Value {
     let identity = &desired.identity;
-    let mut metadata = metadata_excluded_from_velero(desired, &identity.name);
-    metadata["annotations"][RENDERING_VERSION_ANNOTATION] = json!(RENDERING_VERSION.to_string());
+    let mut metadata = metadata_with_velero_exclude_label(desired, &identity.name);
+    metadata["annotations"][POD_TEMPLATE_CODE_VERSION_ANNOTATION] =
+        json!(POD_TEMPLATE_RENDERER_VERSION.to_string());
     if let Some(followed) = &desired.followed {
         metadata["annotations"][LAST_VALID_SPEC_ANNOTATION] = json!(followed);
     }
@@ -181,7 +186,7 @@ pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) ->
             // would delete all data.
             "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
             "template": pod::member_pod_template(desired),
-            "volumeClaimTemplates": [claim_template(desired, identity.volume_name(), volume_size)],
+            "volumeClaimTemplates": [claim_template(desired, identity.data_volume_name(), volume_size)],
         },
     })
 }
@@ -191,7 +196,7 @@ pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) ->
 #[must_use]
 pub fn claim_with_owner_reference(desired: &Desired, name: String, size: &Quantity) -> Value {
     let mut claim = json!(claim_template(desired, name, size));
-    claim["metadata"]["ownerReferences"] = claim_owner_references(desired);
+    claim["metadata"]["ownerReferences"] = owner_references_for_pvc(desired);
     claim
 }
 
@@ -217,7 +222,7 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     let (key, value) = ARGOCD_NO_PRUNE_ANNOTATION;
     annotations.insert(key.to_owned(), value.to_owned());
     let request = format_class_and_size(desired.storage_class.as_deref(), size);
-    annotations.insert(REQUESTED_STORAGE_ANNOTATION.to_owned(), request);
+    annotations.insert(ORIGINAL_STORAGE_REQUEST_ANNOTATION.to_owned(), request);
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(name),
@@ -242,22 +247,26 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
 /// owner is the EtcdCluster if the retention policy is `Delete`; otherwise there is none. The StatefulSet is never the
 /// owner, so deleting the StatefulSet keeps the data.
 #[must_use]
-pub fn claim_ownership_patch(desired: &Desired, claim: &str, member: Option<&str>) -> Value {
+pub fn patch_to_set_pvc_owner_and_member(
+    desired: &Desired,
+    claim: &str,
+    member: Option<&str>,
+) -> Value {
     let mut annotations = json!({ARGOCD_NO_PRUNE_ANNOTATION.0: ARGOCD_NO_PRUNE_ANNOTATION.1});
     if let Some(member) = member {
-        annotations[MEMBER_ANNOTATION] = json!(member);
+        annotations[PVC_MEMBER_IDENTITY_ANNOTATION] = json!(member);
     }
     let mut metadata = json!({
         "name": claim,
         "namespace": desired.identity.namespace,
         "annotations": annotations,
-        "ownerReferences": claim_owner_references(desired),
+        "ownerReferences": owner_references_for_pvc(desired),
     });
-    add_user_metadata(&mut metadata, &desired.claims);
+    add_user_labels_and_annotations(&mut metadata, &desired.claims);
     json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata})
 }
 
-fn claim_owner_references(desired: &Desired) -> Value {
+fn owner_references_for_pvc(desired: &Desired) -> Value {
     match desired.retention {
         RetentionPolicy::Delete => json!([owner_reference(desired)]),
         RetentionPolicy::Retain => json!([]),
@@ -266,9 +275,9 @@ fn claim_owner_references(desired: &Desired) -> Value {
 
 /// Returns the patch that resizes a PVC, if it is unchanged since it was observed.
 #[must_use]
-pub fn resize_claim_patch(uid: &str, resource_version: &str, size: &Quantity) -> Value {
+pub fn patch_to_resize_pvc(uid: &str, resource_version: &str, size: &Quantity) -> Value {
     json!({
-        "metadata": {"uid": uid, "resourceVersion": resource_version, "annotations": {REQUESTED_STORAGE_ANNOTATION: null}},
+        "metadata": {"uid": uid, "resourceVersion": resource_version, "annotations": {ORIGINAL_STORAGE_REQUEST_ANNOTATION: null}},
         "spec": {"resources": {"requests": {"storage": size}}},
     })
 }

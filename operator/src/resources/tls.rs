@@ -13,14 +13,14 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use super::{metadata_excluded_from_velero, owned_object_metadata};
+use super::{metadata_with_velero_exclude_label, owned_object_metadata};
 use crate::{
     agent::protocol::{
         CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, TLS_SERVER_NAME_ENV_VAR,
     },
     api::{EtcdUser, IssuerReference, TlsMode},
     cluster::{
-        desired::{Desired, PeerListeners},
+        desired::{Desired, PeerListenerTlsMode},
         identity::{CA_BUNDLE_MOUNT, CLIENT_PORT, PEER_PORT, SECURE_PEER_PORT, TLS_MOUNT},
     },
     tls::{
@@ -31,10 +31,10 @@ use crate::{
 
 /// The pod annotation with the member's client TLS mode.
 pub(crate) const TLS_MODE_ANNOTATION: &str = "etcd.etcd.io/tls";
-/// The pod annotation with the [`PeerListeners`] that the member started with.
+/// The pod annotation with the [`PeerListenerTlsMode`] that the member started with.
 pub(crate) const PEER_LISTENERS_ANNOTATION: &str = "etcd.etcd.io/peers";
 /// The pod annotation with the name of the CA bundle ConfigMap that the member started with.
-pub(crate) const CA_BUNDLE_ANNOTATION: &str = "etcd.etcd.io/accepted-authorities";
+pub(crate) const CA_BUNDLE_NAME_ANNOTATION: &str = "etcd.etcd.io/accepted-authorities";
 
 pub(crate) const CA_BUNDLE_KEY: &str = "ca.crt";
 const CLIENT_CA_BUNDLE_KEY: &str = "client-ca.crt";
@@ -47,15 +47,15 @@ pub(crate) fn parse_tls_mode(text: &str) -> TlsMode {
     }
 }
 
-pub(crate) fn parse_peer_listeners(text: Option<&String>) -> PeerListeners {
+pub(crate) fn parse_peer_listener_mode(text: Option<&String>) -> PeerListenerTlsMode {
     match text.map(String::as_str) {
-        None | Some("Plain") => PeerListeners::Plain,
-        Some("Both") => PeerListeners::Both,
-        Some(_) => PeerListeners::Secure,
+        None | Some("Plain") => PeerListenerTlsMode::Plain,
+        Some("Both") => PeerListenerTlsMode::Both,
+        Some(_) => PeerListenerTlsMode::Secure,
     }
 }
 
-pub(super) fn client_urls(desired: &Desired, host: &str) -> String {
+pub(super) fn comma_separated_client_urls(desired: &Desired, host: &str) -> String {
     let schemes: &[&str] = match desired.tls.as_ref().map(|tls| tls.mode) {
         None | Some(TlsMode::Disabled) => &["http"],
         Some(TlsMode::Preferred) => &["https", "http"],
@@ -69,9 +69,9 @@ pub(super) fn listen_peer_urls(desired: &Desired) -> String {
     let plain = format!("http://0.0.0.0:{PEER_PORT}");
     let secure = format!("https://0.0.0.0:{SECURE_PEER_PORT}");
     match desired.peers {
-        PeerListeners::Plain => plain,
-        PeerListeners::Both => format!("{plain},{secure}"),
-        PeerListeners::Secure => secure,
+        PeerListenerTlsMode::Plain => plain,
+        PeerListenerTlsMode::Both => format!("{plain},{secure}"),
+        PeerListenerTlsMode::Secure => secure,
     }
 }
 
@@ -90,7 +90,7 @@ pub(super) fn tls_config_lines(desired: &Desired) -> String {
             );
         }
     }
-    if desired.peers != PeerListeners::Plain {
+    if desired.peers != PeerListenerTlsMode::Plain {
         // The peer client certificate has no SANs, because etcd would resolve them and compare addresses
         // (`checkCertSAN` in its `listener_tls.go`).
         lines += &format!(
@@ -114,7 +114,7 @@ pub(crate) fn config_checks_client_certs(file: &str) -> bool {
 }
 
 fn needs_certificates(desired: &Desired) -> bool {
-    desired.tls.is_some() || desired.peers != PeerListeners::Plain
+    desired.tls.is_some() || desired.peers != PeerListenerTlsMode::Plain
 }
 
 pub(super) fn tls_pod_annotations(desired: &Desired) -> BTreeMap<String, String> {
@@ -126,7 +126,7 @@ pub(super) fn tls_pod_annotations(desired: &Desired) -> BTreeMap<String, String>
     let all = [
         (TLS_MODE_ANNOTATION, mode),
         (PEER_LISTENERS_ANNOTATION, Some(peers)),
-        (CA_BUNDLE_ANNOTATION, desired.accepted.clone()),
+        (CA_BUNDLE_NAME_ANNOTATION, desired.accepted.clone()),
     ];
     all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
@@ -222,7 +222,9 @@ pub(crate) fn read_active_certificates(secret: &Secret) -> Option<ActiveCertific
 }
 
 /// Reads the certificates in `secret`. Returns the operator's TLS client, built from them, and the certificates.
-pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCertificates)> {
+pub(crate) fn tls_client_and_certs_from_secret(
+    secret: &Secret,
+) -> Option<(TlsClient, ActiveCertificates)> {
     let active = read_active_certificates(secret)?;
     let name = secret_text(secret, SERVER_NAME_KEY)?;
     let client = TlsClient::new(&active.authorities, Some(&active.operator), &name);
@@ -231,7 +233,7 @@ pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCe
 
 /// The base name of the Secret keys `json.crt` and `json.key`, which hold a client certificate without a common name.
 /// That certificate is for clients that log in with a password, such as all clients of etcd's JSON gateway.
-const ANONYMOUS_CERT_BASE_NAME: &str = "json";
+const CERT_WITHOUT_CN_BASE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.
 pub(crate) fn client_tls_secret(
@@ -240,14 +242,14 @@ pub(crate) fn client_tls_secret(
     anonymous: Option<&CertKeyPair>,
 ) -> Value {
     let name = desired.identity.client_tls_secret_name();
-    let anonymous = anonymous.map(|pair| (ANONYMOUS_CERT_BASE_NAME, pair));
+    let anonymous = anonymous.map(|pair| (CERT_WITHOUT_CN_BASE_NAME, pair));
     let pairs: Vec<_> = [("tls", &active.user)].into_iter().chain(anonymous).collect();
     let more = [(CA_BUNDLE_KEY, active.authorities.concat())];
     render_secret(desired, &name, &pairs, more)
 }
 
-pub(crate) fn read_anonymous_certificate(secret: &Secret) -> Option<CertKeyPair> {
-    read_key_pair(secret, ANONYMOUS_CERT_BASE_NAME)
+pub(crate) fn read_certificate_without_common_name(secret: &Secret) -> Option<CertKeyPair> {
+    read_key_pair(secret, CERT_WITHOUT_CN_BASE_NAME)
 }
 
 /// Renders the Secret that holds an EtcdUser's client certificate. The EtcdUser is the Secret's owner.
@@ -340,7 +342,7 @@ pub(crate) fn ca_bundle_config_map(desired: &Desired, name: &str, data: &CaBundl
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": metadata_excluded_from_velero(desired, name),
+        "metadata": metadata_with_velero_exclude_label(desired, name),
         "immutable": true,
         "data": data,
     })
@@ -407,7 +409,7 @@ fn render_secret<const N: usize>(
     json!({
         "apiVersion": "v1",
         "kind": "Secret",
-        "metadata": metadata_excluded_from_velero(desired, name),
+        "metadata": metadata_with_velero_exclude_label(desired, name),
         "type": "Opaque",
         "data": data.collect::<BTreeMap<_, _>>(),
     })

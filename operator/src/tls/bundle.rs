@@ -5,14 +5,14 @@ use rustls::pki_types::{CertificateDer, pem::PemObject};
 
 const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const PEM_END: &str = "-----END CERTIFICATE-----";
-const DER_PREFIX: &[u8] = &[0x30, 0x82];
+const DER_CERTIFICATE_PREFIX: &[u8] = &[0x30, 0x82];
 
 /// The error for a CA bundle that has no certificate, or a damaged one.
 #[derive(Debug, thiserror::Error)]
 #[error("the file is not a certificate bundle")]
 pub(crate) struct InvalidCertificateBundle;
 
-pub(crate) struct BundleEntry {
+pub(crate) struct BundledCertificate {
     pub(crate) der: CertificateDer<'static>,
     /// The certificate as PEM. Well-formed PEM input is not re-encoded, because different text could change the pod
     /// template hash and so restart the members.
@@ -21,9 +21,11 @@ pub(crate) struct BundleEntry {
 
 /// Reads a DER certificate or a PEM file. A PEM file may be indented or on one line, and may have Windows line endings
 /// and comments in any encoding. A blank file has no certificates.
-pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidCertificateBundle> {
-    if file.starts_with(DER_PREFIX) {
-        return Ok(vec![BundleEntry { der: file.to_vec().into(), pem: encode_pem(file) }]);
+pub(crate) fn read_bundle(
+    file: &[u8],
+) -> Result<Vec<BundledCertificate>, InvalidCertificateBundle> {
+    if file.starts_with(DER_CERTIFICATE_PREFIX) {
+        return Ok(vec![BundledCertificate { der: file.to_vec().into(), pem: encode_pem(file) }]);
     }
     let text = String::from_utf8_lossy(file).replace("\\n", "\n");
     if text.trim().is_empty() {
@@ -34,16 +36,16 @@ pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidCertif
 }
 
 /// Parses one PEM block. `after_begin` is the text after its `BEGIN` line.
-fn parse_pem_block(after_begin: &str) -> Option<BundleEntry> {
+fn parse_pem_block(after_begin: &str) -> Option<BundledCertificate> {
     let (content, _) = after_begin.split_once(PEM_END)?;
     let original = format!("{PEM_BEGIN}{content}{PEM_END}\n");
     if let Ok(der) = CertificateDer::from_pem_slice(original.as_bytes()) {
-        return Some(BundleEntry { der, pem: original });
+        return Some(BundledCertificate { der, pem: original });
     }
     let content: String = content.split_whitespace().collect();
     let repaired = format!("{PEM_BEGIN}\n{content}\n{PEM_END}\n");
     let der = CertificateDer::from_pem_slice(repaired.as_bytes()).ok()?;
-    Some(BundleEntry { pem: encode_pem(&der), der })
+    Some(BundledCertificate { pem: encode_pem(&der), der })
 }
 
 fn encode_pem(der: &[u8]) -> String {

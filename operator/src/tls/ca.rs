@@ -19,8 +19,8 @@ use rustls::{
 use super::{
     CertKeyPair, TlsError,
     certificate::{
-        ca_name_suffix, cluster_name_from_ca, expiry_time, has_ed25519_key, is_chain_signed_by,
-        parse_chain, validity_start_time,
+        ca_common_name_suffix, cluster_name_from_ca, expiry_time, has_ed25519_key,
+        is_chain_signed_by, parse_chain, validity_start_time,
     },
     signing_key::CaSigningKey,
 };
@@ -35,7 +35,7 @@ const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
 /// How long before expiry a leaf certificate is renewed: a third of its lifetime, to give clients time to reload it.
 pub(super) const LEAF_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
-const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
+const CERTIFICATE_BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 /// How long the operator waits before it assumes that all clients trust a new CA. Every client certificate expires
 /// within this period, so each client must have reloaded its TLS files by then, and those files include the new CA.
 const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DAY);
@@ -226,10 +226,10 @@ impl CertKeyPair {
         subject: &CertificateSubject<'_>,
         now: Timestamp,
     ) -> Result<Self, TlsError> {
-        self.issue_with_key(&generate_key()?, subject, now)
+        self.issue_certificate_with_key(&generate_key()?, subject, now)
     }
 
-    pub(super) fn issue_with_key(
+    pub(super) fn issue_certificate_with_key(
         &self,
         key: &KeyPair,
         subject: &CertificateSubject<'_>,
@@ -277,7 +277,7 @@ pub(super) fn generate_ca_with_key(
 ) -> Result<CertKeyPair, TlsError> {
     let mut params = CertificateParams::default();
     params.distinguished_name =
-        subject_with_common_name(&(cluster.to_owned() + &ca_name_suffix(key.der_bytes())));
+        subject_with_common_name(&(cluster.to_owned() + &ca_common_name_suffix(key.der_bytes())));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     set_validity(&mut params, now, lifetime);
@@ -310,7 +310,7 @@ fn set_validity(params: &mut CertificateParams, now: Timestamp, lifetime: Signed
         let since_1970 = u64::try_from(time.as_second()).unwrap_or_default();
         date_time_ymd(1970, 1, 1) + Duration::from_secs(since_1970)
     };
-    params.not_before = at(now - BACKDATE_PERIOD);
+    params.not_before = at(now - CERTIFICATE_BACKDATE_PERIOD);
     params.not_after = at(now + lifetime);
 }
 

@@ -187,14 +187,14 @@ pub(super) fn has_ed25519_key(certificate: &str) -> bool {
 }
 
 /// Returns `-ca-` plus a hash of the public `key`. The common name of every operator-generated CA has this suffix.
-pub(super) fn ca_name_suffix(key: &[u8]) -> String {
+pub(super) fn ca_common_name_suffix(key: &[u8]) -> String {
     format!("-ca-{}", hex::encode(&Sha1::digest(key)[..4]))
 }
 
 /// Extracts the EtcdCluster's name from the common name of an operator-generated CA. Returns `None` for any other CA.
 pub(super) fn cluster_name_from_ca(ca: &str) -> Option<String> {
     let made = inspect_leaf_certificate(ca, |it| {
-        let mark = ca_name_suffix(&it.public_key().subject_public_key.data);
+        let mark = ca_common_name_suffix(&it.public_key().subject_public_key.data);
         let name = it.subject().iter_common_name().next()?.as_str().ok()?;
         name.strip_suffix(&mark).map(str::to_owned)
     });

@@ -86,7 +86,7 @@ impl TlsClient {
     pub(crate) fn for_host(&self, host: &str) -> Result<Self, TlsError> {
         let name = ServerName::try_from(host.to_owned());
         let name = name.map_err(|_| TlsError::Name(host.to_owned()))?;
-        Ok(Self { name, ..self.clone_for_new_server() })
+        Ok(Self { name, ..self.clone_without_presented_certificate() })
     }
 
     /// Returns a copy that negotiates HTTP/1.1 instead of HTTP/2.
@@ -126,7 +126,7 @@ impl TlsClient {
     /// Returns a copy for connecting to another server. The copy forgets the certificate that the previous server
     /// presented (see [`Self::presented_certificate`]).
     #[must_use]
-    pub fn clone_for_new_server(&self) -> Self {
+    pub fn clone_without_presented_certificate(&self) -> Self {
         Self { presented: Arc::default(), ..self.clone() }
     }
 

@@ -44,7 +44,7 @@ fn arbitrary_rotation_events() -> impl Strategy<Value = Vec<RotationEvent>> {
     vec(event, 1..60)
 }
 
-struct RotationModel {
+struct CaRotationModel {
     now: Timestamp,
     signers: ClusterCas,
     /// Each generation of certificates, with the time at which it came into use.
@@ -56,15 +56,16 @@ struct RotationModel {
     signed: BTreeMap<(String, String), bool>,
 }
 
-impl RotationModel {
+impl CaRotationModel {
     fn new(by_earlier_release: bool) -> Self {
         let now = "2026-12-21T00:00:00Z".parse().expect("a time");
         let (signers, first) = if by_earlier_release {
-            legacy_fixtures::legacy_certificates(&[], now)
+            legacy_fixtures::certificates_from_earlier_release(&[], now)
         } else {
             let signers = ClusterCas::new("demo", now).expect("authorities");
-            let first =
-                ActiveCertificates::issue_initial(&desired_certificates(&signers, true, now));
+            let first = ActiveCertificates::issue_for_new_cluster(&desired_certificates(
+                &signers, true, now,
+            ));
             (signers, first.expect("certificates"))
         };
         Self {
@@ -77,15 +78,15 @@ impl RotationModel {
         }
     }
 
-    fn latest_history_index(&self) -> usize {
+    fn latest_cert_generation_index(&self) -> usize {
         self.history.len() - 1
     }
 
-    fn reconcile(&mut self) {
+    fn reconcile_certificates(&mut self) {
         if let Some(after) = self.signers.rotate_if_due("demo", self.now).expect("signers") {
             self.signers = after;
         }
-        let current = &self.history[self.latest_history_index()].1;
+        let current = &self.history[self.latest_cert_generation_index()].1;
         let id = current.ca_bundle_hash();
         let mut lists = self.lists.iter();
         let members_know = lists.all(|list| self.history[*list].1.ca_bundle_hash() == id);
@@ -105,10 +106,10 @@ impl RotationModel {
         }
     }
 
-    fn finish_rotation_and_wait(&mut self, days: i64) {
+    fn finish_rotation_and_advance_days(&mut self, days: i64) {
         for _ in 0..6 {
-            self.reconcile();
-            self.lists = [self.latest_history_index(); MEMBER_COUNT];
+            self.reconcile_certificates();
+            self.lists = [self.latest_cert_generation_index(); MEMBER_COUNT];
             self.advance_time(SignedDuration::from_mins(5));
             self.assert_mutual_trust();
         }
@@ -117,14 +118,18 @@ impl RotationModel {
 
     fn apply_event(&mut self, event: &RotationEvent) {
         match event {
-            RotationEvent::Reconcile => self.reconcile(),
+            RotationEvent::Reconcile => self.reconcile_certificates(),
             RotationEvent::Seconds(count) => self.advance_time(SignedDuration::from_secs(*count)),
-            RotationEvent::Restart(member) => self.lists[*member] = self.latest_history_index(),
-            RotationEvent::RefreshFiles(who) => self.files[*who] = self.latest_history_index(),
+            RotationEvent::Restart(member) => {
+                self.lists[*member] = self.latest_cert_generation_index()
+            }
+            RotationEvent::RefreshFiles(who) => {
+                self.files[*who] = self.latest_cert_generation_index()
+            }
             RotationEvent::ReplaceCa => {
                 self.signers = ClusterCas::new("demo", self.now).expect("authorities");
             }
-            RotationEvent::Days(days) => self.finish_rotation_and_wait(*days),
+            RotationEvent::Days(days) => self.finish_rotation_and_advance_days(*days),
         }
     }
 
@@ -139,7 +144,7 @@ impl RotationModel {
     fn assert_mutual_trust(&mut self) {
         let in_files = self.files.map(|files| self.history[files].1.clone());
         let started = self.lists.map(|list| self.history[list].1.clone());
-        let operator = self.history[self.latest_history_index()].1.clone();
+        let operator = self.history[self.latest_cert_generation_index()].1.clone();
         let (user, members) = in_files.split_last().expect("a user");
         for (member, start) in members.iter().zip(&started) {
             for client in [user, &operator] {
@@ -187,7 +192,7 @@ proptest! {
 
     #[test]
     fn members_and_clients_always_accept_each_other(events in arbitrary_rotation_events(), by_earlier_release: bool) {
-        let mut trust = RotationModel::new(by_earlier_release);
+        let mut trust = CaRotationModel::new(by_earlier_release);
         for event in &events {
             trust.apply_event(event);
             trust.assert_mutual_trust();

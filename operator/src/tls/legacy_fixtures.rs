@@ -13,7 +13,7 @@ fn ed25519_key() -> KeyPair {
     KeyPair::generate_for(&PKCS_ED25519).expect("a key")
 }
 
-fn legacy_cas(now: Timestamp) -> RotatingCa {
+fn legacy_rotating_ca(now: Timestamp) -> RotatingCa {
     let made = |years: i64| {
         let lifetime = SignedDuration::from_hours(24 * 365 * years);
         generate_ca_with_key(&ed25519_key(), "demo", now, lifetime).expect("a CA")
@@ -22,12 +22,12 @@ fn legacy_cas(now: Timestamp) -> RotatingCa {
 }
 
 /// Returns the CAs and certificates of a cluster that an earlier release created.
-pub(super) fn legacy_certificates(
+pub(super) fn certificates_from_earlier_release(
     names: &[String],
     now: Timestamp,
 ) -> (ClusterCas, ActiveCertificates) {
-    let signers = ClusterCas { clients: legacy_cas(now), peers: legacy_cas(now) };
-    let first = ActiveCertificates::issue_initial(&DesiredCertificates {
+    let signers = ClusterCas { clients: legacy_rotating_ca(now), peers: legacy_rotating_ca(now) };
+    let first = ActiveCertificates::issue_for_new_cluster(&DesiredCertificates {
         signers: &signers,
         own: None,
         names,
@@ -38,7 +38,10 @@ pub(super) fn legacy_certificates(
         now,
     });
     let made = |signer: &RotatingCa, subject| {
-        signer.current.issue_with_key(&ed25519_key(), &subject, now).expect("a certificate")
+        signer
+            .current
+            .issue_certificate_with_key(&ed25519_key(), &subject, now)
+            .expect("a certificate")
     };
     let (clients, peers) = (&signers.clients, &signers.peers);
     let in_use = ActiveCertificates {

@@ -21,12 +21,12 @@ mod state;
 use std::fmt;
 
 pub use crate::compat::tls::*;
-pub use active::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
+pub use active::{ActiveCertificates, DesiredCertificates, ExternalCaClientCertPolicy};
 pub(crate) use bundle::read_bundle;
 pub use ca::{ClusterCas, RotatingCa};
 pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, split_pem_bundle};
 pub use client::TlsClient;
-pub use join::{ExternalMemberAccess, JoinedClusterCas, PasswordLogin};
+pub use join::{CaCertsOfJoinedCluster, ExternalMemberAccess, PasswordLogin};
 pub(crate) use join::{InvalidJoinSecret, JoinCredentials};
 pub use state::{Certificates, CertificatesState};
 

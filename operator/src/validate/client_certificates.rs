@@ -56,7 +56,7 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
             )
         }
     };
-    let tls = desired.tls.get_or_insert_with(optional_tls_settings);
+    let tls = desired.tls.get_or_insert_with(preferred_mode_tls_settings);
     (tls.mode, tls.client_certificates, tls.kept) = (TlsMode::Required, true, Some(why));
 }
 
@@ -71,11 +71,11 @@ pub(super) fn keep_client_certs_for_operator_login(desired: &mut Desired, cluste
     let why = "the spec turns off TLS or client certificates, but the operator needs its \
         certificate to log in while etcd authentication is enabled. To apply the spec, first run \
         `etcdctl auth disable`";
-    let tls = desired.tls.get_or_insert_with(optional_tls_settings);
+    let tls = desired.tls.get_or_insert_with(preferred_mode_tls_settings);
     (tls.client_certificates, tls.kept) = (true, Some(why.to_owned()));
 }
 
-fn optional_tls_settings() -> DesiredTls {
+fn preferred_mode_tls_settings() -> DesiredTls {
     DesiredTls {
         mode: TlsMode::Preferred,
         client_certificates: true,

@@ -11,9 +11,9 @@ use kube::ResourceExt;
 use super::{Desired, version_from_image};
 use crate::{
     api::EtcdCluster,
-    cluster::defaults::EtcdOptionDefaults,
+    cluster::defaults::EtcdDefaultsProfile,
     k8s::quantity,
-    observe::{LiveObjects, is_owned_by, minimum_pvc_size, pvc_capacity, requested_size},
+    observe::{LiveObjects, is_owned_by, minimum_pvc_size, pvc_capacity, requested_storage_size},
     resources::{
         ETCD_DEFAULTS_PROFILE_ANNOTATION,
         pod::ETCD_CONTAINER,
@@ -23,7 +23,7 @@ use crate::{
 
 /// The value of a PVC's `etcd.etcd.io/defaults` annotation if the cluster uses etcd's own default settings. The
 /// annotation cannot simply be omitted, because that would look like a PVC from an earlier operator release.
-const ETCD_OWN_DEFAULTS_VALUE: &str = "etcd";
+const USE_ETCD_DEFAULTS_ANNOTATION_VALUE: &str = "etcd";
 
 /// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
 pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
@@ -38,7 +38,7 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     let uid = Some(&desired.identity.uid);
     // A cluster that was deleted during a StorageClass change leaves PVCs of two classes, which no spec can match.
     let is_half_migrated = claims().any(|it| {
-        has_other_storage_class(it, desired)
+        has_storage_class_other_than_desired(it, desired)
             && it.annotations().contains_key(PVC_REPLACEMENT_ALLOWED_ANNOTATION)
     }) && claims().any(|it| {
         pvc_capacity(it).is_some() && !has_storage_spec_mismatch(it, desired, &size, live)
@@ -46,11 +46,12 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     let is_replaceable = !is_mismatched
         || is_half_migrated
         || claims().any(|it| it.annotations().get(PVC_REPLACEMENT_ALLOWED_ANNOTATION) == uid);
-    if desired.defaults != EtcdOptionDefaults::Etcd {
-        let bytes = volume_bytes_for_quota(desired, live, is_mismatched && is_replaceable);
+    if desired.defaults != EtcdDefaultsProfile::Etcd {
+        let bytes =
+            volume_bytes_to_derive_quota_from(desired, live, is_mismatched && is_replaceable);
         desired.options = desired.defaults.fill_in_etcd_options(&desired.options, bytes);
     }
-    let name = desired.defaults.to_annotation_value().unwrap_or(ETCD_OWN_DEFAULTS_VALUE);
+    let name = desired.defaults.to_annotation_value().unwrap_or(USE_ETCD_DEFAULTS_ANNOTATION_VALUE);
     desired.claims.annotations.insert(ETCD_DEFAULTS_PROFILE_ANNOTATION.to_owned(), name.to_owned());
     let annotation = PVC_REPLACEMENT_ALLOWED_ANNOTATION.to_owned();
     match is_replaceable {
@@ -71,10 +72,10 @@ fn has_storage_spec_mismatch(
     let size = &desired.storage_size;
     let was_lowered = quantity::is_less(size, largest_spec_size) || !live.left.is_empty();
     let is_larger = minimum_pvc_size(claim).is_some_and(|has| quantity::is_less(size, has));
-    has_other_storage_class(claim, desired) || was_lowered && is_larger
+    has_storage_class_other_than_desired(claim, desired) || was_lowered && is_larger
 }
 
-fn has_other_storage_class(claim: &PersistentVolumeClaim, desired: &Desired) -> bool {
+fn has_storage_class_other_than_desired(claim: &PersistentVolumeClaim, desired: &Desired) -> bool {
     let has = claim.spec.as_ref().and_then(|it| it.storage_class_name.as_ref());
     desired.storage_class.as_ref().zip(has).is_some_and(|(class, has)| class != has)
 }
@@ -83,11 +84,15 @@ fn has_other_storage_class(claim: &PersistentVolumeClaim, desired: &Desired) -> 
 fn largest_storage_size_ever_specified(desired: &Desired, live: &LiveObjects) -> Quantity {
     let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
     // A PVC without the annotation falls back to the size in the StatefulSet's claim template.
-    let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
+    let initial =
+        set.and_then(|set| requested_storage_size(set.volume_claim_templates.as_ref()?.first()?));
     let earlier = live.claims.values().filter_map(|claim| {
         let recorded = claim.annotations().get(LARGEST_SPEC_SIZE_ANNOTATION).cloned().map(Quantity);
         // Cap the value at the PVC's current request, to ignore a failed expansion that the user has reverted.
-        Some(quantity::min_quantity(recorded.as_ref().or(initial)?, requested_size(claim)?).clone())
+        Some(
+            quantity::min_quantity(recorded.as_ref().or(initial)?, requested_storage_size(claim)?)
+                .clone(),
+        )
     });
     earlier.fold(desired.storage_size.clone(), |one, other| {
         quantity::max_quantity(&one, &other).clone()
@@ -124,7 +129,7 @@ fn etcd_option_defaults_for_cluster(
     cluster: &EtcdCluster,
     live: &LiveObjects,
     uid: &str,
-) -> EtcdOptionDefaults {
+) -> EtcdDefaultsProfile {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
     // A missing StatefulSet alone does not prove that the cluster is new, because the operator's cache may be stale.
@@ -136,11 +141,11 @@ fn etcd_option_defaults_for_cluster(
     let on_claims =
         claims.find_map(|it| it.annotations().get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned());
     match name.or(on_claims) {
-        Some(name) if name == ETCD_OWN_DEFAULTS_VALUE => EtcdOptionDefaults::Etcd,
-        Some(name) => EtcdOptionDefaults::from_annotation_value(&name),
-        None if is_joining_external_cluster(cluster) => EtcdOptionDefaults::Joined,
-        None if is_new => EtcdOptionDefaults::Bounded,
-        None => EtcdOptionDefaults::Etcd,
+        Some(name) if name == USE_ETCD_DEFAULTS_ANNOTATION_VALUE => EtcdDefaultsProfile::Etcd,
+        Some(name) => EtcdDefaultsProfile::from_annotation_value(&name),
+        None if is_joining_external_cluster(cluster) => EtcdDefaultsProfile::Joined,
+        None if is_new => EtcdDefaultsProfile::Bounded,
+        None => EtcdDefaultsProfile::Etcd,
     }
 }
 
@@ -155,11 +160,15 @@ fn is_joining_external_cluster(cluster: &EtcdCluster) -> bool {
 /// - Normally, this is the largest existing volume. So the quota rises only after a volume has actually grown.
 /// - While volumes are being replaced (`is_replacing`), it is the smallest one. So etcd raises its NOSPACE alarm
 ///   before any volume is full.
-fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects, is_replacing: bool) -> i128 {
-    let requested = quantity::to_whole_units(&desired.storage_size).unwrap_or_default();
+fn volume_bytes_to_derive_quota_from(
+    desired: &Desired,
+    live: &LiveObjects,
+    is_replacing: bool,
+) -> i128 {
+    let requested = quantity::parse_as_whole_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {
-        let before = minimum_pvc_size(claim).and_then(quantity::to_whole_units);
-        let has = pvc_capacity(claim).and_then(quantity::to_whole_units)?;
+        let before = minimum_pvc_size(claim).and_then(quantity::parse_as_whole_units);
+        let has = pvc_capacity(claim).and_then(quantity::parse_as_whole_units)?;
         Some(has.min(requested.max(before.unwrap_or_default())))
     });
     if is_replacing { sizes.min() } else { sizes.max() }.unwrap_or(requested)
@@ -206,7 +215,7 @@ mod tests {
     }
 
     /// Builds the StatefulSet and ConfigMap of a cluster created with `defaults`.
-    fn live_objects(cluster: &EtcdCluster, defaults: EtcdOptionDefaults) -> LiveObjects {
+    fn live_objects(cluster: &EtcdCluster, defaults: EtcdDefaultsProfile) -> LiveObjects {
         let mut desired = validate(cluster, "cluster.local").expect("a spec");
         desired.defaults = defaults;
         let set = stateful_set(&desired, 3, &desired.storage_size);
@@ -224,9 +233,9 @@ mod tests {
         let nothing = LiveObjects::default();
         assert_eq!(quota_mib(&new, &nothing), Some(256));
         assert_eq!(quota_mib(&bootstrapped, &nothing), None, "the defaults are no longer recorded");
-        let early = live_objects(&bootstrapped, EtcdOptionDefaults::Etcd);
+        let early = live_objects(&bootstrapped, EtcdDefaultsProfile::Etcd);
         assert_eq!((quota_mib(&new, &early), quota_mib(&bootstrapped, &early)), (None, None));
-        let mut later = live_objects(&bootstrapped, EtcdOptionDefaults::Lasting);
+        let mut later = live_objects(&bootstrapped, EtcdDefaultsProfile::Lasting);
         assert_eq!(quota_mib(&bootstrapped, &later), Some(256));
         later.config_map = None;
         assert_eq!(quota_mib(&bootstrapped, &later), Some(256), "deleted by hand");
@@ -237,7 +246,7 @@ mod tests {
         let mut cluster = cluster(json!({"clusterID": "c", "version": "3.6.16"}));
         (cluster.spec.version, cluster.spec.image) =
             ("3.6.16".to_owned(), "registry.k8s.io/etcd:3.6.16-0".to_owned());
-        let live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
+        let live = live_objects(&cluster, EtcdDefaultsProfile::Lasting);
         let before = desired_with_defaults(&cluster, &live);
         for (version, image) in [
             ("3.6.17", "registry.k8s.io/etcd:3.6.16-0"),
@@ -254,7 +263,7 @@ mod tests {
     #[tokio::test]
     async fn cluster_keeps_its_defaults_while_caches_are_stale() {
         let cluster = cluster(json!({"clusterID": "c"}));
-        let there = live_objects(&cluster, EtcdOptionDefaults::Lasting);
+        let there = live_objects(&cluster, EtcdDefaultsProfile::Lasting);
         let set = serde_json::to_vec(&there.stateful_set).expect("a StatefulSet");
         let config = serde_json::to_vec(&there.config_map).expect("a ConfigMap");
         let server = tower::service_fn(move |request: Request<Body>| {
@@ -273,7 +282,7 @@ mod tests {
     #[test]
     fn quota_grows_after_a_volume_is_expanded() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
+        let mut live = live_objects(&cluster, EtcdDefaultsProfile::Lasting);
         cluster.spec.storage.size.0 = "8Gi".to_owned();
         let mut has = |capacity: &str| {
             let claim = json!({"status": {"capacity": {"storage": capacity}}});
@@ -289,7 +298,7 @@ mod tests {
     #[test]
     fn the_quota_stays_when_a_smaller_volume_is_refused() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
+        let mut live = live_objects(&cluster, EtcdDefaultsProfile::Lasting);
         cluster.spec.storage.size.0 = "1Gi".to_owned();
         let claim = json!({
             "spec": {"resources": {"requests": {"storage": "8Gi"}}},
@@ -302,7 +311,7 @@ mod tests {
     #[test]
     fn the_largest_spec_size_ignores_claims_that_were_enlarged_from_outside() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
+        let mut live = live_objects(&cluster, EtcdDefaultsProfile::Lasting);
         for (spec, recorded, requested, expected) in [
             ("1Gi", Some("1Gi"), "10Gi", "1Gi"),
             ("1Gi", None, "10Gi", "1Gi"),
@@ -355,7 +364,7 @@ mod tests {
     #[test]
     fn the_quota_follows_the_first_volume_that_has_shrunk() {
         let cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
+        let mut live = live_objects(&cluster, EtcdDefaultsProfile::Lasting);
         for (ordinal, size, quota) in [(0, "8Gi", 3840), (1, "1Gi", 256)] {
             let annotations = json!({LARGEST_SPEC_SIZE_ANNOTATION: "8Gi", PVC_REPLACEMENT_ALLOWED_ANNOTATION: cluster.uid()});
             let claim = json!({
@@ -370,7 +379,7 @@ mod tests {
 
     #[test]
     fn retained_volumes_keep_the_defaults_of_their_data() {
-        use EtcdOptionDefaults::{Bounded, Etcd, Joined, Lasting};
+        use EtcdDefaultsProfile::{Bounded, Etcd, Joined, Lasting};
         let (new, bootstrapped) = (cluster(json!({})), cluster(json!({"clusterID": "c"})));
         for defaults in [Etcd, Lasting, Bounded, Joined] {
             let earlier = desired_with_defaults(&bootstrapped, &live_objects(&new, defaults));

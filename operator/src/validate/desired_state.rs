@@ -5,17 +5,17 @@
 use kube::ResourceExt;
 
 use super::{
-    DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec, apply_downgrade,
+    DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec,
     client_certificates::{keep_client_certs_for_operator_login, keep_client_certs_required},
     defaults::apply_defaults,
-    validate_without_template_hash,
+    switch_to_downgrade_target, validate_without_template_hash,
 };
 use crate::{
     api::{EtcdCluster, PeerConnections},
-    cluster::desired::{Desired, PeerListeners},
+    cluster::desired::{Desired, PeerListenerTlsMode},
     observe::LiveObjects,
     resources::{
-        member_annotation::{MEMBER_ANNOTATION, MemberAnnotation},
+        member_annotation::{PVC_MEMBER_IDENTITY_ANNOTATION, PvcMemberAnnotation},
         template_hash,
     },
     tls::Certificates,
@@ -64,10 +64,10 @@ pub(crate) fn desired_state(
         && inputs.live.config_map.is_none()
         && adopted.is_none();
     let peers = setup.peers.filter(|_| !is_undecided).or(adopted).unwrap_or(initial);
-    desired.peers = PeerListeners::for_tls_migration(peers, over_tls);
+    desired.peers = PeerListenerTlsMode::for_tls_migration(peers, over_tls);
     desired.identity.secure_peers = peers == PeerConnections::Secure;
     desired.template_hash = template_hash(&desired);
-    Ok(if setup.may_go_back { apply_downgrade(desired) } else { desired })
+    Ok(if setup.may_go_back { switch_to_downgrade_target(desired) } else { desired })
 }
 
 fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
@@ -100,7 +100,7 @@ fn check_can_run_without_tls(
 fn peer_tls_from_pvc_annotations(live: &LiveObjects) -> Option<PeerConnections> {
     let mut claims = live.claims.values().chain(live.left.values());
     let data = claims.find_map(|claim| {
-        claim.annotations().get(MEMBER_ANNOTATION)?.parse::<MemberAnnotation>().ok()
+        claim.annotations().get(PVC_MEMBER_IDENTITY_ANNOTATION)?.parse::<PvcMemberAnnotation>().ok()
     })?;
     Some(if data.over_tls { PeerConnections::Secure } else { PeerConnections::Plain })
 }
@@ -109,13 +109,12 @@ fn peer_tls_from_pvc_annotations(live: &LiveObjects) -> Option<PeerConnections> 
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::validate::last_valid_spec::check_rules_added_in_later_releases;
+    use crate::validate::last_valid_spec::check_spec_against_newer_rules;
 
     fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
         let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});
         let cluster = serde_json::from_value(cluster).expect("a cluster");
-        check_rules_added_in_later_releases(&cluster, last_valid_spec.and_then(Value::as_object))
-            .is_ok()
+        check_spec_against_newer_rules(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
     }
 
     #[test]

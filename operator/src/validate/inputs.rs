@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     api::{EtcdCluster, EtcdUser, PeerConnections, version::EtcdVersion},
-    cluster::identity::domain_from_status,
+    cluster::identity::dns_domain_from_status,
     observe::{LiveObjects, PodView},
     tls::Certificates,
 };
@@ -37,7 +37,7 @@ impl CurrentMemberConfig {
         let status = cluster.status.as_ref();
         let recorded = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
         Self {
-            domain: domain_from_status(cluster).unwrap_or(default_domain).to_owned(),
+            domain: dns_domain_from_status(cluster).unwrap_or(default_domain).to_owned(),
             peers: recorded.or(cluster.is_bootstrapped().then_some(PeerConnections::Plain)),
             may_go_back: false,
             held: None,

@@ -66,8 +66,8 @@ pub(crate) fn resolve_valid_spec<'a>(
     let last = text.and_then(|text| serde_json::from_str::<StoredLastValidSpec>(text).ok());
     let last_spec = last.as_ref().map(|it| &it.spec);
     let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
-    let checked = checked.and_then(|_| check_rules_added_in_later_releases(cluster, last_spec));
-    let Err(invalid) = checked else { return Ok(restore_pruned_fields(cluster, last)) };
+    let checked = checked.and_then(|_| check_spec_against_newer_rules(cluster, last_spec));
+    let Err(invalid) = checked else { return Ok(recover_fields_pruned_by_old_crd(cluster, last)) };
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
     let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
     let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
@@ -77,7 +77,7 @@ pub(crate) fn resolve_valid_spec<'a>(
         earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
     }
     let mut earlier = with_current_backup_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
-    let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
+    let but = match suspend_backups_if_encryption_missing(&cluster.spec, &mut earlier.spec) {
         true => {
             ". As an exception, backups are suspended, because the new spec asks for encryption \
              and the last valid spec would store them unencrypted"
@@ -87,7 +87,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let fallback = format!("The cluster keeps its last valid spec until you fix this{but}");
     Ok(LastValidSpec {
         cluster: Cow::Owned(earlier),
-        why: Some(SpecError::join(&[invalid.to_string(), fallback])),
+        why: Some(SpecError::join_as_sentences(&[invalid.to_string(), fallback])),
         note: text.cloned(),
     })
 }
@@ -96,33 +96,38 @@ pub(crate) fn resolve_valid_spec<'a>(
 ///
 /// Ignores errors that `last_valid_spec` also has. Otherwise an operator upgrade could make the spec of a running
 /// cluster invalid, and the operator would stop repairing that cluster.
-pub(super) fn check_rules_added_in_later_releases(
+pub(super) fn check_spec_against_newer_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
 ) -> Result<(), InvalidSpec> {
-    let mut found = violations_of_newer_rules(&cluster.spec);
+    let mut found = violations_of_newer_validation_rules(&cluster.spec);
     if found.is_empty() {
         return Ok(());
     }
     let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
-        Some(spec) => violations_of_newer_rules(&spec),
+        Some(spec) => violations_of_newer_validation_rules(&spec),
         None if cluster.is_bootstrapped() => return Ok(()),
         None => Vec::new(),
     };
     let known: BTreeSet<String> = known.into_iter().map(|it| it.message).collect();
     found.retain(|it| !known.contains(&it.message));
-    let found = SpecError::truncate_with_summary(found);
-    if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(SpecError::join(&found))) }
+    let found = SpecError::truncate_and_count_omitted(found);
+    if found.is_empty() {
+        Ok(())
+    } else {
+        Err(InvalidSpec::Fields(SpecError::join_as_sentences(&found)))
+    }
 }
 
 /// Returns all violations of the validation rules that earlier operator releases did not have.
 ///
 /// The list is never truncated, because the caller compares the lists of two specs to find new errors.
-fn violations_of_newer_rules(spec: &EtcdClusterSpec) -> Vec<SpecError> {
+fn violations_of_newer_validation_rules(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     let windows = spec.maintenance.iter().flat_map(Maintenance::warnings_for_impossible_schedules);
     let windows = windows.map(|it| SpecError::new("spec.maintenance", &it));
-    let suites = spec.cipher_suite_conflict().map(|it| SpecError::new("spec.options", &it));
-    let others = spec.invalid_object_name_errors().into_iter().chain(spec.pod_label_count_error());
+    let suites =
+        spec.describe_cipher_suite_conflict().map(|it| SpecError::new("spec.options", &it));
+    let others = spec.find_invalid_object_names().into_iter().chain(spec.check_pod_label_count());
     windows.chain(suites).chain(others).collect()
 }
 
@@ -147,7 +152,7 @@ fn with_current_backup_encryption(
 ///
 /// Otherwise the operator would take unencrypted backups, which could leak secrets that the user believes to be
 /// protected.
-fn suspend_unencrypted_backups(
+fn suspend_backups_if_encryption_missing(
     current: &EtcdClusterSpec,
     last_valid: &mut EtcdClusterSpec,
 ) -> bool {
@@ -161,7 +166,7 @@ fn suspend_unencrypted_backups(
     suspends
 }
 
-pub(crate) struct SpecForBackups<'a> {
+pub(crate) struct ClusterWithSpecForBackups<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
     /// Whether the retention settings are valid, so that expired backups can be deleted.
     pub(crate) may_prune: bool,
@@ -174,25 +179,26 @@ pub(crate) struct SpecForBackups<'a> {
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
-) -> SpecForBackups<'a> {
+) -> ClusterWithSpecForBackups<'a> {
     let Ok(followed) = resolve_valid_spec(cluster, set) else {
-        let cluster = Cow::Owned(sanitize_cluster_for_backups(cluster));
-        return SpecForBackups { cluster, may_prune: false };
+        let cluster = Cow::Owned(without_settings_invalid_for_backups(cluster));
+        return ClusterWithSpecForBackups { cluster, may_prune: false };
     };
-    let newer = followed.why.iter().flat_map(|_| violations_of_newer_rules(&cluster.spec));
+    let newer =
+        followed.why.iter().flat_map(|_| violations_of_newer_validation_rules(&cluster.spec));
     let mut errors = cluster.spec.refused.iter().cloned().chain(newer);
     let may_prune = !errors.any(|it| it.affects_backups());
-    SpecForBackups { cluster: followed.cluster, may_prune }
+    ClusterWithSpecForBackups { cluster: followed.cluster, may_prune }
 }
 
 /// Returns a copy of `cluster` in which invalid store or pod template settings cannot reach a backup pod.
 ///
 /// Used if the spec is invalid and there is no last valid spec to fall back to, for example because the StatefulSet
 /// that stored it was deleted.
-fn sanitize_cluster_for_backups(cluster: &EtcdCluster) -> EtcdCluster {
+fn without_settings_invalid_for_backups(cluster: &EtcdCluster) -> EtcdCluster {
     let mut copy = cluster.clone();
     // The errors in `spec.refused` keep backup pods from using an invalid store.
-    for error in violations_of_newer_rules(&cluster.spec) {
+    for error in violations_of_newer_validation_rules(&cluster.spec) {
         error.append_to_capped_list(&mut copy.spec.refused);
     }
     if copy.spec.refused.iter().any(SpecError::affects_pod_template) {
@@ -201,7 +207,7 @@ fn sanitize_cluster_for_backups(cluster: &EtcdCluster) -> EtcdCluster {
     copy
 }
 
-fn restore_pruned_fields(
+fn recover_fields_pruned_by_old_crd(
     cluster: &EtcdCluster,
     last: Option<StoredLastValidSpec>,
 ) -> LastValidSpec<'_> {
@@ -406,7 +412,7 @@ mod tests {
         let template = json!({"imagePullSecrets": secrets, "metadata": {"labels": labels}});
         let mut new = cluster(1, json!({"podTemplate": template}));
         new.status = None;
-        let message = check_rules_added_in_later_releases(&new, None).unwrap_err().to_string();
+        let message = check_spec_against_newer_rules(&new, None).unwrap_err().to_string();
         assert!(
             message.len() < 2000 && message.ends_with("996 more errors are not shown"),
             "{message}"

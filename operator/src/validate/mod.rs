@@ -19,7 +19,8 @@ pub use crate::cluster::desired::Desired;
 pub(crate) use desired_state::desired_state;
 pub(crate) use inputs::{CurrentMemberConfig, DesiredStateInputs, EtcdRelease};
 pub(crate) use last_valid_spec::{
-    LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups, was_pruned_by_old_crd,
+    ClusterWithSpecForBackups, LastValidSpec, resolve_valid_spec, spec_for_backups,
+    was_pruned_by_old_crd,
 };
 
 use rustls::pki_types::ServerName;
@@ -30,13 +31,13 @@ use crate::{
         EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,
         SpecError, TlsMode, TlsOptions,
         version::{
-            EtcdVersion, KnownBugError, ParseVersionError, RunningVersions, SUPPORTED_VERSIONS,
-            VersionChangeError,
+            BuggyEtcdVersionError, EtcdVersion, ParseVersionError, RunningVersionRange,
+            SUPPORTED_VERSIONS, VersionChangeError,
         },
     },
     cluster::{
-        defaults::EtcdOptionDefaults,
-        desired::{DesiredTls, DowngradeTarget, PeerListeners},
+        defaults::EtcdDefaultsProfile,
+        desired::{DesiredTls, DowngradeTarget, PeerListenerTlsMode},
         identity::{ClusterIdentity, MAINTENANCE_ANNOTATION, RECOVER_QUORUM_ANNOTATION},
     },
     k8s::quantity,
@@ -64,7 +65,7 @@ pub enum InvalidSpec {
     Unsupported { version: EtcdVersion },
     /// A new cluster requests an etcd version with a known serious bug.
     #[error(transparent)]
-    Faulty(#[from] KnownBugError),
+    Faulty(#[from] BuggyEtcdVersionError),
     /// `spec.storage.size` is not a positive byte quantity.
     #[error("spec.storage.size {size:?} is not a valid size: write a quantity such as 8Gi")]
     StorageSize { size: String },
@@ -126,7 +127,7 @@ pub fn validate(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidS
 /// Validates the fields that do not depend on the status, and returns the parsed `spec.version`.
 fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
     if !spec.refused.is_empty() {
-        return Err(InvalidSpec::Fields(SpecError::join(&spec.refused)));
+        return Err(InvalidSpec::Fields(SpecError::join_as_sentences(&spec.refused)));
     }
     if spec.size > MAX_CLUSTER_SIZE {
         return Err(InvalidSpec::Size { size: spec.size });
@@ -135,7 +136,7 @@ fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
     if !target.is_supported() {
         return Err(InvalidSpec::Unsupported { version: target });
     }
-    if quantity::to_whole_units(&spec.storage.size).is_none_or(|bytes| bytes < 1) {
+    if quantity::parse_as_whole_units(&spec.storage.size).is_none_or(|bytes| bytes < 1) {
         let size = spec.storage.size.0.clone();
         return Err(InvalidSpec::StorageSize { size });
     }
@@ -157,9 +158,9 @@ fn validate_without_template_hash(
 ) -> Result<Desired, InvalidSpec> {
     let spec = &cluster.spec;
     let target = validate_fields(spec)?;
-    let VersionChoice { version, version_refused, mut refused, downgrade, image } =
+    let ChosenEtcdVersion { version, version_refused, mut refused, downgrade, image } =
         choose_version(spec, running_versions(cluster.status.as_ref()), target)?;
-    let tls = match spec.tls.as_ref().map(validate_tls_options) {
+    let tls = match spec.tls.as_ref().map(sanitize_tls_options) {
         None => None,
         Some((tls, None)) => tls,
         Some((tls, Some(invalid))) if cluster.is_bootstrapped() => {
@@ -183,14 +184,14 @@ fn validate_without_template_hash(
         retention: spec.storage.retention_policy,
         resources: spec.resources.clone(),
         options: spec.options.clone(),
-        defaults: EtcdOptionDefaults::Etcd,
+        defaults: EtcdDefaultsProfile::Etcd,
         defragmentation: spec.defragmentation.unwrap_or_default(),
         maintenance: spec.maintenance.clone(),
         approved_at: cluster.annotations().get(MAINTENANCE_ANNOTATION).cloned(),
         paused: cluster.is_paused(),
         fenced: cluster.fenced_member_names(),
         tls,
-        peers: PeerListeners::Plain,
+        peers: PeerListenerTlsMode::Plain,
         accepted: None,
         has_others: false,
         postponed_version: None,
@@ -210,7 +211,7 @@ fn validate_without_template_hash(
 }
 
 /// The etcd version and image that members should run. If the spec's version was rejected, also holds the reason.
-struct VersionChoice {
+struct ChosenEtcdVersion {
     version: EtcdVersion,
     version_refused: Option<VersionChangeError>,
     refused: Option<String>,
@@ -221,14 +222,14 @@ struct VersionChoice {
 /// Chooses the etcd version and image. A running cluster keeps its version if the spec requests an invalid one.
 fn choose_version(
     spec: &EtcdClusterSpec,
-    running: Option<RunningVersions>,
+    running: Option<RunningVersionRange>,
     spec_version: EtcdVersion,
-) -> Result<VersionChoice, InvalidSpec> {
+) -> Result<ChosenEtcdVersion, InvalidSpec> {
     let target_image = image_for_version(&spec.image, spec_version, spec_version);
     let Some(running) = running else {
         let image = target_image?;
         spec_version.check_known_bugs()?;
-        return Ok(VersionChoice {
+        return Ok(ChosenEtcdVersion {
             version: spec_version,
             version_refused: None,
             refused: None,
@@ -236,7 +237,7 @@ fn choose_version(
             image,
         });
     };
-    let path = running.check_change_to(spec_version);
+    let path = running.check_version_change_to(spec_version);
     let (version, downgrade) = match (&target_image, path) {
         (Ok(image), Ok(())) if running.is_minor_downgrade(spec_version) => {
             (running.latest, Some(DowngradeTarget { to: spec_version, image: image.clone() }))
@@ -251,11 +252,11 @@ fn choose_version(
     let version_refused = path.err().filter(|_| target_image.is_ok());
     let refused =
         target_image.err().map(|why| format!("{why}. The members keep running etcd {version}"));
-    Ok(VersionChoice { version, version_refused, refused, downgrade, image })
+    Ok(ChosenEtcdVersion { version, version_refused, refused, downgrade, image })
 }
 
 /// Returns the TLS settings with only the valid DNS names, and an error for the first invalid name.
-fn validate_tls_options(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec>) {
+fn sanitize_tls_options(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec>) {
     let is_name = |it: &&String| ServerName::try_from(it.strip_prefix("*.").unwrap_or(it)).is_ok();
     let (names, invalid): (Vec<&String>, Vec<_>) = options.dns_names.iter().partition(is_name);
     let invalid = invalid.first().map(|name| InvalidSpec::DnsName { name: (*name).clone() });
@@ -272,7 +273,7 @@ fn validate_tls_options(options: &TlsOptions) -> (Option<DesiredTls>, Option<Inv
 
 /// Sets the version and image in `desired` to the downgrade target. Call this once etcd is ready for the downgrade.
 #[must_use]
-pub fn apply_downgrade(mut desired: Desired) -> Desired {
+pub fn switch_to_downgrade_target(mut desired: Desired) -> Desired {
     if let Some(DowngradeTarget { to, image }) = desired.downgrade.take() {
         (desired.version, desired.image) = (to, image);
         desired.template_hash = resources::template_hash(&desired);
@@ -335,13 +336,13 @@ pub(crate) fn cluster_identity(
 }
 
 /// Returns the range of member versions recorded in the status, or `None` before bootstrap.
-fn running_versions(status: Option<&EtcdClusterStatus>) -> Option<RunningVersions> {
+fn running_versions(status: Option<&EtcdClusterStatus>) -> Option<RunningVersionRange> {
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let latest = status?.version.as_ref().and_then(read)?;
     let members = status?.members.iter();
     let earliest = members.filter_map(|member| member.version.as_ref().and_then(read));
     let earliest = earliest.min().unwrap_or(latest);
-    Some(RunningVersions { latest, earliest })
+    Some(RunningVersionRange { latest, earliest })
 }
 
 #[cfg(test)]

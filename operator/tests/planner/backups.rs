@@ -4,7 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 use operator::{
     api::{BackupOptions, BackupStatus, Continuous},
     observe::{
-        BackupsView, DrillCluster, LatestBackup, LogArchiverPodView, Observed, PreUpgradeBackup,
+        DrillCluster, LatestBackup, LogArchiverPodView, Observed, ObservedBackupState,
+        PreUpgradeBackup,
     },
     plan::plan,
     validate::Desired,
@@ -21,7 +22,7 @@ const HEALTHY_CLUSTER: &str = "want 3 on 3.5.21 bootstrapped
 /// Builds a cluster with a daily backup and drill at the given hours. The test clock reads 08:00.
 pub fn with_backups(sketch: &str, backup_at: u8, drill_at: u8) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
-    observed.backups = Some(BackupsView {
+    observed.backups = Some(ObservedBackupState {
         options: BackupOptions {
             schedule: Some(format!("0 {backup_at} * * *")),
             drill: Some(format!("0 {drill_at} * * *")),
@@ -29,7 +30,7 @@ pub fn with_backups(sketch: &str, backup_at: u8, drill_at: u8) -> (Desired, Obse
         },
         since: Some(NOW - SignedDuration::from_mins(1)),
         latest: Some(LatestBackup { name: Some("b".into()), ..LatestBackup::default() }),
-        ..BackupsView::default()
+        ..ObservedBackupState::default()
     });
     (desired, observed)
 }

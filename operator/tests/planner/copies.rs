@@ -4,9 +4,9 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time};
 use operator::{
     execute::ActionOutcome,
-    observe::{DeletedCluster, Observed, UnownedObject, VolumeReachability},
+    observe::{DeletedClusterWithRetainedPvcs, Observed, UnownedObject, VolumeReachability},
     plan::{
-        Action, DataLoss, Plan, RemovalReason, RestartReason,
+        Action, DataLossEvidence, Plan, RemovalReason, RestartReason,
         audit::{AuditFinding, audit},
         plan,
     },
@@ -141,7 +141,7 @@ fn audit_flags_removing_or_restarting_a_member_with_a_deleted_pvc() {
     let remove = Action::RemoveMember {
         ordinal: 2,
         id: 0x12,
-        why: RemovalReason::DataLost(DataLoss::VolumeGoing),
+        why: RemovalReason::DataLost(DataLossEvidence::VolumeGoing),
     };
     assert_eq!(found(remove), [AuditFinding::Copies { id: 0x12, left: 2, wanted: 3 }]);
     let restart = Action::RestartPod { ordinal: 2, uid: "p".into(), why: RestartReason::Stranded };
@@ -406,8 +406,10 @@ fn unrelated_config_map_keys_are_not_counted_as_members() {
 #[test]
 fn bootstrap_waits_while_an_earlier_clusters_volumes_exist() {
     let (desired, mut observed) = read("want 3 on 3.5.21");
-    observed.earlier =
-        Some(DeletedCluster { uid: "77".into(), claims: vec!["data-77-demo-0".into()] });
+    observed.earlier = Some(DeletedClusterWithRetainedPvcs {
+        uid: "77".into(),
+        claims: vec!["data-77-demo-0".into()],
+    });
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(
         print(&plan),
@@ -427,7 +429,7 @@ fn pods_that_a_newer_release_has_made_are_left_as_they_are() {
          set outdated",
     );
     let set = observed.stateful_set.as_mut().expect("a set");
-    set.rendering = operator::resources::stateful_set::RENDERING_VERSION + 1;
+    set.rendering = operator::resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION + 1;
     assert_eq!(
         audited_plan_summary(&desired, &observed),
         "3 pods, 3 configs, nothing to do; waits: ManagedByNewerOperator"

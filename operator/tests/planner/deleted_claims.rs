@@ -413,7 +413,7 @@ fn a_removed_member_that_still_responds_does_not_count_as_a_durable_copy() {
         "want 1 on 3.5.21 bootstrapped\n demo-0 leader\n claim 0 gone\n claim 1\n pod 1 terminating",
     );
     observed.claims.get_mut(&1).expect("a claim").data_of = "c/11/u/3.5.21".parse().ok();
-    let mut removed = observed.report_by_ordinal(0).expect("a report").clone();
+    let mut removed = observed.status_response_by_ordinal(0).expect("a report").clone();
     (removed.member_id, removed.leader) = (0x11, None);
     observed.reports.insert(1, Ok(removed));
     let action = audited_action(&desired, &observed);

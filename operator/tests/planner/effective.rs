@@ -4,7 +4,7 @@ use operator::{
     api::{Maintenance, MemberStatus},
     cluster::desired::RestoreSource,
     execute::ActionOutcome,
-    observe::{BackupsView, Observed, PreRestoreBackup, RestoreView},
+    observe::{Observed, ObservedBackupState, PreRestoreBackupProgress, RestoreView},
     plan::{Action, RestartReason, audit::audit, plan},
     report::compute_status,
     resources::member_config,
@@ -98,7 +98,7 @@ fn a_fenced_member_releases_no_pending_edit() {
     let mut cluster = with_pending_edit(&sketch);
     assert!(!keeps_template(&cluster));
     let file = cluster.1.config.as_mut().and_then(|it| it.get_mut("demo-2.yaml")).expect("a file");
-    *file = member_config::with_startup_blocked(file);
+    *file = member_config::config_with_startup_blocked(file);
     assert!(keeps_template(&cluster));
 }
 
@@ -124,9 +124,10 @@ fn the_template_gets_a_later_minor_release_only_after_the_backup() {
     cluster.0.version = "3.6.16".parse().expect("a version");
     cluster.1.status.version = Some("3.5.21".to_owned());
     let before_upgrade = Some("demo-to-3-6".to_owned());
-    cluster.1.backups = Some(BackupsView { before_upgrade, ..BackupsView::default() });
+    cluster.1.backups =
+        Some(ObservedBackupState { before_upgrade, ..ObservedBackupState::default() });
     assert!(keeps_template(&cluster));
-    cluster.1.backups = Some(BackupsView::default());
+    cluster.1.backups = Some(ObservedBackupState::default());
     assert!(!keeps_template(&cluster));
 }
 
@@ -149,7 +150,8 @@ fn a_restore_brings_an_upgrade_only_if_its_snapshot_needs_it() {
             etcd_version: version.parse().ok(),
             ..RestoreSource::default()
         });
-        cluster.1.restore = Some(RestoreView { source, pod: None, first: PreRestoreBackup::Done });
+        cluster.1.restore =
+            Some(RestoreView { source, pod: None, first: PreRestoreBackupProgress::Done });
         keeps_template(&cluster)
     };
     assert_eq!([Ok("3.6.16"), Ok("3.5.26"), Err("no such backup")].map(keeps), [false, true, true]);
@@ -160,7 +162,7 @@ fn members_on_reused_volumes_start_on_their_old_release_until_the_backup_is_made
     let mut cluster = stopped_before_an_upgrade();
     cluster.0.maintenance = None;
     assert!(!keeps_template(&cluster), "there is no backup store");
-    cluster.1.backups = Some(BackupsView::default());
+    cluster.1.backups = Some(ObservedBackupState::default());
     assert!(keeps_template(&cluster));
 }
 
@@ -232,7 +234,8 @@ fn a_cluster_that_migrates_away_is_not_told_to_remove_its_destination() {
 fn the_backup_before_an_upgrade_waits_until_the_external_members_have_left() {
     let (desired, mut observed) = upgraded_during_a_join();
     let before_upgrade = Some("demo-to-3-6".to_owned());
-    observed.backups = Some(BackupsView { before_upgrade, ..BackupsView::default() });
+    observed.backups =
+        Some(ObservedBackupState { before_upgrade, ..ObservedBackupState::default() });
     assert_eq!(plan(&desired, &observed, NOW).tasks, []);
     observed.others.answers.clear();
     assert_eq!(plan(&desired, &observed, NOW).tasks.len(), 1);

@@ -27,7 +27,7 @@ fn plan_twice(desired: &Desired, observed: &mut Observed) -> (Plan, Plan) {
 
 fn stopped_config_files(plan: &Plan) -> Vec<&str> {
     let files = plan.config.iter().flatten();
-    let stopped = files.filter(|(_, file)| member_config::is_fenced(file));
+    let stopped = files.filter(|(_, file)| member_config::is_startup_blocked(file));
     stopped.map(|(name, _)| name.as_str()).collect()
 }
 
@@ -147,8 +147,9 @@ fn unfenced_member_restarts_even_without_quorum() {
     );
     let (desired, mut observed) = read(&format!("{released} down\n membership unknown"));
     let file = member_config::config_for_started_member(&desired, 1, 1);
-    observed.config =
-        Some([("demo-1.yaml".to_owned(), member_config::with_startup_blocked(&file))].into());
+    observed.config = Some(
+        [("demo-1.yaml".to_owned(), member_config::config_with_startup_blocked(&file))].into(),
+    );
     let mut fenced = desired.clone();
     fenced.fenced = vec!["demo-1".to_owned()];
     let still = plan(&fenced, &observed, NOW);

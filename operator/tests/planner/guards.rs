@@ -5,8 +5,11 @@ use operator::{
     cluster::desired::{DesiredTls, RestoreSource},
     etcd::DatabaseStatus,
     execute::ActionOutcome,
-    observe::{JoinTarget, JoinTargetCluster, Membership, Observed, PreRestoreBackup, RestoreView},
-    plan::{Action, QuorumGate, RestartReason, Task, Waiting, audit::audit, plan},
+    observe::{
+        ExternalClusterToJoin, JoinTargetCluster, Membership, Observed, PreRestoreBackupProgress,
+        RestoreView,
+    },
+    plan::{Action, QuorumSafetyChecker, RestartReason, Task, Waiting, audit::audit, plan},
     report,
     resources::member_config,
     tls::CertificatesState,
@@ -49,7 +52,7 @@ fn members_mut(observed: &mut Observed) -> &mut Vec<operator::etcd::Member> {
 }
 
 /// Returns a three-member cluster with a pending in-place restore of the backup `b`.
-fn cluster_with_restore(first: PreRestoreBackup, size: Option<i64>) -> (Desired, Observed) {
+fn cluster_with_restore(first: PreRestoreBackupProgress, size: Option<i64>) -> (Desired, Observed) {
     let (desired, mut observed) = two_voters_with("demo-2 voter");
     let source = RestoreSource {
         backup: "b".into(),
@@ -135,7 +138,8 @@ fn no_voter_is_healthy_without_a_leader() {
     let (_, observed) =
         read("want 3 on 3.6.17 bootstrapped\n demo-0 voter\n demo-1 voter\n demo-2 voter");
     assert_eq!(
-        QuorumGate::new(&observed, observed.membership.members().expect("members")).healthy_count(),
+        QuorumSafetyChecker::new(&observed, observed.membership.members().expect("members"))
+            .healthy_count(),
         0
     );
 }
@@ -164,7 +168,7 @@ fn a_second_learner_is_added_only_while_the_first_is_new() {
 
 #[test]
 fn stale_status_does_not_stop_the_restored_cluster() {
-    let (desired, mut observed) = cluster_with_restore(PreRestoreBackup::Done, None);
+    let (desired, mut observed) = cluster_with_restore(PreRestoreBackupProgress::Done, None);
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
     observed.membership =
         Membership::Known { cluster_id: 0xd, members: members_mut(&mut observed).clone() };
@@ -176,7 +180,7 @@ fn a_restore_whose_source_is_not_in_the_store_is_a_fault() {
     let message =
         Some("attempt 1 failed: this backup is complete, and nothing leads to 7".to_owned());
     let (desired, observed) = cluster_with_restore(
-        PreRestoreBackup::Awaited { name: "before".into(), message, failed: false },
+        PreRestoreBackupProgress::Awaited { name: "before".into(), message, failed: false },
         None,
     );
     assert!(plan(&desired, &observed, NOW).waiting.is_some_and(|it| it.is_fault()));
@@ -184,12 +188,16 @@ fn a_restore_whose_source_is_not_in_the_store_is_a_fault() {
 
 #[test]
 fn a_restore_is_not_complete_while_the_old_cluster_answers() {
-    let (desired, mut observed) = cluster_with_restore(PreRestoreBackup::Done, None);
+    let (desired, mut observed) = cluster_with_restore(PreRestoreBackupProgress::Done, None);
     let claim = observed.claims.get_mut(&0).expect("a claim");
     (claim.restored, claim.replaces) = (Some("b".into()), Some("c".into()));
-    let (_, member) = desired.identity.restored_cluster_and_member_id("b", Some(&"c".to_owned()));
-    observed.config =
-        Some(member_config::config_files(&desired, &[(0, member)].into(), &[0].into()));
+    let (_, member) =
+        desired.identity.cluster_and_member_id_after_restore("b", Some(&"c".to_owned()));
+    observed.config = Some(member_config::config_files_for_existing_cluster(
+        &desired,
+        &[(0, member)].into(),
+        &[0].into(),
+    ));
     let status = report::compute_status(
         &desired,
         &observed,
@@ -203,7 +211,8 @@ fn a_restore_is_not_complete_while_the_old_cluster_answers() {
 #[test]
 fn restore_space_check_counts_data_of_an_earlier_restore() {
     let replicas = |earlier: Option<&str>| {
-        let (desired, mut observed) = cluster_with_restore(PreRestoreBackup::Done, Some(350 * MIB));
+        let (desired, mut observed) =
+            cluster_with_restore(PreRestoreBackupProgress::Done, Some(350 * MIB));
         observed.status.members[0].db_size = Some(300 * MIB);
         observed.claims.get_mut(&0).expect("a claim").replaces = earlier.map(str::to_owned);
         plan(&desired, &observed, NOW).replicas
@@ -245,8 +254,10 @@ fn tls_required_cluster_does_not_join_a_plaintext_cluster() {
         says: Default::default(),
         ..JoinTargetCluster::default()
     };
-    observed.others.host =
-        Some(JoinTarget { endpoints: vec!["http://etcd.old:2379".into()], found: Ok(found) });
+    observed.others.host = Some(ExternalClusterToJoin {
+        endpoints: vec!["http://etcd.old:2379".into()],
+        found: Ok(found),
+    });
     let waiting = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
     assert!(waiting.contains("Set spec.tls.mode to Preferred"), "{waiting}");
 }

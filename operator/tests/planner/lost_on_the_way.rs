@@ -3,7 +3,7 @@
 use operator::{
     cluster::desired::RestoreSource,
     execute::ActionOutcome,
-    observe::{ClaimView, Observed, PreRestoreBackup, RestoreRequest, RestoreView},
+    observe::{ClaimView, InPlaceRestoreRequest, Observed, PreRestoreBackupProgress, RestoreView},
     plan::{RestoreStep, Task, Waiting, audit::audit, plan},
     report,
     resources::member_config,
@@ -24,7 +24,7 @@ fn a_recovery_ends_when_its_survivor_loses_its_data_and_needs_a_new_approval() {
          membership unknown
          word c/1"
     ));
-    observed.config = Some(member_config::force_new_cluster_file(&desired, 0, 0x10, 1));
+    observed.config = Some(member_config::config_file_with_force_new_cluster(&desired, 0, 0x10, 1));
     let waits = plan(&desired, &observed, NOW);
     assert_eq!((&waits.config, &waits.action), (&None, &None));
     observed.status =
@@ -43,7 +43,7 @@ fn cluster_with_restore(sketch: &str, replaces: Option<&str>) -> (Desired, Obser
     let replaces = replaces.map(str::to_owned);
     let source = RestoreSource { backup: "b".into(), replaces, ..RestoreSource::default() };
     observed.restore =
-        Some(RestoreView { source: Ok(source), pod: None, first: PreRestoreBackup::Done });
+        Some(RestoreView { source: Ok(source), pod: None, first: PreRestoreBackupProgress::Done });
     (desired, observed)
 }
 
@@ -56,15 +56,21 @@ fn restored_member_without_data() -> (Desired, Observed) {
     let (desired, mut observed) = cluster_with_restore(&sketch, Some("c"));
     let claim = observed.claims.get_mut(&0).expect("a PVC");
     (claim.restored, claim.replaces) = (Some("b".to_owned()), Some("c".to_owned()));
-    let (_, id) = desired.identity.restored_cluster_and_member_id("b", claim.replaces.as_ref());
-    observed.config = Some(member_config::config_files(&desired, &[(0, id)].into(), &[0].into()));
+    let (_, id) =
+        desired.identity.cluster_and_member_id_after_restore("b", claim.replaces.as_ref());
+    observed.config = Some(member_config::config_files_for_existing_cluster(
+        &desired,
+        &[(0, id)].into(),
+        &[0].into(),
+    ));
     (desired, observed)
 }
 
 fn request_restore_again(desired: &Desired, observed: &mut Observed) {
     let value = plan(desired, observed, NOW).approvals.remove(0).value;
     let outage = value.rsplit_once("outage-").and_then(|(_, time)| time.parse().ok());
-    observed.restore_request = Some(RestoreRequest { outage, ..RestoreRequest::default() });
+    observed.restore_request =
+        Some(InPlaceRestoreRequest { outage, ..InPlaceRestoreRequest::default() });
 }
 
 #[test]
@@ -148,7 +154,10 @@ fn an_api_error_does_not_start_the_old_cluster_while_the_restored_data_is_lost()
     observed.claims.clear();
     observed.restore.as_mut().expect("a restore").source = Err("timeout".to_owned());
     let (value, is_source_unknown) = ("c/b".to_owned(), true);
-    observed.restore_request =
-        Some(RestoreRequest { value, is_source_unknown, ..RestoreRequest::default() });
+    observed.restore_request = Some(InPlaceRestoreRequest {
+        value,
+        is_source_unknown,
+        ..InPlaceRestoreRequest::default()
+    });
     assert_eq!(plan(&desired, &observed, NOW).config, None);
 }

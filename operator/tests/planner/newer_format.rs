@@ -1,6 +1,6 @@
 //! Tests for a member that exits because its etcd version is too old for its data.
 
-use operator::plan::{Action, DataLoss, RemovalReason, plan};
+use operator::plan::{Action, DataLossEvidence, RemovalReason, plan};
 
 use super::sketch::{NOW, read};
 
@@ -22,7 +22,10 @@ fn removal_reason(others: &str) -> Option<RemovalReason> {
 
 #[test]
 fn member_is_replaced_if_cluster_runs_the_same_minor_version() {
-    assert_eq!(removal_reason("3.5.26"), Some(RemovalReason::DataLost(DataLoss::NewerFormat)));
+    assert_eq!(
+        removal_reason("3.5.26"),
+        Some(RemovalReason::DataLost(DataLossEvidence::NewerFormat))
+    );
 }
 
 #[test]

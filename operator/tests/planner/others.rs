@@ -2,7 +2,7 @@
 
 use operator::{
     etcd::{Member, MemberStatusResponse},
-    observe::{JoinTarget, JoinTargetCluster, JoinTargetMember, Membership},
+    observe::{ExternalClusterToJoin, JoinTargetCluster, MemberOfClusterToJoin, Membership},
     plan::{Plan, plan},
     report,
     validate::Desired,
@@ -298,13 +298,16 @@ pub(super) fn plan_join(change: impl FnOnce(&mut Desired, &mut JoinTargetCluster
             db_size: 20480,
             errors: Vec::new(),
         };
-        (member.id, Ok(JoinTargetMember { report, quota: Some(2 << 30), serves_metrics: true }))
+        (
+            member.id,
+            Ok(MemberOfClusterToJoin { report, quota: Some(2 << 30), serves_metrics: true }),
+        )
     });
     let says = says.collect();
     let mut found = JoinTargetCluster { id: 0xc, members, says, ..JoinTargetCluster::default() };
     change(&mut desired, &mut found);
     let endpoints = vec!["http://etcd.old:2379".to_owned()];
-    observed.others.host = Some(JoinTarget { endpoints, found: Ok(found) });
+    observed.others.host = Some(ExternalClusterToJoin { endpoints, found: Ok(found) });
     plan(&desired, &observed, NOW)
 }
 
@@ -366,7 +369,7 @@ fn unreachable_join_target_does_not_bootstrap_a_cluster() {
     let (desired, mut observed) = read("want 3 on 3.5.21");
     let endpoints = vec!["http://etcd.old:2379".to_owned()];
     observed.others.host =
-        Some(JoinTarget { endpoints, found: Err("connection refused".to_owned()) });
+        Some(ExternalClusterToJoin { endpoints, found: Err("connection refused".to_owned()) });
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(print(&plan), "as they are pods, config as is, nothing to do; waits: JoinRefused");
 }

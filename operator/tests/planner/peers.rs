@@ -2,7 +2,7 @@
 
 use operator::{
     api::TlsMode,
-    cluster::desired::{DesiredTls, PeerListeners},
+    cluster::desired::{DesiredTls, PeerListenerTlsMode},
     observe::{Membership, Observed},
     plan::{
         Action,
@@ -15,7 +15,7 @@ use operator::{
 use crate::sketch::{NOW, read};
 
 /// Returns a cluster whose spec requires TLS and whose pods have the given peer listeners.
-fn cluster_migrating_to_tls(sketch: &str, listeners: PeerListeners) -> (Desired, Observed) {
+fn cluster_migrating_to_tls(sketch: &str, listeners: PeerListenerTlsMode) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
     desired.tls = Some(DesiredTls {
         mode: TlsMode::Required,
@@ -25,7 +25,7 @@ fn cluster_migrating_to_tls(sketch: &str, listeners: PeerListeners) -> (Desired,
         issuer: None,
         kept: None,
     });
-    desired.peers = PeerListeners::Both;
+    desired.peers = PeerListenerTlsMode::Both;
     let pods = observed.pods.values_mut();
     pods.for_each(|pod| pod.peers = listeners);
     (desired, observed)
@@ -57,9 +57,9 @@ const THREE_VOTERS: &str = "want 3 on 3.5.21 bootstrapped
 
 #[test]
 fn peer_urls_change_once_all_pods_have_both_listeners_leader_last() {
-    let (desired, observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListeners::Plain);
+    let (desired, observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListenerTlsMode::Plain);
     assert_eq!(next_migrated_ordinal(&desired, &observed), None);
-    let (desired, mut observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListeners::Both);
+    let (desired, mut observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListenerTlsMode::Both);
     for ordinal in [1, 2, 0] {
         let next = next_migrated_ordinal(&desired, &observed).expect("a change");
         assert_eq!(next, ordinal);
@@ -71,10 +71,10 @@ fn peer_urls_change_once_all_pods_have_both_listeners_leader_last() {
 #[test]
 fn migration_does_not_start_with_a_learner_or_a_member_down() {
     let learner = format!("{THREE_VOTERS}\ndemo-3 learner started");
-    let (desired, observed) = cluster_migrating_to_tls(&learner, PeerListeners::Both);
+    let (desired, observed) = cluster_migrating_to_tls(&learner, PeerListenerTlsMode::Both);
     assert_eq!(next_migrated_ordinal(&desired, &observed), None);
     let away = THREE_VOTERS.replace("demo-2 voter", "demo-2 voter down");
-    let (desired, mut observed) = cluster_migrating_to_tls(&away, PeerListeners::Both);
+    let (desired, mut observed) = cluster_migrating_to_tls(&away, PeerListenerTlsMode::Both);
     assert_eq!(next_migrated_ordinal(&desired, &observed), None);
     // A migration that has started is completed, because no member can join while the URLs are mixed.
     set_tls_peer_url(&desired, &mut observed, 1);
@@ -83,16 +83,16 @@ fn migration_does_not_start_with_a_learner_or_a_member_down() {
 
 #[test]
 fn audit_rejects_a_peer_url_without_a_listener() {
-    let (desired, observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListeners::Both);
+    let (desired, observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListenerTlsMode::Both);
     let mut deaf = observed.clone();
-    deaf.pods.values_mut().for_each(|pod| pod.peers = PeerListeners::Plain);
+    deaf.pods.values_mut().for_each(|pod| pod.peers = PeerListenerTlsMode::Plain);
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(audit(&desired, &deaf, &plan), [AuditFinding::NoListener(1)]);
 }
 
 #[test]
 fn cluster_is_not_ready_until_all_peer_urls_match_the_spec() {
-    let (desired, mut observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListeners::Both);
+    let (desired, mut observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListenerTlsMode::Both);
     observed.pods.get_mut(&1).expect("a pod").running = false;
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(plan.action, None);

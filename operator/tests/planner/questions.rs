@@ -1,6 +1,6 @@
 //! Tests for the preconditions that the operator rechecks just before it executes an action.
 
-use operator::plan::{Action, DataLoss, Precondition, RemovalReason, RestartReason, plan};
+use operator::plan::{Action, DataLossEvidence, Precondition, RemovalReason, RestartReason, plan};
 
 use crate::sketch::{NOW, read};
 
@@ -54,7 +54,7 @@ fn a_repair_restart_rechecks_the_pvc_unless_the_planner_saw_its_deletion() {
 #[test]
 fn removing_a_member_that_still_has_the_data_rechecks_the_other_pvcs() {
     let (_, observed) = read("want 1 on 3.5.21 bootstrapped\ndemo-0 leader\ndemo-1 voter");
-    let why = RemovalReason::DataLost(DataLoss::VolumeGoing);
+    let why = RemovalReason::DataLost(DataLossEvidence::VolumeGoing);
     let external = Action::RemoveOther { id: 7, name: "old-0".into() };
     for removal in [Action::RemoveMember { ordinal: 1, id: 7, why }, external] {
         let preconditions = removal.preconditions(&observed);

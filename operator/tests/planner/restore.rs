@@ -4,11 +4,11 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     api::MemberStatus,
-    cluster::{defaults::EtcdOptionDefaults, desired::RestoreSource},
+    cluster::{defaults::EtcdDefaultsProfile, desired::RestoreSource},
     execute::ActionOutcome,
     observe::{
-        AgentPod, AgentState, DeletedCluster, DroppedMemberDataRetention, Membership, Observed,
-        PreRestoreBackup, RestoreView,
+        AgentPod, AgentState, DeletedClusterWithRetainedPvcs, DroppedMemberDataRetention,
+        Membership, Observed, PreRestoreBackupProgress, RestoreView,
     },
     plan::{Action, RestoreStep, Task, Waiting, audit::audit, plan},
     report,
@@ -43,7 +43,8 @@ fn cluster_with_restore(sketch: &str, state: Option<AgentState>) -> (Desired, Ob
         backup: "latest".into(),
         ..RestoreSource::default()
     };
-    observed.restore = Some(RestoreView { source: Ok(source), pod, first: PreRestoreBackup::Done });
+    observed.restore =
+        Some(RestoreView { source: Ok(source), pod, first: PreRestoreBackupProgress::Done });
     (desired, observed)
 }
 
@@ -83,7 +84,7 @@ fn backup_larger_than_the_quota_is_not_restored() {
     source.size = Some(300 << 20);
     assert_eq!(plan(&desired, &observed, NOW).restoring, Some(RestoreStep::Fetch));
     desired.options.quota_backend_bytes = Some(256 << 20);
-    desired.defaults = EtcdOptionDefaults::Lasting;
+    desired.defaults = EtcdDefaultsProfile::Lasting;
     let refused = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let told = refused.to_string();
     assert!(
@@ -103,14 +104,14 @@ fn the_cluster_id_is_recorded_before_the_first_member_starts() {
     assert_eq!((records.replicas, &records.config), (None, &None));
     observed.status =
         report::compute_status(&desired, &observed, &records, &ActionOutcome::Nothing, NOW);
-    let (cluster, member) = desired.identity.restored_cluster_and_member_id("b", None);
+    let (cluster, member) = desired.identity.cluster_and_member_id_after_restore("b", None);
     assert_eq!(observed.status.cluster_id, Some(format!("{cluster:x}")));
 
     observed.restore = None;
     let starts = plan(&desired, &observed, NOW);
     let file = &starts.config.expect("a configuration")["demo-0.yaml"];
     assert_eq!((starts.replicas, member_config::member_id(file)), (Some(1), Some(member)));
-    assert!(member_config::joins_existing_cluster(file));
+    assert!(member_config::is_config_for_existing_cluster(file));
 
     observed.claims.clear();
     let lost = plan(&desired, &observed, NOW);
@@ -132,7 +133,7 @@ const THREE_VOTERS: &str = "
     demo-2 voter";
 
 /// Returns a cluster with a pending in-place restore of the backup `b`.
-fn with_in_place_restore(text: &str, first: PreRestoreBackup) -> (Desired, Observed) {
+fn with_in_place_restore(text: &str, first: PreRestoreBackupProgress) -> (Desired, Observed) {
     let (desired, mut observed) = cluster_with_restore(text, None);
     let view = observed.restore.as_mut().expect("a view");
     view.first = first;
@@ -153,15 +154,16 @@ fn members_stop_only_after_the_pre_restore_backup() {
         );
     };
     let awaited =
-        |failed| PreRestoreBackup::Awaited { name: "before".into(), message: None, failed };
-    told(PreRestoreBackup::Make("before".into()), false);
+        |failed| PreRestoreBackupProgress::Awaited { name: "before".into(), message: None, failed };
+    told(PreRestoreBackupProgress::Make("before".into()), false);
     told(awaited(false), false);
     told(awaited(true), true);
-    let (desired, observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
+    let (desired, observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Done);
     let stops = plan(&desired, &observed, NOW);
     assert_eq!((stops.replicas, audit(&desired, &observed, &stops)), (Some(0), vec![]));
     // A request that names an earlier cluster ID has already been completed.
-    let (desired, mut observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
+    let (desired, mut observed) =
+        with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Done);
     observed.status.cluster_id = Some("c".into());
     observed.restore.as_mut().expect("a view").source.as_mut().expect("a source").replaces =
         Some("a".into());
@@ -170,7 +172,8 @@ fn members_stop_only_after_the_pre_restore_backup() {
 
 #[test]
 fn too_small_volume_is_reported_before_members_stop() {
-    let (desired, mut observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
+    let (desired, mut observed) =
+        with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Done);
     let view = observed.restore.as_mut().expect("a view");
     view.source.as_mut().expect("a source").size = Some(1 << 30);
     let goes_on = plan(&desired, &observed, NOW);
@@ -182,7 +185,7 @@ fn too_small_volume_is_reported_before_members_stop() {
 #[test]
 fn first_member_starts_a_new_cluster_once_all_pods_are_gone() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0\n claim 1";
-    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackup::Done);
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackupProgress::Done);
     let step = |observed: &Observed| plan(&desired, observed, NOW);
     assert_eq!(step(&observed).restoring, Some(RestoreStep::Fetch));
     let claim = observed.claims.get_mut(&0).expect("a claim");
@@ -190,7 +193,7 @@ fn first_member_starts_a_new_cluster_once_all_pods_are_gone() {
     claim.replaces = Some("c".into());
     let starts = step(&observed);
     let (cluster, member) =
-        desired.identity.restored_cluster_and_member_id("b", Some(&"c".to_owned()));
+        desired.identity.cluster_and_member_id_after_restore("b", Some(&"c".to_owned()));
     let files = starts.config.expect("a configuration");
     let ids: Vec<_> = files.values().map(|it| member_config::member_id(it)).collect();
     assert_eq!((starts.replicas, ids), (Some(1), vec![Some(member)]));
@@ -209,7 +212,7 @@ fn first_member_starts_a_new_cluster_once_all_pods_are_gone() {
 fn terminating_pods_block_a_restore_only_as_majority_or_first_member() {
     let left = |pods: &str| {
         let text = format!("{THREE_VOTERS}\n membership unknown\n replicas 0\n");
-        let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackup::Done);
+        let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackupProgress::Done);
         observed.pods.retain(|ordinal, _| pods.contains(&ordinal.to_string()));
         observed.pods.values_mut().for_each(|pod| pod.terminating = true);
         plan(&desired, &observed, NOW).restoring
@@ -222,7 +225,7 @@ fn terminating_pods_block_a_restore_only_as_majority_or_first_member() {
 #[test]
 fn same_backup_can_be_restored_twice() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0";
-    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackup::Done);
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackupProgress::Done);
     let claim = observed.claims.get_mut(&0).expect("a claim");
     // The same backup was already restored once, over an earlier cluster.
     claim.restored = Some("b".into());
@@ -242,8 +245,10 @@ fn same_backup_can_be_restored_twice() {
 #[test]
 fn restore_is_blocked_by_volumes_of_an_earlier_cluster() {
     let (desired, mut observed) = cluster_with_restore("want 3 on 3.5.21", None);
-    observed.earlier =
-        Some(DeletedCluster { uid: "before".into(), claims: vec!["data-before-demo-0".into()] });
+    observed.earlier = Some(DeletedClusterWithRetainedPvcs {
+        uid: "before".into(),
+        claims: vec!["data-before-demo-0".into()],
+    });
     let refused = plan(&desired, &observed, NOW);
     assert_eq!((refused.restoring, refused.replicas), (None, None));
     let why = refused.waiting.expect("a reason");
@@ -278,7 +283,7 @@ fn a_restore_without_quorum_retains_the_volume_of_a_deleted_pvc_before_it_stops_
                   demo-0 voter down\n demo-1 voter down\n demo-2 voter down
                   claim 0 gone\n membership unknown";
     for unsaved in [true, false] {
-        let (desired, mut observed) = with_in_place_restore(outage, PreRestoreBackup::Done);
+        let (desired, mut observed) = with_in_place_restore(outage, PreRestoreBackupProgress::Done);
         let view = observed.restore.as_mut().expect("a view");
         view.source.as_mut().expect("a source").unsaved = unsaved;
         let step = plan(&desired, &observed, NOW);
@@ -293,7 +298,7 @@ fn a_restore_without_quorum_retains_the_volume_of_a_deleted_pvc_before_it_stops_
 #[test]
 fn volumes_without_a_backup_are_retained_before_a_restore() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0\n claim 1";
-    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackup::Done);
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackupProgress::Done);
     let member = MemberStatus {
         name: "demo-1".into(),
         volume: observed.claims.get(&1).map(|it| it.uid.clone()),
@@ -317,15 +322,15 @@ fn pre_restore_backup_is_created_only_when_needed_and_possible() {
         plan(&desired, &observed, NOW).tasks.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     let due = "create EtcdBackup before: a backup is required before the in-place restore of b";
-    assert_eq!(tasks(PreRestoreBackup::Make("before".into()), 3), [due]);
+    assert_eq!(tasks(PreRestoreBackupProgress::Make("before".into()), 3), [due]);
     assert_eq!(
-        tasks(PreRestoreBackup::Make("before".into()), 0),
+        tasks(PreRestoreBackupProgress::Make("before".into()), 0),
         [""; 0],
         "no member is running to back up"
     );
-    assert_eq!(tasks(PreRestoreBackup::Done, 3), [""; 0]);
+    assert_eq!(tasks(PreRestoreBackupProgress::Done, 3), [""; 0]);
     let (desired, mut observed) =
-        with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Make("before".into()));
+        with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Make("before".into()));
     let view = observed.restore.as_mut().expect("a view");
     view.source.as_mut().expect("a source").size = Some(1 << 40);
     assert_eq!(plan(&desired, &observed, NOW).tasks, [], "it will not be restored");
@@ -333,7 +338,8 @@ fn pre_restore_backup_is_created_only_when_needed_and_possible() {
 
 #[test]
 fn members_keep_running_if_the_restore_pvc_is_rejected() {
-    let (desired, mut observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
+    let (desired, mut observed) =
+        with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Done);
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
     observed.refused_write = Some(("apply PersistentVolumeClaim c".into(), "too small".into()));
     let goes_on = plan(&desired, &observed, NOW);
@@ -343,7 +349,8 @@ fn members_keep_running_if_the_restore_pvc_is_rejected() {
 
 #[test]
 fn no_scheduled_backup_during_an_in_place_restore() {
-    let (desired, mut observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
+    let (desired, mut observed) =
+        with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Done);
     observed.backups = with_backups(THREE_VOTERS, 8, 9).1.backups;
     let plan = plan(&desired, &observed, NOW);
     assert!(matches!(plan.waiting, Some(Waiting::Restoring { .. })), "{:?}", plan.waiting);
@@ -362,7 +369,7 @@ fn withdrawn_request_stops_the_restore_pod() {
 /// Returns a cluster in an in-place restore whose first member is configured to start from the restored data.
 fn with_restored_first_member(text: &str) -> (Desired, Observed) {
     let text = format!("want 3 on 3.5.21 bootstrapped\n replicas 1\n claim 0\n{text}");
-    let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackup::Done);
+    let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackupProgress::Done);
     observed.status.members = (0..3)
         .map(|ordinal| MemberStatus {
             name: desired.identity.member_name(ordinal),
@@ -373,8 +380,13 @@ fn with_restored_first_member(text: &str) -> (Desired, Observed) {
     let claim = observed.claims.get_mut(&0).expect("a claim");
     claim.restored = Some("b".into());
     claim.replaces = Some("c".into());
-    let (_, member) = desired.identity.restored_cluster_and_member_id("b", Some(&"c".to_owned()));
-    let files = member_config::config_files(&desired, &[(0, member)].into(), &[0].into());
+    let (_, member) =
+        desired.identity.cluster_and_member_id_after_restore("b", Some(&"c".to_owned()));
+    let files = member_config::config_files_for_existing_cluster(
+        &desired,
+        &[(0, member)].into(),
+        &[0].into(),
+    );
     observed.config = Some(files);
     (desired, observed)
 }
@@ -466,7 +478,7 @@ fn stuck_restore_pod_is_recreated_after_a_timeout() {
 #[test]
 fn failed_restore_message_explains_how_to_abort() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0";
-    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackup::Done);
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackupProgress::Done);
     let (_, with_pod) = cluster_with_restore(stopped, failed_agent_state(5));
     observed.restore.as_mut().expect("a view").pod = with_pod.restore.expect("a view").pod;
     let told = |observed: &mut Observed| {
@@ -491,7 +503,7 @@ fn pod_stuck_terminating_during_a_restore_is_a_fault() {
     let told = |since: &str| {
         let text =
             format!("{THREE_VOTERS}\n membership unknown\n replicas 0\n unavailable {since}");
-        let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackup::Done);
+        let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackupProgress::Done);
         let pods = observed.pods.values_mut();
         pods.for_each(|pod| pod.terminating = true);
         plan(&desired, &observed, NOW).waiting.expect("a reason")
@@ -504,7 +516,7 @@ fn pod_stuck_terminating_during_a_restore_is_a_fault() {
 #[test]
 fn api_error_reading_the_backup_does_not_restart_stopped_members() {
     let pods = |text: &str, why: &str| {
-        let (desired, mut observed) = with_in_place_restore(text, PreRestoreBackup::Done);
+        let (desired, mut observed) = with_in_place_restore(text, PreRestoreBackupProgress::Done);
         observed.restore.as_mut().expect("a view").source = Err(why.to_owned());
         plan(&desired, &observed, NOW).replicas
     };

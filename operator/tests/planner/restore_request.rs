@@ -7,7 +7,8 @@ use operator::{
     etcd::DatabaseStatus,
     execute::ActionOutcome,
     observe::{
-        AgentPod, AgentState, Membership, Observed, PreRestoreBackup, RestoreRequest, RestoreView,
+        AgentPod, AgentState, InPlaceRestoreRequest, Membership, Observed,
+        PreRestoreBackupProgress, RestoreView,
     },
     plan::{Plan, Task, plan},
     report,
@@ -29,7 +30,7 @@ struct RestoreFixture {
 
 impl RestoreFixture {
     /// Creates a cluster at revision 100 with a pending in-place restore request.
-    fn new(sketch: &str, to: Option<RestoreTarget>, first: PreRestoreBackup) -> Self {
+    fn new(sketch: &str, to: Option<RestoreTarget>, first: PreRestoreBackupProgress) -> Self {
         let (desired, mut observed) = read(sketch);
         observed.databases.insert(0, DatabaseStatus { revision: 100, ..DatabaseStatus::default() });
         let source = RestoreSource {
@@ -40,7 +41,7 @@ impl RestoreFixture {
         };
         observed.restore = Some(RestoreView { source: Ok(source), pod: None, first });
         observed.restore_request =
-            Some(RestoreRequest { value: "c/b".into(), ..RestoreRequest::default() });
+            Some(InPlaceRestoreRequest { value: "c/b".into(), ..InPlaceRestoreRequest::default() });
         let mut cluster = Self { desired, observed };
         cluster.observed.status.phase = operator::api::Phase::Running;
         cluster
@@ -79,7 +80,8 @@ fn future_restore_target_is_rejected_permanently() {
     for to in
         [RestoreTarget::Revision(101), RestoreTarget::Time(NOW + SignedDuration::from_hours(1))]
     {
-        let mut cluster = RestoreFixture::new(THREE_VOTERS, Some(to), PreRestoreBackup::Done);
+        let mut cluster =
+            RestoreFixture::new(THREE_VOTERS, Some(to), PreRestoreBackupProgress::Done);
         assert_eq!(cluster.reconcile(0).replicas, Some(3));
         assert_eq!(cluster.condition("Degraded"), ("True", "RestoreRejected"));
         cluster
@@ -92,7 +94,7 @@ fn future_restore_target_is_rejected_permanently() {
     let mut cluster = RestoreFixture::new(
         THREE_VOTERS,
         Some(RestoreTarget::Revision(100)),
-        PreRestoreBackup::Done,
+        PreRestoreBackupProgress::Done,
     );
     assert_eq!(cluster.reconcile(0).replicas, Some(0));
 }
@@ -101,7 +103,7 @@ fn future_restore_target_is_rejected_permanently() {
 fn future_revision_is_rejected_without_the_database_of_the_leader() {
     let is_rejected = |revision, lag: u64| {
         let to = Some(RestoreTarget::Revision(revision));
-        let mut cluster = RestoreFixture::new(THREE_VOTERS, to, PreRestoreBackup::Done);
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, to, PreRestoreBackupProgress::Done);
         let database = cluster.observed.databases.remove(&0).expect("a database");
         cluster.observed.databases = [(1, database)].into();
         for report in cluster.observed.reports.values_mut().flatten() {
@@ -121,7 +123,7 @@ fn revision_is_rejected_while_only_external_members_serve() {
                   other etcd0 leader
                   demo-0 learner";
     let to = Some(RestoreTarget::Revision(101));
-    let mut cluster = RestoreFixture::new(sketch, to, PreRestoreBackup::Done);
+    let mut cluster = RestoreFixture::new(sketch, to, PreRestoreBackupProgress::Done);
     cluster.observed.databases.clear();
     cluster.reconcile(0);
     assert_eq!(cluster.restore_phase(), Some(RestorePhase::Rejected));
@@ -130,7 +132,7 @@ fn revision_is_rejected_while_only_external_members_serve() {
 #[test]
 fn future_target_is_rejected_while_the_source_is_unusable() {
     let phase = |value: &str| {
-        let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackupProgress::Done);
         cluster.restore_view_mut().source = Err("there is no backup store".into());
         cluster.observed.restore_request.as_mut().expect("a request").value = value.into();
         cluster.reconcile(0);
@@ -146,7 +148,8 @@ fn after_a_recovery_a_revision_ahead_of_the_cluster_is_rejected_if_the_restore_i
     use BackupWaitReason::{NotStarted, UploadFailed};
     use RestorePhase::{Pending, Rejected};
     let phases = |revision, obstruct: &dyn Fn(&mut RestoreFixture)| {
-        let backup = PreRestoreBackup::Awaited { name: "n".into(), message: None, failed: false };
+        let backup =
+            PreRestoreBackupProgress::Awaited { name: "n".into(), message: None, failed: false };
         let to = Some(RestoreTarget::Revision(revision));
         let mut cluster = RestoreFixture::new(THREE_VOTERS, to, backup);
         cluster.observed.status.recoveries = 1;
@@ -175,7 +178,7 @@ fn after_a_recovery_a_revision_ahead_of_the_cluster_is_rejected_if_the_restore_i
 #[test]
 fn a_blocked_request_starts_only_if_it_is_fixed_within_ten_minutes() {
     let replicas = |fixed_after| {
-        let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackupProgress::Done);
         let source = std::mem::replace(
             &mut cluster.restore_view_mut().source,
             Err("there is no EtcdBackup b".into()),
@@ -190,7 +193,7 @@ fn a_blocked_request_starts_only_if_it_is_fixed_within_ten_minutes() {
 
 #[test]
 fn a_request_expires_during_a_long_pause() {
-    let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);
+    let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackupProgress::Done);
     cluster.desired.paused = true;
     cluster.reconcile(0);
     assert_eq!(cluster.restore_phase(), Some(RestorePhase::Pending));
@@ -204,7 +207,7 @@ fn a_request_does_not_expire_while_the_cluster_takes_no_writes() {
     let mut cluster = RestoreFixture::new(
         &format!("{THREE_VOTERS}\n membership unknown"),
         None,
-        PreRestoreBackup::Done,
+        PreRestoreBackupProgress::Done,
     );
     let source =
         std::mem::replace(&mut cluster.restore_view_mut().source, Err("no key is named".into()));
@@ -218,7 +221,7 @@ fn removing_a_rejected_request_allows_it_again() {
     let mut cluster = RestoreFixture::new(
         THREE_VOTERS,
         Some(RestoreTarget::Revision(101)),
-        PreRestoreBackup::Done,
+        PreRestoreBackupProgress::Done,
     );
     cluster.reconcile(0);
     let (view, request) =
@@ -236,7 +239,7 @@ fn removing_a_rejected_request_allows_it_again() {
 #[test]
 fn a_pending_request_makes_the_cluster_not_ready_and_pins_its_source() {
     let mut cluster =
-        RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Make("before".into()));
+        RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackupProgress::Make("before".into()));
     cluster.observed.backups = with_backups(THREE_VOTERS, 8, 9).1.backups;
     let tasks = cluster.reconcile(0).tasks;
     assert_eq!(cluster.condition("Ready"), ("False", "RestorePending"));
@@ -250,7 +253,7 @@ fn a_pending_request_makes_the_cluster_not_ready_and_pins_its_source() {
 #[test]
 fn the_advice_for_a_failing_backup_follows_its_reason_and_not_its_text() {
     let waiting = |reason| {
-        let first = PreRestoreBackup::Awaited {
+        let first = PreRestoreBackupProgress::Awaited {
             name: "before".into(),
             message: Some("any text".into()),
             failed: false,
@@ -271,7 +274,7 @@ fn stopped_members_stay_stopped_only_while_the_source_is_unknown() {
         let mut cluster = RestoreFixture::new(
             &format!("{THREE_VOTERS}\n membership unknown\n replicas 0"),
             None,
-            PreRestoreBackup::Done,
+            PreRestoreBackupProgress::Done,
         );
         cluster.restore_view_mut().source = Err("any text".into());
         cluster.observed.restore_request.as_mut().expect("a request").is_source_unknown =
@@ -289,7 +292,7 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
     let mut cluster = RestoreFixture::new(
         "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0",
         None,
-        PreRestoreBackup::Done,
+        PreRestoreBackupProgress::Done,
     );
     cluster.restore_view_mut().pod = Some(AgentPod {
         name: "demo-restore".into(),
@@ -308,7 +311,7 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
     cluster.observed.config = cluster.reconcile(1).config;
     assert_eq!(cluster.restore_phase(), Some(RestorePhase::Restoring));
     let (cluster_id, _) =
-        cluster.desired.identity.restored_cluster_and_member_id("b", Some(&"c".to_owned()));
+        cluster.desired.identity.cluster_and_member_id_after_restore("b", Some(&"c".to_owned()));
     cluster.observed.membership = Membership::Known { cluster_id, members: Vec::new() };
     cluster.reconcile(2);
     let restore = cluster.observed.status.restore.expect("a restore");
@@ -321,8 +324,11 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
 #[test]
 fn advised_request_is_valid_only_during_its_outage() {
     let replicas = |state: &str, advised_seconds_ago| {
-        let mut cluster =
-            RestoreFixture::new(&format!("{THREE_VOTERS}\n {state}"), None, PreRestoreBackup::Done);
+        let mut cluster = RestoreFixture::new(
+            &format!("{THREE_VOTERS}\n {state}"),
+            None,
+            PreRestoreBackupProgress::Done,
+        );
         let request = cluster.observed.restore_request.as_mut().expect("a request");
         request.outage = Some(NOW - SignedDuration::from_secs(advised_seconds_ago));
         cluster.reconcile(0).replicas
@@ -338,7 +344,7 @@ fn rejection_persists_when_an_old_crd_prunes_the_restore_status() {
     let mut cluster = RestoreFixture::new(
         THREE_VOTERS,
         Some(RestoreTarget::Revision(101)),
-        PreRestoreBackup::Done,
+        PreRestoreBackupProgress::Done,
     );
     cluster.reconcile(0);
     cluster.observed.status.restore = None;

@@ -5,7 +5,9 @@ use operator::{
     api::TlsMode,
     cluster::desired::{Desired, DesiredTls},
     execute::ActionOutcome,
-    observe::{BackupsView, JoinTargetCluster, LatestBackup, Membership, Observed, PeerTlsProblem},
+    observe::{
+        JoinTargetCluster, LatestBackup, Membership, Observed, ObservedBackupState, PeerTlsProblem,
+    },
     plan::{Action, Plan, Task, Waiting, plan},
     report,
 };
@@ -115,7 +117,8 @@ fn approved(state_of_etcd1: &str) -> (Desired, Observed) {
         before_removal: [("demo-joined-20200101-000000".to_owned(), true)].into(),
         ..LatestBackup::default()
     };
-    observed.backups = Some(BackupsView { latest: Some(latest), ..BackupsView::default() });
+    observed.backups =
+        Some(ObservedBackupState { latest: Some(latest), ..ObservedBackupState::default() });
     (desired, observed)
 }
 

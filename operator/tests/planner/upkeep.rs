@@ -188,7 +188,7 @@ fn ready_is_false_while_a_spec_edit_waits_for_a_window() {
         "only the operator is newer"
     );
     for pod in observed.pods.values_mut() {
-        pod.rendering = operator::resources::stateful_set::RENDERING_VERSION;
+        pod.rendering = operator::resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION;
     }
     let (status, reason, _) = condition_fields(&desired, &observed, "Ready");
     assert_eq!((status.as_str(), reason.as_str()), ("False", "OutsideWindow"));

@@ -33,16 +33,16 @@ pub struct ConditionSpan {
 
 /// Returns the guards (Boolean conditions) in `source` in order, skipping test code.
 pub fn find_boolean_conditions(source: &str) -> syn::Result<Vec<ConditionSpan>> {
-    let mut finder = ConditionFinder(Vec::new());
+    let mut finder = BooleanConditionFinder(Vec::new());
     finder.visit_file(&syn::parse_file(source)?);
     finder.0.sort_by_key(|guard| (guard.bytes.start, guard.bytes.end));
     finder.0.dedup();
     Ok(finder.0)
 }
 
-struct ConditionFinder(Vec<ConditionSpan>);
+struct BooleanConditionFinder(Vec<ConditionSpan>);
 
-impl ConditionFinder {
+impl BooleanConditionFinder {
     /// Adds the source position of `condition` to the list. For `a && b` or `a || b`, adds each operand instead.
     fn record_condition(&mut self, condition: &Expr) {
         match condition {
@@ -66,7 +66,7 @@ impl ConditionFinder {
     }
 }
 
-impl<'ast> Visit<'ast> for ConditionFinder {
+impl<'ast> Visit<'ast> for BooleanConditionFinder {
     fn visit_expr(&mut self, expr: &'ast Expr) {
         match expr {
             Expr::If(branch) => self.record_condition(&branch.cond),

@@ -25,7 +25,7 @@ pub struct Mutant {
 }
 
 /// Returns two mutants, always true and always false, for every Boolean condition in the files under `paths`.
-pub fn all_mutants(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
+pub fn find_all_condition_mutants(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
     let (mut mutants, mut seen) = (Vec::new(), BTreeSet::new());
     for file in source_files(paths)? {
         if seen.insert(fs::canonicalize(&file).map_err(Error::wrap_io_error_for(&file))?) {

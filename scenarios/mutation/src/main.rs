@@ -18,7 +18,7 @@ use clap::Parser;
 use crate::{
     error::{Error, RESULTS_FILE},
     results::MutationResults,
-    stage::StageLimits,
+    stage::MutationStageLimits,
 };
 
 /// Mutation testing: forces Boolean conditions to be always true or always false, and reports which tests fail
@@ -72,7 +72,7 @@ fn run(command: Command) -> Result<(), Error> {
             if Path::new(RESULTS_FILE).exists() {
                 return Err(Error::AlreadyInstrumented);
             }
-            let population = instrument::all_mutants(&paths)?;
+            let population = instrument::find_all_condition_mutants(&paths)?;
             let mutants = instrument::sample_mutants(&population, mutants, seed);
             instrument::instrument_files(&mutants, &crate_root)?;
             MutationResults { population: population.len(), mutants, stages: Vec::new() }.save()
@@ -83,9 +83,16 @@ fn run(command: Command) -> Result<(), Error> {
             let mut commands =
                 lines.map_err(Error::wrap_io_error_for(Path::new("standard input")))?;
             commands.retain(|line| !line.trim().is_empty());
-            let limits =
-                StageLimits { jobs: jobs.get(), tries: tries.map_or(usize::MAX, usize::from) };
-            let stage = stage::run_stage(name, &commands, &results.uncaught_mutant_ids(), &limits)?;
+            let limits = MutationStageLimits {
+                jobs: jobs.get(),
+                tries: tries.map_or(usize::MAX, usize::from),
+            };
+            let stage = stage::run_mutation_test_stage(
+                name,
+                &commands,
+                &results.uncaught_mutant_ids(),
+                &limits,
+            )?;
             results.stages.push(stage);
             results.save()
         }

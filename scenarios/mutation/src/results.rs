@@ -19,13 +19,13 @@ pub struct MutationResults {
     /// The number of mutants that the sample was drawn from.
     pub population: usize,
     pub mutants: Vec<Mutant>,
-    pub stages: Vec<StageResult>,
+    pub stages: Vec<MutationStageResult>,
 }
 
 /// The results of one stage of mutation testing. A stage runs a set of test commands against the mutants that no
 /// earlier stage has caught.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct StageResult {
+pub struct MutationStageResult {
     pub name: String,
     /// The IDs of the mutants that these tests can detect at all: the mutated condition was evaluated, and the mutant
     /// would have changed its value at least once.

@@ -14,29 +14,30 @@ use std::{
     thread,
 };
 
-use crate::{error::Error, results::StageResult};
+use crate::{error::Error, results::MutationStageResult};
 
 const SIGKILL: i32 = 9;
 
-pub struct StageLimits {
+pub struct MutationStageLimits {
     /// The number of commands to run concurrently.
     pub jobs: usize,
     /// The maximum number of commands to try per mutant.
     pub tries: usize,
 }
 
-struct PassingTestCommand<'a> {
+struct PassingCommandWithReachedMutants<'a> {
     command: &'a str,
     reached: BTreeSet<usize>,
 }
 
-pub fn run_stage(
+pub fn run_mutation_test_stage(
     name: String,
     commands: &[String],
     survivors: &[usize],
-    limits: &StageLimits,
-) -> Result<StageResult, Error> {
-    let baselines = parallel_filter_map(commands, limits.jobs, |command| run_baseline(command))?;
+    limits: &MutationStageLimits,
+) -> Result<MutationStageResult, Error> {
+    let baselines =
+        parallel_filter_map(commands, limits.jobs, |command| run_tests_on_unmutated_code(command))?;
     eprintln!("{} of {} test commands pass on the unmutated code", baselines.len(), commands.len());
     if baselines.is_empty() {
         return Err(Error::NoCommandPasses);
@@ -46,8 +47,8 @@ pub fn run_stage(
     }
     let caught = parallel_filter_map(survivors, limits.jobs, |id| {
         let reaching = baselines.iter().filter(|it| it.reached.contains(id));
-        for PassingTestCommand { command, .. } in reaching.take(limits.tries) {
-            if !run_test_with_env_var(command, "MUTANT", id.to_string().as_ref())? {
+        for PassingCommandWithReachedMutants { command, .. } in reaching.take(limits.tries) {
+            if !does_test_pass_with_env_var(command, "MUTANT", id.to_string().as_ref())? {
                 eprintln!("mutant {id} was caught by the test command: {command}");
                 return Ok(Some((*id, (*command).to_owned())));
             }
@@ -55,13 +56,15 @@ pub fn run_stage(
         Ok(None)
     })?;
     let reached = baselines.into_iter().flat_map(|it| it.reached).collect();
-    Ok(StageResult { name, reached, caught: caught.into_iter().collect() })
+    Ok(MutationStageResult { name, reached, caught: caught.into_iter().collect() })
 }
 
-fn run_baseline(command: &str) -> Result<Option<PassingTestCommand<'_>>, Error> {
+fn run_tests_on_unmutated_code(
+    command: &str,
+) -> Result<Option<PassingCommandWithReachedMutants<'_>>, Error> {
     let log =
         tempfile::NamedTempFile::new().map_err(Error::wrap_io_error_for(&std::env::temp_dir()))?;
-    if !run_test_with_env_var(command, "MUTANT_LOG", log.path().as_ref())? {
+    if !does_test_pass_with_env_var(command, "MUTANT_LOG", log.path().as_ref())? {
         eprintln!(
             "skipping this test command, because it fails even on the unmutated code: {command}"
         );
@@ -69,10 +72,14 @@ fn run_baseline(command: &str) -> Result<Option<PassingTestCommand<'_>>, Error> 
     }
     let ids = fs::read_to_string(&log).map_err(Error::wrap_io_error_for(log.path()))?;
     let reached = ids.lines().filter_map(|it| it.parse().ok()).collect();
-    Ok(Some(PassingTestCommand { command, reached }))
+    Ok(Some(PassingCommandWithReachedMutants { command, reached }))
 }
 
-fn run_test_with_env_var(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {
+fn does_test_pass_with_env_var(
+    command: &str,
+    variable: &str,
+    value: &OsStr,
+) -> Result<bool, Error> {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).env_remove("MUTANT").env(variable, value);
     let status = shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();

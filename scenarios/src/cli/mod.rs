@@ -13,13 +13,13 @@ use clap::{Args, ColorChoice, Parser, Subcommand};
 
 pub use crate::report::run::WorldKind;
 pub use args::{
-    adapter::{AdapterOptions, ScoreCardArgs, TestAdapterArgs},
+    adapter::{AdapterCommandArgs, OperatorAdapterOptions, ScoreCardArgs},
     run::RunArgs,
     search::{
-        CiArgs, FuzzArgs, GeneratorKind, MergeArgs, PlantedBugsArgs, ShouldWriteShardResult,
-        ShrinkArgs, SweepArgs,
+        CiArgs, FuzzArgs, MergeShardResultsArgs, PlantedBugsArgs, ScenarioGeneratorKind,
+        ShouldWriteShardResult, ShrinkArgs, SweepArgs,
     },
-    soak::{CompareArgs, SoakArgs},
+    soak::{CompareSoakRunsArgs, SoakArgs},
 };
 
 pub use crate::compat::cli::*;
@@ -71,11 +71,11 @@ pub enum Command {
     Ci(CiArgs),
     /// Merges the results of a fuzzing campaign's shards into one report, with one entry per cause of failure.
     #[command(after_help = EXIT_CODES_HELP)]
-    Merge(MergeArgs),
+    Merge(MergeShardResultsArgs),
     /// Runs the same scenarios against one or more operators, and prints a score card for each.
     Card(ScoreCardArgs),
     /// Tests an adapter (a file that describes an operator): creates a cluster and prints its observed state.
-    Adapter(TestAdapterArgs),
+    Adapter(AdapterCommandArgs),
     /// Shrinks a failing scenario to a minimal one that still fails.
     Shrink(ShrinkArgs),
     /// Runs a scenario once for every point at which a fault could be injected.
@@ -87,7 +87,7 @@ pub enum Command {
     #[command(after_help = EXIT_CODES_HELP)]
     Soak(SoakArgs),
     /// Compares the results of two soak runs side by side.
-    Compare(CompareArgs),
+    Compare(CompareSoakRunsArgs),
     /// Shows every sentence that a scenario file may contain.
     Language,
     /// Prints a shell completion script: source <(scenarios completion bash)

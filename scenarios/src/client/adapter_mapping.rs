@@ -5,7 +5,7 @@
 
 use chaos::{
     Observation,
-    adapter::{Adapter, ClusterChange},
+    adapter::{Adapter, ChangeableClusterSetting},
     inspect::ClientEndpoint,
     world::{WorldOperationError, WorldResult},
 };
@@ -15,19 +15,19 @@ use serde_json::{Value, json};
 use super::{Cluster, ObservationWithEndpoint, User};
 
 /// Maps each kind of cluster change to the EtcdCluster spec field that it sets, as a JSON pointer such as `/size`.
-const SPEC_FIELD_BY_CHANGE: [(ClusterChange, &str); 5] = [
-    (ClusterChange::Size, "/size"),
-    (ClusterChange::Version, "/version"),
-    (ClusterChange::Memory, "/resources/limits/memory"),
-    (ClusterChange::Volume, "/storage/size"),
-    (ClusterChange::Image, "/image"),
+const SPEC_FIELD_FOR_EACH_CHANGE_KIND: [(ChangeableClusterSetting, &str); 5] = [
+    (ChangeableClusterSetting::Size, "/size"),
+    (ChangeableClusterSetting::Version, "/version"),
+    (ChangeableClusterSetting::Memory, "/resources/limits/memory"),
+    (ChangeableClusterSetting::Volume, "/storage/size"),
+    (ChangeableClusterSetting::Image, "/image"),
 ];
 
 impl User {
     /// Validates the manifests and patches in a third-party operator's adapter file, using a dry run with strict field
     /// validation. Otherwise the API server would silently drop a misspelt field, and the scenario would pass without
     /// testing the change.
-    pub(super) async fn check_adapter_fields(
+    pub(super) async fn check_adapter_has_no_unknown_fields(
         &self,
         cluster: &Cluster,
         cluster_manifest: &Value,
@@ -79,9 +79,14 @@ pub(super) fn translate_manifest(adapter: &Adapter, etcd_cluster: &Value, image:
 }
 
 /// Converts a patch of an EtcdCluster's spec into a patch for another operator's resource. `None` if unsupported.
-pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
-    let (change, value) =
-        SPEC_FIELD_BY_CHANGE.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
+pub(super) fn translate_spec_patch_for_adapter(
+    adapter: &Adapter,
+    name: &str,
+    spec: &Value,
+) -> Option<Value> {
+    let (change, value) = SPEC_FIELD_FOR_EACH_CHANGE_KIND
+        .iter()
+        .find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
     let template = adapter.change.get(change)?;
     Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }
@@ -91,7 +96,7 @@ pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Op
 /// - Clears `forbidden_acts`, because the rules behind those violations apply only to this project's operator.
 /// - Ignores pod memory limits and volume sizes that the spec does not set, so that any default is accepted.
 /// - Fills in an empty `endpoint` host with the address of a ready pod, taken from `addresses`.
-pub(super) fn adapt_observation(
+pub(super) fn adapt_observation_for_third_party(
     mut observation: Observation,
     endpoint: Option<ClientEndpoint>,
     addresses: &[Option<String>],

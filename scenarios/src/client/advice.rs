@@ -9,10 +9,10 @@ use super::{
     KubeErrorContext, User,
     manual_edits::{PODS, PVCS},
 };
-use crate::oracles::advice::{RecommendedCommand, RecommendedCommandScheduler};
+use crate::oracles::advice::{RecommendedCommandScheduler, RecommendedKubectlCommand};
 
 impl User {
-    pub(crate) async fn configure_command_scheduler(
+    pub(crate) async fn configure_recommended_command_scheduler(
         &self,
         change: impl FnOnce(&mut RecommendedCommandScheduler),
     ) -> WorldResult {
@@ -25,7 +25,7 @@ impl User {
     pub(crate) fn take_due_recommended_command(
         &self,
         resource: &ObservedCluster,
-    ) -> Option<RecommendedCommand> {
+    ) -> Option<RecommendedKubectlCommand> {
         self.advice.lock().take_due_recommended_command(resource, self.elapsed())
     }
 

@@ -9,7 +9,7 @@ use simulator::etcd::Disk;
 /// Returns a violation for each backup on `volume` whose snapshot file is missing, or differs in size from what the
 /// backup's JSON manifest records.
 #[must_use]
-pub fn incomplete_backups(volume: &Disk) -> Vec<ForbiddenBehavior> {
+pub fn incomplete_backup_violations(volume: &Disk) -> Vec<ForbiddenBehavior> {
     // In-memory file operations complete immediately.
     find_incomplete_backups(&*volume.non_etcd_files()).now_or_never().unwrap_or_default()
 }
@@ -64,14 +64,14 @@ mod tests {
             assert_eq!(put.now_or_never(), Some(true));
         };
         put("a/1.json", br#"{"path": "a/1.db", "size": 3}"#);
-        assert_eq!(incomplete_backups(&disk).len(), 1);
+        assert_eq!(incomplete_backup_violations(&disk).len(), 1);
         put("a/1.db", b"ab");
-        assert_eq!(incomplete_backups(&disk).len(), 1);
+        assert_eq!(incomplete_backup_violations(&disk).len(), 1);
         put("a/1.db", b"abc");
-        assert_eq!(incomplete_backups(&disk), []);
+        assert_eq!(incomplete_backup_violations(&disk), []);
         put("a/2.json", br#"{"path": "a/2.db.zst", "size": 3, "compressed": true}"#);
-        assert_eq!(incomplete_backups(&disk).len(), 1);
+        assert_eq!(incomplete_backup_violations(&disk).len(), 1);
         put("a/2.db.zst", b"z");
-        assert_eq!(incomplete_backups(&disk), []);
+        assert_eq!(incomplete_backup_violations(&disk), []);
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chaos::{
-    observation::{BackupContent, ObservedBackup},
+    observation::{ObservedBackup, ObservedBackupMetadata},
     world::NAMESPACE,
 };
 use kube::{Error, api::ListParams};
@@ -55,7 +55,7 @@ impl User {
             uid: text(&metadata["uid"]),
             of_cluster: id.and_then(|id| u64::from_str_radix(id, 16).ok()),
             has_cluster_id: status["clusterID"].is_string(),
-            content: (status["phase"] == "Completed").then(|| BackupContent {
+            content: (status["phase"] == "Completed").then(|| ObservedBackupMetadata {
                 cluster: text(&status["cluster"]),
                 revision: status["revision"].as_i64().unwrap_or_default(),
                 sha256: text(&status["sha256"]),
@@ -83,11 +83,11 @@ impl User {
     /// Whether the snapshot at `location` exists, or `None` if the store cannot be inspected.
     fn snapshot_exists(&self, location: &str) -> Option<bool> {
         let path = location.strip_prefix(&format!("pvc://{BACKUP_PVC_NAME}/"))?;
-        Some(has_file(&self.backup_disk()?, path))
+        Some(has_file(&self.disk_behind_backup_pvc()?, path))
     }
 
     /// Returns the simulated disk behind the backup PVC, if there is one.
-    pub(super) fn backup_disk(&self) -> Option<Disk> {
+    pub(super) fn disk_behind_backup_pvc(&self) -> Option<Disk> {
         let (kubernetes, pods) = (self.world.kubernetes()?, self.world.pods()?);
         let claims = &PERSISTENT_VOLUME_CLAIMS;
         let claim =

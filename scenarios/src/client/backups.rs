@@ -19,16 +19,16 @@ use super::{
     manual_edits::{ETCD_BACKUPS, ETCD_CLUSTERS, PVCS, merge_patch},
 };
 
-const BACKUP_MARKER_KEY: &str = "scenarios/backed-up";
+const KEY_WRITTEN_BEFORE_BACKUP: &str = "scenarios/backed-up";
 
 /// How long an etcd request is retried, since the cluster may briefly have no leader.
 const ETCD_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-const ETCD_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+const ETCD_REQUEST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug)]
 pub(super) struct RequestedBackup {
     name: String,
-    /// The value written to `BACKUP_MARKER_KEY` just before the backup was requested. A restore must bring it back.
+    /// The value written to `KEY_WRITTEN_BEFORE_BACKUP` just before the backup was requested. A restore must bring it back.
     content: String,
 }
 
@@ -87,11 +87,11 @@ impl User {
         merge_patch(&clusters, name, &patch).await.context("patch the EtcdCluster")
     }
 
-    /// Creates an EtcdBackup. First writes a new value to `BACKUP_MARKER_KEY`, which the backup must then contain.
+    /// Creates an EtcdBackup. First writes a new value to `KEY_WRITTEN_BEFORE_BACKUP`, which the backup must then contain.
     pub(crate) async fn request_backup(&self, cluster: &Cluster) -> WorldResult {
         self.ensure_backup_pvc().await?;
         let content = self.world.clock().elapsed().as_millis().to_string();
-        self.put_backup_marker(content.clone()).await?;
+        self.put_key_for_verifying_restore(content.clone()).await?;
         let name = format!("backup-{content}");
         let backup = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
@@ -103,18 +103,18 @@ impl User {
         Ok(())
     }
 
-    async fn put_backup_marker(&self, value: String) -> WorldResult {
+    async fn put_key_for_verifying_restore(&self, value: String) -> WorldResult {
         self.retry_etcd_request(async |client| {
-            client.put(BACKUP_MARKER_KEY, value.clone(), None).await.map(drop)
+            client.put(KEY_WRITTEN_BEFORE_BACKUP, value.clone(), None).await.map(drop)
         })
         .await
     }
 
-    /// Requests an in-place restore of the latest backup. First overwrites `BACKUP_MARKER_KEY`, so that a later check
+    /// Requests an in-place restore of the latest backup. First overwrites `KEY_WRITTEN_BEFORE_BACKUP`, so that a later check
     /// can tell whether the restore brought back the old value.
     pub(crate) async fn restore_latest_backup(&self, cluster: &Cluster) -> WorldResult {
         let backup = self.last_backup.lock().clone().map(|backup| backup.name);
-        self.put_backup_marker("spoilt".to_owned()).await?;
+        self.put_key_for_verifying_restore("spoilt".to_owned()).await?;
         self.request_restore(&cluster.name, &backup.unwrap_or_default()).await
     }
 
@@ -127,7 +127,7 @@ impl User {
     }
 
     /// Returns why the requested restore is not complete yet, or `None` if it is.
-    pub(crate) async fn check_restore_complete(&self) -> UserResult<Option<String>> {
+    pub(crate) async fn why_restore_not_complete(&self) -> UserResult<Option<String>> {
         let Some(RequestedRestore { name, id }) = self.requested_restore.lock().clone() else {
             return Ok(None);
         };
@@ -147,19 +147,19 @@ impl User {
     }
 
     /// Returns the `spec.bootstrap` that restores the latest requested backup.
-    pub(crate) fn backup_bootstrap_spec(&self) -> Option<Value> {
+    pub(crate) fn bootstrap_spec_from_last_backup(&self) -> Option<Value> {
         let backup = self.last_backup.lock().clone()?;
         Some(json!({"restore": {"backupRef": {"name": backup.name}}}))
     }
 
     /// Returns the `spec.bootstrap` for a point-in-time recovery up to the last archived write.
-    pub(crate) fn point_in_time_bootstrap_spec(&self, cluster: &str) -> Value {
+    pub(crate) fn bootstrap_spec_for_point_in_time_restore(&self, cluster: &str) -> Value {
         let of = format!("{}/{cluster}", self.namespace);
         json!({"restore": {"cluster": of, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}}})
     }
 
     /// Returns why the latest requested backup is not complete yet, or `None` if it is.
-    pub(crate) async fn check_backup_complete(&self) -> UserResult<Option<String>> {
+    pub(crate) async fn why_backup_is_incomplete(&self) -> UserResult<Option<String>> {
         let Some(backup) = self.last_backup.lock().clone() else {
             return Ok(Some("no backup was requested".to_owned()));
         };
@@ -172,11 +172,11 @@ impl User {
         Ok((status["phase"] != "Completed").then_some(why))
     }
 
-    /// Checks that `BACKUP_MARKER_KEY` has the value written just before the latest backup. Describes any mismatch.
-    pub(crate) async fn check_backup_marker_restored(&self) -> UserResult<Option<String>> {
+    /// Checks that `KEY_WRITTEN_BEFORE_BACKUP` has the value written just before the latest backup. Describes any mismatch.
+    pub(crate) async fn describe_restored_test_key_mismatch(&self) -> UserResult<Option<String>> {
         let expected = self.last_backup.lock().clone().map(|backup| backup.content);
         let read = async |client: &mut Etcd| {
-            let response = client.get(BACKUP_MARKER_KEY, None).await?;
+            let response = client.get(KEY_WRITTEN_BEFORE_BACKUP, None).await?;
             let value = response.kvs().first().map(|it| it.value().to_vec());
             Ok(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
         };
@@ -186,7 +186,7 @@ impl User {
             let expected = expected.as_deref().unwrap_or("nothing");
             format!(
                 "the data does not match the backup. The test wrote {expected} to key \
-                 {BACKUP_MARKER_KEY} just before the backup, but now finds {found}"
+                 {KEY_WRITTEN_BEFORE_BACKUP} just before the backup, but now finds {found}"
             )
         }))
     }
@@ -203,17 +203,17 @@ impl User {
                 let mut client = self.endpoint.open(0).await?;
                 request(&mut client).await.map_err(|error| error.to_string())
             };
-            let why = match timeout(ETCD_ATTEMPT_TIMEOUT, attempt).await {
+            let why = match timeout(ETCD_REQUEST_ATTEMPT_TIMEOUT, attempt).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(why)) => why,
-                Err(_) => format!("no response within {ETCD_ATTEMPT_TIMEOUT:?}"),
+                Err(_) => format!("no response within {ETCD_REQUEST_ATTEMPT_TIMEOUT:?}"),
             };
             if started.elapsed() >= ETCD_RETRY_TIMEOUT {
-                return Err(WorldOperationError::etcd_request(why));
+                return Err(WorldOperationError::etcd_request_failed(why));
             }
             sleep(Duration::from_millis(250)).await;
             // The endpoint may have changed, for example to TLS.
-            self.refresh_endpoint().await?;
+            self.refresh_etcd_client_endpoint().await?;
         }
     }
 }

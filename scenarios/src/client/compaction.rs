@@ -12,22 +12,24 @@ use super::User;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Part of etcd's error text when the revision is already compacted.
-const COMPACTED_ERROR: &str = "compacted";
+const REVISION_COMPACTED_ERROR_TEXT: &str = "compacted";
 
 impl User {
     pub(crate) async fn delete_test_client_keys(&self, history: u32) -> WorldResult {
         let all = DeleteOptions::new().with_prefix();
         let keys = key_prefix(history);
         let delete = async |mut client: Client| client.delete(keys, Some(all)).await.map(drop);
-        self.request_with_timeout(delete).await
+        self.send_etcd_request_with_timeout(delete).await
     }
 
     pub(crate) async fn compact_etcd(&self) -> WorldResult {
-        self.request_with_timeout(async |mut client: Client| {
+        self.send_etcd_request_with_timeout(async |mut client: Client| {
             let now = client.get("scenarios/compact", None).await?;
             let revision = now.header().map_or(0, |header| header.revision());
             match client.compact(revision, None).await {
-                Err(Error::GRpcStatus(status)) if status.message().contains(COMPACTED_ERROR) => {
+                Err(Error::GRpcStatus(status))
+                    if status.message().contains(REVISION_COMPACTED_ERROR_TEXT) =>
+                {
                     Ok(())
                 }
                 other => other.map(drop),
@@ -36,11 +38,11 @@ impl User {
         .await
     }
 
-    async fn request_with_timeout(
+    async fn send_etcd_request_with_timeout(
         &self,
         request: impl AsyncFnOnce(Client) -> Result<(), Error>,
     ) -> WorldResult {
-        let failed = WorldOperationError::etcd_request;
+        let failed = WorldOperationError::etcd_request_failed;
         let client = self.endpoint.open(0).await.map_err(failed)?;
         let result = tokio::time::timeout(REQUEST_TIMEOUT, request(client)).await;
         let result = result.map_err(|_| failed("the request timed out".to_owned()))?;

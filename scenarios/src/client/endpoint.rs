@@ -61,7 +61,7 @@ impl EtcdEndpointConnector {
     }
 
     /// Makes the next connection read the client Secret again.
-    pub(super) fn reload_secret(&self) {
+    pub(super) fn forget_cached_client_secret(&self) {
         self.dialer.clear_cache();
     }
 

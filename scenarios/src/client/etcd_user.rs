@@ -21,8 +21,8 @@ const ETCD_USERS: GroupVersionKindPlural = ("etcd.etcd.io", "v1alpha1", "EtcdUse
 const ETCD_USER_NAME: &str = "tenant";
 
 /// A key inside the EtcdUser's prefix, which that user may write.
-const PERMITTED_KEY: &str = "tenant/own";
-const FORBIDDEN_KEY: &str = "scenarios/not-the-tenants";
+const KEY_INSIDE_USER_PREFIX: &str = "tenant/own";
+const KEY_OUTSIDE_USER_PREFIX: &str = "scenarios/not-the-tenants";
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -64,7 +64,7 @@ impl User {
 
     /// Tries two writes as the EtcdUser, and returns a message if a result is wrong. A write inside the user's key
     /// prefix must succeed if `expect_access` is true and fail otherwise. A write outside the prefix must always fail.
-    pub(crate) async fn check_etcd_user_access(
+    pub(crate) async fn find_etcd_user_access_problem(
         &self,
         expect_access: bool,
     ) -> UserResult<Option<String>> {
@@ -86,10 +86,13 @@ impl User {
             Ok(client) => client,
             Err(why) => return Ok(Some(why)),
         };
-        let own = try_write(&mut client, PERMITTED_KEY).await;
-        let other = try_write(&mut client, FORBIDDEN_KEY).await;
+        let own = try_write(&mut client, KEY_INSIDE_USER_PREFIX).await;
+        let other = try_write(&mut client, KEY_OUTSIDE_USER_PREFIX).await;
         let expected = if expect_access { WriteOutcome::Done } else { WriteOutcome::Denied };
-        let writes = [(PERMITTED_KEY, own, expected), (FORBIDDEN_KEY, other, WriteOutcome::Denied)];
+        let writes = [
+            (KEY_INSIDE_USER_PREFIX, own, expected),
+            (KEY_OUTSIDE_USER_PREFIX, other, WriteOutcome::Denied),
+        ];
         let wrong = writes.into_iter().filter(|(_, actual, expected)| actual != expected);
         let wrong = wrong.map(|(key, actual, expected)| {
             let should = if expected == WriteOutcome::Done { "succeeded" } else { "been denied" };

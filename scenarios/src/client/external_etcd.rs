@@ -30,7 +30,7 @@ use super::{
 const FIRST_VERSION_WITH_MAX_LEARNERS: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
 
 /// How long to wait for `status.members` to list manually added external members as voters.
-const EXTERNAL_VOTERS_LISTED_TIMEOUT: Duration = Duration::from_secs(300);
+const EXTERNAL_VOTERS_IN_STATUS_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl User {
     /// Bootstraps an external etcd cluster and waits until it serves requests.
@@ -55,8 +55,8 @@ impl User {
     /// Sets the annotation that lets the operator remove the etcd members that it does not manage. First orphans their
     /// pods, so that their StatefulSet cannot recreate them.
     pub(crate) async fn approve_external_member_removal(&self, cluster: &str) -> WorldResult {
-        self.orphan_external_members().await?;
-        self.approve_operator_request(cluster).await
+        self.orphan_pods_of_external_members().await?;
+        self.grant_approval_requested_in_status(cluster).await
     }
 
     /// Does what a user must do to the unmanaged (external) etcd members before setting the approval `annotation`.
@@ -69,21 +69,21 @@ impl User {
     ) -> WorldResult {
         match annotation {
             _ if !self.endpoint.has_external_endpoint() => Ok(()),
-            REMOVE_MEMBERS_ANNOTATION => self.orphan_external_members().await,
+            REMOVE_MEMBERS_ANNOTATION => self.orphan_pods_of_external_members().await,
             RECOVER_QUORUM_ANNOTATION | RESTORE_ANNOTATION => self.delete_external_members().await,
             _ => Ok(()),
         }
     }
 
     pub(crate) async fn delete_external_members(&self) -> WorldResult {
-        self.orphan_external_members().await?;
+        self.orphan_pods_of_external_members().await?;
         for (pod, _) in self.read_external_pods().await? {
             self.delete_object("pod", &pod.name).await?;
         }
         Ok(())
     }
 
-    async fn orphan_external_members(&self) -> WorldResult {
+    async fn orphan_pods_of_external_members(&self) -> WorldResult {
         let sets = self.namespaced_dynamic_api(STATEFUL_SETS);
         let deleted = sets.delete(EXTERNAL_ETCD_NAME, &DeleteParams::orphan()).await;
         ignore_not_found_or_conflict(deleted.map(drop))
@@ -95,8 +95,11 @@ impl User {
         self.issue_certificates_with_cluster_cas(&cluster.name).await?;
         for ordinal in 0..size {
             let url = self.external_peer_url(ordinal);
-            let initial =
-                self.retry_etcd_request(async |client| add_learner(client, &url).await).await?;
+            let initial = self
+                .retry_etcd_request(async |client| {
+                    add_learner_and_get_initial_cluster(client, &url).await
+                })
+                .await?;
             self.apply_external_members(cluster, ordinal + 1, &initial, "existing").await?;
             self.retry_etcd_request(async |client| promote_learner(client, &url).await).await?;
         }
@@ -109,7 +112,7 @@ impl User {
     /// members, which could leave the new voters without quorum.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let started = Instant::now();
-        while started.elapsed() < EXTERNAL_VOTERS_LISTED_TIMEOUT {
+        while started.elapsed() < EXTERNAL_VOTERS_IN_STATUS_TIMEOUT {
             let object = self.read_cluster_json(cluster).await?.unwrap_or_default();
             let members = object["status"]["members"].as_array().into_iter().flatten();
             let voters = members.filter(|it| it["learner"] != true);
@@ -124,7 +127,7 @@ impl User {
             doing: "confirm that the operator has noticed the external etcd members".to_owned(),
             why: format!(
                 "the scenario added them to etcd as voters, but \
-                 {EXTERNAL_VOTERS_LISTED_TIMEOUT:?} later the EtcdCluster's status.members still \
+                 {EXTERNAL_VOTERS_IN_STATUS_TIMEOUT:?} later the EtcdCluster's status.members still \
                  does not list all of them as voters"
             ),
         })
@@ -236,7 +239,10 @@ impl User {
 }
 
 /// Adds a learner with the peer URL `url` unless it exists, and returns its `--initial-cluster` value.
-async fn add_learner(client: &mut Etcd, url: &str) -> Result<String, Error> {
+async fn add_learner_and_get_initial_cluster(
+    client: &mut Etcd,
+    url: &str,
+) -> Result<String, Error> {
     let mut members = client.member_list().await?.members().to_vec();
     if !members.iter().any(|it| it.peer_urls().iter().any(|it| it == url)) {
         let learner = MemberAddOptions::new().with_is_learner();

@@ -147,7 +147,7 @@ impl User {
             .await
     }
 
-    pub(crate) async fn remove_join_secret_ca_key(&self) -> WorldResult {
+    pub(crate) async fn remove_peer_ca_key_from_join_secret(&self) -> WorldResult {
         let patch = json!({"data": {"peer-ca.key": null}});
         let patched =
             merge_patch(&self.namespaced_dynamic_api(SECRETS), JOIN_SECRET_NAME, &patch).await;
@@ -155,7 +155,7 @@ impl User {
     }
 
     /// Adds the peer CA of `cluster` to the external members' trusted CAs, and restarts them one at a time.
-    pub(crate) async fn trust_cluster_peer_ca(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn make_external_members_trust_peer_ca(&self, cluster: &str) -> WorldResult {
         let own = self.read_secret_text(JOIN_SECRET_NAME, "peer-ca.crt").await?;
         let added = self.read_secret_text(&format!("{cluster}-ca"), "peer.crt").await?;
         self.apply_secret(MEMBER_TLS_SECRET_NAME, json!({"peer-ca.crt": own + &added})).await?;
@@ -166,7 +166,7 @@ impl User {
         Ok(())
     }
 
-    pub(crate) async fn delete_join_spec_and_secret(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn remove_join_config_and_secret(&self, cluster: &str) -> WorldResult {
         self.patch_cluster(cluster, json!({"spec": {"bootstrap": null}})).await?;
         let secrets = self.namespaced_dynamic_api(SECRETS);
         let deleted = secrets.delete(JOIN_SECRET_NAME, &DeleteParams::default()).await;

@@ -26,36 +26,34 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 impl User {
     pub(crate) async fn fill_database(&self, cluster: &str, mebibytes: u32) -> WorldResult {
         let bytes = u64::from(mebibytes) << 20;
-        if self.set_simulated_extra_database_size(cluster, bytes).await? {
+        if self.try_inflate_simulated_database(cluster, bytes).await? {
             return Ok(());
         }
-        let mut client = self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request)?;
+        let mut client =
+            self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request_failed)?;
         for number in 0..mebibytes {
             let key = format!("{FILLER_KEY_PREFIX}{number}");
             match client.put(key, vec![b'.'; FILLER_VALUE_BYTES], None).await {
                 Ok(_) => {}
                 Err(error) if error.to_string().contains(NO_SPACE_ERROR) => return Ok(()),
-                Err(error) => return Err(etcd_error(&error)),
+                Err(error) => return Err(etcd_error_to_world_error(&error)),
             }
         }
         Ok(())
     }
 
     pub(crate) async fn delete_filler_data(&self, cluster: &str) -> WorldResult {
-        if self.set_simulated_extra_database_size(cluster, 0).await? {
+        if self.try_inflate_simulated_database(cluster, 0).await? {
             return Ok(());
         }
-        let client = self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request)?;
-        delete_and_compact(client).await.map_err(|it| etcd_error(&it))
+        let client =
+            self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request_failed)?;
+        delete_and_compact(client).await.map_err(|it| etcd_error_to_world_error(&it))
     }
 
     /// Makes the simulated database look `bytes` larger, without real writes. Pass 0 to undo this. Retries while no
     /// member accepts writes, such as during restarts. Returns `false` and does nothing if etcd is real.
-    async fn set_simulated_extra_database_size(
-        &self,
-        cluster: &str,
-        bytes: u64,
-    ) -> UserResult<bool> {
+    async fn try_inflate_simulated_database(&self, cluster: &str, bytes: u64) -> UserResult<bool> {
         let Some(simulated) = self.world.pods() else { return Ok(false) };
         let grow = |pod: &str| simulated.runtime.grow_database(NAMESPACE, pod, bytes);
         let started = Instant::now();
@@ -82,6 +80,6 @@ async fn delete_and_compact(mut client: Client) -> Result<(), Error> {
     client.compact(revision, Some(physically)).await.map(drop)
 }
 
-fn etcd_error(error: &Error) -> WorldOperationError {
-    WorldOperationError::etcd_request(error)
+fn etcd_error_to_world_error(error: &Error) -> WorldOperationError {
+    WorldOperationError::etcd_request_failed(error)
 }

@@ -14,15 +14,18 @@ use super::{User, UserResult};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `Ok(None)` if the members agree, `Ok(Some(difference))` if not, or `Err(reason)` if they cannot be compared now.
-type HashComparison = Result<Option<String>, String>;
+type HashComparisonResult = Result<Option<String>, String>;
 
 impl User {
-    pub(crate) async fn compare_member_hashes(&self, cluster: &str) -> UserResult<HashComparison> {
+    pub(crate) async fn compare_member_hashes(
+        &self,
+        cluster: &str,
+    ) -> UserResult<HashComparisonResult> {
         let (_, pods) = self.read_cluster_and_pods(cluster).await?;
-        Ok(self.compare_hashes(pods).await)
+        Ok(self.compare_member_data_hashes(pods).await)
     }
 
-    async fn compare_hashes(&self, pods: Vec<PodWithAddress>) -> HashComparison {
+    async fn compare_member_data_hashes(&self, pods: Vec<PodWithAddress>) -> HashComparisonResult {
         let (mut members, mut newest) = (Vec::new(), 0);
         for (pod, address) in pods {
             let address = address.ok_or_else(|| format!("pod {} has no address", pod.name))?;

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use chaos::{observation::ObservedPod, targeting::FaultVictim, world::read_in_memory_files};
+use chaos::{
+    observation::ObservedPod, targeting::FaultVictim, world::read_all_files_in_memory_store,
+};
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
@@ -11,7 +13,7 @@ use super::{
     CONFIG_MAPS, DISRUPTION_BUDGETS, KubeErrorContext, SERVICES, STATEFUL_SETS, User, UserResult,
     manual_edits::{GroupVersionKindPlural, PODS, PVCS},
 };
-use crate::oracles::objects::FlattenedObjects;
+use crate::oracles::objects::FlattenedObjectFields;
 
 const NETWORK_POLICIES: GroupVersionKindPlural =
     ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
@@ -29,10 +31,10 @@ impl User {
 
     /// Reads an EtcdCluster's pods and owned objects, such as its StatefulSet and Services. Returns their field values,
     /// keyed by object and JSON path.
-    pub(crate) async fn read_owned_object_fields(
+    pub(crate) async fn read_fields_of_owned_objects(
         &self,
         cluster: &Value,
-    ) -> UserResult<FlattenedObjects> {
+    ) -> UserResult<FlattenedObjectFields> {
         let metadata = |field: &str| cluster["metadata"][field].as_str().unwrap_or_default();
         let (name, uid) = (metadata("name"), metadata("uid"));
         let mut objects = Vec::new();
@@ -53,7 +55,7 @@ impl User {
                 }
             }
         }
-        Ok(FlattenedObjects::from_objects(&objects, name, uid))
+        Ok(FlattenedObjectFields::from_objects(&objects, name, uid))
     }
 
     /// Whether the pod has etcd data. True if its member answers. In a simulation, also true if the pod is scheduled
@@ -82,8 +84,8 @@ impl User {
     /// Returns the files in the simulated S3 bucket and on the backup volume, by path. Empty outside a simulation.
     pub(crate) fn read_backup_store(&self) -> Vec<(String, Bytes)> {
         let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
-        if let Some(volume) = self.backup_disk() {
-            let files = read_in_memory_files(&volume.non_etcd_files()).into_iter();
+        if let Some(volume) = self.disk_behind_backup_pvc() {
+            let files = read_all_files_in_memory_store(&volume.non_etcd_files()).into_iter();
             objects.extend(files.map(|(file, content)| (file.location.to_string(), content)));
         }
         objects

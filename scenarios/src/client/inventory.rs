@@ -2,7 +2,7 @@
 //!
 //! Objects are identified by kind, name and UID, so a recreated object counts as a different one.
 
-use chaos::{adapter::cluster_api_resource, world::World};
+use chaos::{adapter::api_resource_for_cluster_kind, world::World};
 use kube::{
     Api, Error, ResourceExt,
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
@@ -47,7 +47,7 @@ pub(super) struct ListedObject {
 
 impl ListedObject {
     /// Whether the object's name contains `cluster`. For a bound PersistentVolume, checks its PVC's name instead.
-    pub(super) fn is_named_after(&self, cluster: &str) -> bool {
+    pub(super) fn name_contains_cluster_name(&self, cluster: &str) -> bool {
         self.claim.as_ref().unwrap_or(&self.name).contains(cluster)
     }
 }
@@ -57,7 +57,7 @@ pub(super) async fn list_objects(
     namespace: &str,
 ) -> UserResult<Vec<ListedObject>> {
     let mut objects = Vec::new();
-    let (kube, own) = (world.kube(), cluster_api_resource(world.adapter()));
+    let (kube, own) = (world.kube(), api_resource_for_cluster_kind(world.adapter()));
     let clusters = (&*own.group, &*own.version, &*own.kind, &*own.plural, true);
     let kinds = [clusters].into_iter().chain(KINDS_CHECKED_FOR_LEFTOVERS);
     for (group, version, kind, plural, namespaced) in kinds {

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// The name of the Issuer and of its CA Secret.
-pub(super) const ISSUER_NAME: &str = "company";
+pub(super) const CERT_MANAGER_ISSUER_NAME: &str = "company";
 
 const ISSUERS: GroupVersionKindPlural = ("cert-manager.io", "v1", "Issuer", "issuers");
 const CERTIFICATES: GroupVersionKindPlural =
@@ -22,7 +22,7 @@ const CERTIFICATES: GroupVersionKindPlural =
 impl User {
     pub(crate) async fn create_and_use_issuer(&self, cluster: &Cluster) -> WorldResult {
         self.install_issuer().await?;
-        self.set_issuer_ref(cluster, ISSUER_NAME).await
+        self.set_issuer_ref(cluster, CERT_MANAGER_ISSUER_NAME).await
     }
 
     /// Installs cert-manager, with a CA issuer.
@@ -32,8 +32,8 @@ impl User {
         installed.transpose().context("install cert-manager")?;
         self.write_issuer_ca().await?;
         let issuer = json!({
-            "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": ISSUER_NAME},
-            "spec": {"ca": {"secretName": ISSUER_NAME}},
+            "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": CERT_MANAGER_ISSUER_NAME},
+            "spec": {"ca": {"secretName": CERT_MANAGER_ISSUER_NAME}},
         });
         let issuers = self.namespaced_dynamic_api(ISSUERS);
         create_if_absent(&issuers, issuer, "create the cert-manager Issuer").await
@@ -54,15 +54,19 @@ impl User {
 
     async fn write_issuer_ca(&self) -> WorldResult {
         let doing = "create the issuer's CA";
-        let signers = ClusterCas::new(ISSUER_NAME, self.now()).context(doing)?;
+        let signers = ClusterCas::new(CERT_MANAGER_ISSUER_NAME, self.now()).context(doing)?;
         let CertKeyPair { certificate, key } = signers.clients.current;
         let secret = json!({
-            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": ISSUER_NAME},
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": CERT_MANAGER_ISSUER_NAME},
             "type": "kubernetes.io/tls", "stringData": {"tls.crt": certificate, "tls.key": key},
         });
         let params = PatchParams::apply("user").force();
         let secrets = self.namespaced_dynamic_api(SECRETS);
-        secrets.patch(ISSUER_NAME, &params, &Patch::Apply(secret)).await.map(drop).context(doing)
+        secrets
+            .patch(CERT_MANAGER_ISSUER_NAME, &params, &Patch::Apply(secret))
+            .await
+            .map(drop)
+            .context(doing)
     }
 
     /// Triggers renewal like `cmctl renew --all`. cert-manager does not reissue on its own when the CA changes.

@@ -12,14 +12,14 @@ use parking_lot::Mutex;
 use simulator::clock::Clock;
 
 use super::User;
-use crate::oracles::ledger::{WriteId, WriteLedger};
+use crate::oracles::ledger::{ClientWriteLedger, WriteId};
 
-const LOST_WRITE_DETECTOR_KEY: &str = "scenarios/ledger";
+const WRITE_LEDGER_KEY: &str = "scenarios/ledger";
 const LOST_WRITE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
     /// Starts a background client that detects lost writes. The client stops when the returned ledger is dropped.
-    pub(crate) fn start_lost_write_detector(&self) -> Arc<Mutex<WriteLedger>> {
+    pub(crate) fn start_lost_write_detector(&self) -> Arc<Mutex<ClientWriteLedger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());
         self.world.spawn(Box::pin(run_lost_write_detector(
@@ -32,21 +32,21 @@ impl User {
 
     /// Whether a new client, using the current client Secret, can read from etcd.
     pub(crate) async fn can_new_client_read(&self) -> bool {
-        self.endpoint.reload_secret();
-        let read = async |client: &mut Client| client.get(LOST_WRITE_DETECTOR_KEY, None).await;
+        self.endpoint.forget_cached_client_secret();
+        let read = async |client: &mut Client| client.get(WRITE_LEDGER_KEY, None).await;
         Connection::new(0).send_request(&*self.endpoint, read).await.is_ok()
     }
 }
 
 async fn run_lost_write_detector(
-    ledger: Weak<Mutex<WriteLedger>>,
+    ledger: Weak<Mutex<ClientWriteLedger>>,
     endpoint: Arc<dyn Connector>,
     clock: Clock,
 ) {
     let mut connection = Connection::new(0);
     while let Some(ledger) = ledger.upgrade() {
         if connection.ensure_connected(&*endpoint).await.is_ok() {
-            let (expected, id) = ledger.lock().record_write_sent(clock.elapsed());
+            let (expected, id) = ledger.lock().record_next_compare_and_swap(clock.elapsed());
             let swap = async |client: &mut Client| client.txn(compare_and_swap(expected, id)).await;
             match connection.send_request(&*endpoint, swap).await {
                 Ok(response) if response.succeeded() => {
@@ -68,13 +68,11 @@ async fn run_lost_write_detector(
 
 fn compare_and_swap(expected: Option<WriteId>, id: WriteId) -> Txn {
     let compare = match expected {
-        Some(expected) => {
-            Compare::value(LOST_WRITE_DETECTOR_KEY, CompareOp::Equal, expected.to_string())
-        }
-        None => Compare::version(LOST_WRITE_DETECTOR_KEY, CompareOp::Equal, 0),
+        Some(expected) => Compare::value(WRITE_LEDGER_KEY, CompareOp::Equal, expected.to_string()),
+        None => Compare::version(WRITE_LEDGER_KEY, CompareOp::Equal, 0),
     };
-    let put = TxnOp::put(LOST_WRITE_DETECTOR_KEY, id.to_string(), None);
-    Txn::new().when([compare]).and_then([put]).or_else([TxnOp::get(LOST_WRITE_DETECTOR_KEY, None)])
+    let put = TxnOp::put(WRITE_LEDGER_KEY, id.to_string(), None);
+    Txn::new().when([compare]).and_then([put]).or_else([TxnOp::get(WRITE_LEDGER_KEY, None)])
 }
 
 fn write_id_from_failed_compare(response: &TxnResponse) -> Option<WriteId> {

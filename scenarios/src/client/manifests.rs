@@ -23,20 +23,20 @@ use crate::inputs::{YamlFlowMapping, placeholder::PlaceholderValues};
 /// The EtcdCluster's current and previous UID, and the last observed etcd revision. They are saved because a scenario's
 /// `${...}` placeholders may refer to a cluster that has been deleted.
 #[derive(Debug, Default)]
-pub(super) struct LastPlaceholderValues {
+pub(super) struct SavedValuesForPlaceholders {
     uid: Option<String>,
     previous_uid: Option<String>,
     revision: i64,
 }
 
-impl LastPlaceholderValues {
+impl SavedValuesForPlaceholders {
     pub(super) fn update_from_observation(&mut self, observation: &Observation) {
-        self.observe_uid(observation.resource.as_ref().map(|it| it.uid.as_str()));
+        self.record_cluster_uid(observation.resource.as_ref().map(|it| it.uid.as_str()));
         self.revision =
             observation.member_statuses().map(|it| it.revision).max().unwrap_or(self.revision);
     }
 
-    fn observe_uid(&mut self, uid: Option<&str>) {
+    fn record_cluster_uid(&mut self, uid: Option<&str>) {
         if self.uid.as_deref() != uid {
             let before = std::mem::replace(&mut self.uid, uid.map(str::to_owned));
             self.previous_uid = before.or(self.previous_uid.take());
@@ -89,8 +89,9 @@ impl User {
         let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
         let doing = format!("apply {kind} {name}");
         let types = TypeMeta { api_version: text(&object["apiVersion"]), kind };
-        let url =
-            self.resource_url(&types, object["metadata"]["namespace"].as_str(), &doing).await?;
+        let url = self
+            .discover_url_path_for_kind(&types, object["metadata"]["namespace"].as_str(), &doing)
+            .await?;
         let params = PatchParams::apply("kubectl").force();
         let request = Request::new(url).patch(&name, &params, &Patch::Apply(object));
         let request = request.context(&doing)?.map(|_| manifest.to_string().into_bytes());
@@ -98,7 +99,7 @@ impl User {
     }
 
     /// Looks up the URL path of a kind through API discovery.
-    async fn resource_url(
+    async fn discover_url_path_for_kind(
         &self,
         types: &TypeMeta,
         namespace: Option<&str>,
@@ -182,7 +183,7 @@ impl User {
             Some(location[location.find(backup["status"]["cluster"].as_str()?)?..].to_owned())
         });
         let mut history = self.placeholders.lock();
-        history.observe_uid(object["metadata"]["uid"].as_str());
+        history.record_cluster_uid(object["metadata"]["uid"].as_str());
         Ok(PlaceholderValues {
             cluster_id: text(&object["status"]["clusterID"]),
             previous_uid: history.previous_uid.clone(),

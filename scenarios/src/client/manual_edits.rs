@@ -60,7 +60,7 @@ impl User {
     }
 
     /// Patches every object of `kind` that the cluster owns, or deletes them if `patch` is `None`.
-    pub(crate) async fn edit_owned_objects(
+    pub(crate) async fn patch_or_delete_owned_objects(
         &self,
         cluster: &Cluster,
         error_context: &impl ToString,
@@ -97,7 +97,7 @@ impl User {
         let members =
             pods::list_member_pods(kube.clone(), namespace, cluster, self.world.adapter());
         for (pod, _) in members.await? {
-            claims::delete_pod_claims(kube.clone(), namespace, &pod.name).await?;
+            claims::delete_pvcs_of_pod(kube.clone(), namespace, &pod.name).await?;
         }
         Ok(())
     }

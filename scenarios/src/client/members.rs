@@ -23,7 +23,7 @@ pub(super) struct MemberClients {
 }
 
 impl MemberClients {
-    pub(super) async fn query_all(
+    pub(super) async fn query_members_of_pods(
         &self,
         endpoint: &EtcdEndpointConnector,
         pods: Vec<PodWithAddress>,
@@ -34,7 +34,7 @@ impl MemberClients {
             let known = known.get(&pod.uid).cloned();
             async move {
                 let Some(address) = address else { return (pod, None) };
-                match query_member(endpoint, &pod.name, &address, known).await {
+                match query_member_status(endpoint, &pod.name, &address, known).await {
                     Some((client, member)) => {
                         // A login may have failed or expired, and only a new connection repeats it.
                         let can_read = member.list.as_ref().is_some_and(|it| it.linearizable);
@@ -57,7 +57,7 @@ impl MemberClients {
     }
 }
 
-async fn query_member(
+async fn query_member_status(
     endpoint: &EtcdEndpointConnector,
     pod: &str,
     address: &str,

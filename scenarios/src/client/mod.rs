@@ -40,7 +40,7 @@ mod warnings;
 use std::{collections::BTreeSet, sync::Arc};
 
 use approval::ApprovalAnnotation;
-use backup_files::incomplete_backups;
+use backup_files::incomplete_backup_violations;
 use chaos::{
     Observation,
     faults::FaultInjector,
@@ -51,7 +51,7 @@ use chaos::{
 pub(crate) use cluster::second_cluster_name;
 pub use cluster::{Cluster, VolumeRetention};
 pub(crate) use manual_edits::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
-pub use objects::UserObject;
+pub use objects::UserOwnedObject;
 use observe::ParsedClusterCache;
 use parking_lot::Mutex;
 pub use runner_support::LeftoverObjects;
@@ -61,7 +61,7 @@ use crate::oracles::advice::RecommendedCommandScheduler;
 
 /// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
 /// etcd members that the operator does not manage.
-pub(crate) const AUXILIARY_PVC_NAME_PARTS: [&str; 2] =
+pub(crate) const NAME_FRAGMENTS_OF_EXTRA_PVCS: [&str; 2] =
     [BACKUP_PVC_NAME, external_names::EXTERNAL_ETCD_NAME];
 
 /// The simulated user of an etcd cluster, who performs a scenario's actions and observes the results.
@@ -83,7 +83,7 @@ pub struct User {
     user_objects: Mutex<Vec<user_objects::UserObjectAsCreated>>,
     last_backup: Mutex<Option<backups::RequestedBackup>>,
     requested_restore: Mutex<Option<backups::RequestedRestore>>,
-    restore_target: Mutex<Option<restore_target::RecordedRestoreTarget>>,
+    restore_target: Mutex<Option<restore_target::RecordedKeysAtRevision>>,
     etcd_user_secret: Mutex<Option<String>>,
     /// The `spec.bootstrap` that the cluster was created with. Kept so that the original manifest can be reapplied.
     original_bootstrap: Mutex<Option<serde_json::Value>>,
@@ -94,7 +94,7 @@ pub struct User {
     /// Whether the scenario has created EtcdClusters in another namespace.
     pub(crate) has_neighbours: Mutex<bool>,
     has_hanging_endpoint: Mutex<bool>,
-    placeholders: Mutex<manifests::LastPlaceholderValues>,
+    placeholders: Mutex<manifests::SavedValuesForPlaceholders>,
     advice: Mutex<RecommendedCommandScheduler>,
 }
 
@@ -157,7 +157,7 @@ impl<T, E: std::error::Error> KubeErrorContext<T> for Result<T, E> {
 
 type ObservationWithEndpoint = (Observation, Option<ClientEndpoint>);
 
-type ClusterAndPods = (Option<status::ClusterWithEndpoint>, Vec<PodWithAddress>);
+type ClusterAndPods = (Option<status::ObservedClusterWithEndpoint>, Vec<PodWithAddress>);
 
 impl User {
     /// Returns the current state of `cluster` and its client endpoint. If `is_main_cluster` is true, also queries the
@@ -183,8 +183,8 @@ impl User {
         let mut forbidden_acts =
             self.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
         // Scanning the store is slow, and incomplete backups can only appear while one is running.
-        let volume = self.backup_disk().filter(|_| self.is_backup_running());
-        forbidden_acts.extend(volume.iter().flat_map(incomplete_backups));
+        let volume = self.disk_behind_backup_pvc().filter(|_| self.is_backup_running());
+        forbidden_acts.extend(volume.iter().flat_map(incomplete_backup_violations));
         forbidden_acts.extend(self.find_non_member_pods(cluster).await?);
         let observation = Observation {
             at: self.elapsed(),
@@ -199,13 +199,17 @@ impl User {
             ..Observation::default()
         };
         if self.world.adapter().is_some() {
-            return Ok(adapter_mapping::adapt_observation(observation, endpoint, &addresses));
+            return Ok(adapter_mapping::adapt_observation_for_third_party(
+                observation,
+                endpoint,
+                &addresses,
+            ));
         }
         Ok((observation, endpoint))
     }
 
     /// Re-reads the client endpoint from the status of the most recently observed cluster.
-    async fn refresh_endpoint(&self) -> WorldResult {
+    async fn refresh_etcd_client_endpoint(&self) -> WorldResult {
         let Some(cluster) = self.last_observed.lock().clone() else { return Ok(()) };
         let endpoint = match self.world.adapter() {
             Some(_) => self.observe_cluster(&cluster, true).await?.1,
@@ -231,7 +235,7 @@ impl User {
     async fn query_members(&self, pods: Vec<PodWithAddress>) -> Vec<ObservedPod> {
         let uids: Vec<&str> = pods.iter().map(|(pod, _)| pod.uid.as_str()).collect();
         let Some(snapshots) = self.world.glances(&uids) else {
-            return self.members.query_all(&self.endpoint, pods).await;
+            return self.members.query_members_of_pods(&self.endpoint, pods).await;
         };
         let members = observe::member_statuses(&pods, snapshots);
         let pairs = pods.into_iter().zip(members);

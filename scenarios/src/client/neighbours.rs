@@ -19,30 +19,46 @@ const LARGE_SPEC_BYTES: usize = 1_000_000;
 
 /// The nesting depth of a spec that is meant to break JSON parsing. The EtcdCluster alone stays within serde_json's
 /// limit of 128 levels, but a list response that contains it exceeds the limit.
-const NESTED_SPEC_DEPTH: usize = 125;
+const OVERLY_NESTED_SPEC_DEPTH: usize = 125;
 
 impl User {
-    pub(crate) async fn create_broken_neighbours(&self, cluster: &Cluster) -> WorldResult {
-        self.create_neighbour(cluster, "invalid", json!({"size": 12, "version": "latest"})).await?;
+    pub(crate) async fn create_misconfigured_neighbour_clusters(
+        &self,
+        cluster: &Cluster,
+    ) -> WorldResult {
+        self.create_cluster_in_other_namespace(
+            cluster,
+            "invalid",
+            json!({"size": 12, "version": "latest"}),
+        )
+        .await?;
         let restore = json!({"bootstrap": {"restore": {"backupRef": {"name": "?watch=true"}}}});
-        self.create_neighbour(cluster, "reference", restore).await?;
+        self.create_cluster_in_other_namespace(cluster, "reference", restore).await?;
         let windows = json!([{"schedule": "0 2 31 6 *", "duration": "1h"}]);
         let never_opens = json!({"size": 0, "maintenance": {"windows": windows}});
-        self.create_neighbour(cluster, "window", never_opens).await
+        self.create_cluster_in_other_namespace(cluster, "window", never_opens).await
     }
 
     pub(crate) async fn create_neighbour_with_large_spec(&self, cluster: &Cluster) -> WorldResult {
         let patch = json!({"size": 0, "padding": "x".repeat(LARGE_SPEC_BYTES)});
-        self.create_neighbour(cluster, "large", patch).await
+        self.create_cluster_in_other_namespace(cluster, "large", patch).await
     }
 
-    pub(crate) async fn create_neighbour_with_nested_spec(&self, cluster: &Cluster) -> WorldResult {
+    pub(crate) async fn create_neighbour_cluster_with_deep_spec(
+        &self,
+        cluster: &Cluster,
+    ) -> WorldResult {
         // The spec itself is the first level.
-        let nested = (1..NESTED_SPEC_DEPTH).fold(json!(1), |inner, _| json!({"a": inner}));
-        self.create_neighbour(cluster, "deep", json!({"size": 0, "padding": nested})).await
+        let nested = (1..OVERLY_NESTED_SPEC_DEPTH).fold(json!(1), |inner, _| json!({"a": inner}));
+        self.create_cluster_in_other_namespace(
+            cluster,
+            "deep",
+            json!({"size": 0, "padding": nested}),
+        )
+        .await
     }
 
-    pub(crate) async fn create_clusters_with_hanging_join(
+    pub(crate) async fn create_clusters_joining_hanging_endpoint(
         &self,
         cluster: &Cluster,
         count: u32,
@@ -50,7 +66,7 @@ impl User {
         let kubernetes = self.simulated_kubernetes_or_error()?;
         let is_running = std::mem::replace(&mut *self.has_hanging_endpoint.lock(), true);
         if !is_running {
-            start_hanging_endpoint(kubernetes).await.map_err(|error| {
+            start_unresponsive_etcd_endpoint(kubernetes).await.map_err(|error| {
                 WorldOperationError::Host {
                     doing: "the test server that simulates an unresponsive etcd endpoint"
                         .to_owned(),
@@ -60,15 +76,24 @@ impl User {
         }
         for number in 0..count {
             let suffix = format!("hanging-{number}");
-            self.create_neighbour(cluster, &suffix, bootstrap_join_patch(UNRESPONSIVE_HOST))
-                .await?;
+            self.create_cluster_in_other_namespace(
+                cluster,
+                &suffix,
+                spec_patch_to_join_cluster(UNRESPONSIVE_HOST),
+            )
+            .await?;
         }
         Ok(())
     }
 
     pub(crate) async fn attempt_join_from_other_namespace(&self, cluster: &Cluster) -> WorldResult {
         let service = format!("{}-client.{}.svc.cluster.local", cluster.name, self.namespace);
-        self.create_neighbour(cluster, "joining", bootstrap_join_patch(&service)).await
+        self.create_cluster_in_other_namespace(
+            cluster,
+            "joining",
+            spec_patch_to_join_cluster(&service),
+        )
+        .await
     }
 
     fn simulated_kubernetes_or_error(&self) -> UserResult<&Kubernetes> {
@@ -78,7 +103,12 @@ impl User {
     }
 
     /// Creates an EtcdCluster in another namespace: a one-member copy of `cluster` without TLS, with `patch` merged in.
-    async fn create_neighbour(&self, cluster: &Cluster, suffix: &str, patch: Value) -> WorldResult {
+    async fn create_cluster_in_other_namespace(
+        &self,
+        cluster: &Cluster,
+        suffix: &str,
+        patch: Value,
+    ) -> WorldResult {
         self.simulated_kubernetes_or_error()?;
         let has_namespace = std::mem::replace(&mut *self.has_neighbours.lock(), true);
         if !has_namespace {
@@ -86,7 +116,7 @@ impl User {
             let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
             self.create_if_absent("/api/v1/namespaces", &namespace).await?;
         }
-        let mut spec = cluster.second_cluster(1).to_etcd_cluster_spec();
+        let mut spec = cluster.settings_for_second_cluster(1).to_etcd_cluster_spec();
         json_patch::merge(&mut spec, &patch);
         let manifest = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
@@ -112,11 +142,11 @@ impl User {
     }
 }
 
-fn bootstrap_join_patch(host: &str) -> Value {
+fn spec_patch_to_join_cluster(host: &str) -> Value {
     json!({"bootstrap": {"join": {"endpoints": [format!("http://{host}:{CLIENT_PORT}")]}}})
 }
 
-async fn start_hanging_endpoint(kubernetes: &Kubernetes) -> io::Result<()> {
+async fn start_unresponsive_etcd_endpoint(kubernetes: &Kubernetes) -> io::Result<()> {
     let net = Arc::clone(kubernetes.net());
     let host = net.add_host("hanging")?;
     let mut listener = net.bind(host, CLIENT_PORT).await?;

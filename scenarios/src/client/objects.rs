@@ -16,15 +16,15 @@ pub enum UserObjectKind {
 
 /// A Kubernetes object that the user owns, identified by kind and name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UserObject {
+pub struct UserOwnedObject {
     pub kind: UserObjectKind,
     pub name: String,
 }
 
-impl UserObject {
+impl UserOwnedObject {
     /// Whether the object restricts which pods or PVCs can be created in the namespace.
     #[must_use]
-    pub fn restricts_admission(&self) -> bool {
+    pub fn restricts_pod_or_pvc_creation(&self) -> bool {
         matches!(self.kind, UserObjectKind::ResourceQuota | UserObjectKind::LimitRange)
     }
 }
@@ -58,7 +58,7 @@ impl FromStr for UserObjectKind {
     }
 }
 
-impl fmt::Display for UserObject {
+impl fmt::Display for UserOwnedObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} named {}", self.kind, self.name)
     }

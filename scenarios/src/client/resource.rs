@@ -31,16 +31,16 @@ impl User {
         }
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
         created.context("create the EtcdCluster")?;
-        self.check_adapter_fields(cluster, &resource.data).await
+        self.check_adapter_has_no_unknown_fields(cluster, &resource.data).await
     }
 
     /// Returns the `spec.bootstrap` that the cluster was created with, even if the spec has changed since.
-    pub(crate) fn original_bootstrap(&self) -> Option<Value> {
+    pub(crate) fn original_bootstrap_spec(&self) -> Option<Value> {
         self.original_bootstrap.lock().clone()
     }
 
     pub(crate) async fn create_second_cluster(&self, cluster: &Cluster, size: u32) -> WorldResult {
-        let resource = self.cluster_manifest(&cluster.second_cluster(size))?;
+        let resource = self.cluster_manifest(&cluster.settings_for_second_cluster(size))?;
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
         created.map(drop).context("create the EtcdCluster")
     }
@@ -71,8 +71,10 @@ impl User {
 
     async fn merge_into_spec(&self, name: &str, spec: Value, operation: &str) -> WorldResult {
         let patch = match self.world.adapter() {
-            Some(adapter) => adapter_mapping::translate_patch(adapter, name, &spec)
-                .ok_or_else(|| self.unsupported_in_world_error(operation))?,
+            Some(adapter) => {
+                adapter_mapping::translate_spec_patch_for_adapter(adapter, name, &spec)
+                    .ok_or_else(|| self.unsupported_in_world_error(operation))?
+            }
             None => json!({"spec": spec}),
         };
         merge_patch(&self.clusters_api(), name, &patch).await.context(operation)

@@ -27,12 +27,12 @@ const RESTORE_TARGET_EXPLANATION: &str = "The restore target is an earlier point
 
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
 #[derive(Clone, Debug)]
-pub(super) struct RecordedRestoreTarget {
+pub(super) struct RecordedKeysAtRevision {
     revision: i64,
     /// When the keys were recorded, as time since the run started.
     at: Duration,
     then: Timestamp,
-    keys: BTreeMap<Vec<u8>, RecordedKeyValue>,
+    keys: BTreeMap<Vec<u8>, KeyValueAtRestoreTarget>,
     /// The ID of the lease on `LEASED_KEY`.
     lease: i64,
     /// Whether a restore to this target was requested and is not verified yet.
@@ -40,7 +40,7 @@ pub(super) struct RecordedRestoreTarget {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct RecordedKeyValue {
+struct KeyValueAtRestoreTarget {
     value: Vec<u8>,
     created: i64,
     modified: i64,
@@ -48,7 +48,7 @@ struct RecordedKeyValue {
     lease: i64,
 }
 
-impl std::fmt::Display for RecordedKeyValue {
+impl std::fmt::Display for KeyValueAtRestoreTarget {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { value, created, modified, version, lease } = self;
         write!(f, "\"{}\" ", value.escape_ascii())?;
@@ -57,7 +57,7 @@ impl std::fmt::Display for RecordedKeyValue {
     }
 }
 
-impl From<&KeyValue> for RecordedKeyValue {
+impl From<&KeyValue> for KeyValueAtRestoreTarget {
     fn from(kv: &KeyValue) -> Self {
         Self {
             value: kv.value().to_vec(),
@@ -89,7 +89,7 @@ impl User {
 
     /// Saves all keys and the current revision as the state that a later point-in-time recovery must reproduce. First
     /// writes a leased key and a multi-key transaction, so that the recovery is tested on those too.
-    pub(crate) async fn record_restore_target(&self) -> WorldResult {
+    pub(crate) async fn capture_state_as_restore_target(&self) -> WorldResult {
         let recorded = self.retry_etcd_request(async |client| {
             let lease = client.lease_grant(LEASE_TTL_SECS, None).await?.id();
             client.put(LEASED_KEY, "a", Some(PutOptions::new().with_lease(lease))).await?;
@@ -103,13 +103,13 @@ impl User {
         let (revision, keys, lease) = recorded.await?;
         let (at, then) = (self.elapsed(), self.world.clock().now());
         *self.restore_target.lock() =
-            Some(RecordedRestoreTarget { revision, at, then, keys, lease, is_awaited: false });
+            Some(RecordedKeysAtRevision { revision, at, then, keys, lease, is_awaited: false });
         Ok(())
     }
 
-    /// Checks that continuous backup has archived all writes up to the restore target that `record_restore_target`
+    /// Checks that continuous backup has archived all writes up to the restore target that `capture_state_as_restore_target`
     /// saved. Returns `None` if it has, and otherwise a message that says what is missing.
-    pub(crate) async fn check_restore_target_archived(
+    pub(crate) async fn why_restore_target_not_archived(
         &self,
         cluster: &str,
     ) -> UserResult<Option<String>> {
@@ -145,7 +145,7 @@ impl User {
         }))
     }
 
-    /// Deletes all keys, compacts etcd, and requests a restore to the revision that `record_restore_target` saved.
+    /// Deletes all keys, compacts etcd, and requests a restore to the revision that `capture_state_as_restore_target` saved.
     pub(crate) async fn delete_all_keys_and_request_restore(
         &self,
         cluster: &Cluster,
@@ -169,34 +169,35 @@ impl User {
 
     /// Checks that a point-in-time recovery restored exactly the keys that were recorded earlier. Returns the first
     /// difference, or `None` if the keys match or no recovery was requested. Call this before clients write again.
-    pub(crate) async fn check_restore_matches_target(&self) -> UserResult<Option<String>> {
+    pub(crate) async fn find_point_in_time_restore_mismatch(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone().filter(|it| it.is_awaited) else {
             return Ok(None);
         };
-        let differs = self.compare_with_restore_target(&target, true).await?;
+        let differs = self.describe_mismatch_with_restore_target(&target, true).await?;
         if let Some(target) = self.restore_target.lock().as_mut() {
             target.is_awaited = false;
         }
         Ok(differs)
     }
 
-    /// Checks that etcd still has every key that [`Self::record_restore_target`] recorded. Keys may have been added or
+    /// Checks that etcd still has every key that [`Self::capture_state_as_restore_target`] recorded. Keys may have been added or
     /// overwritten since. Returns the first problem found, or `None`.
-    pub(crate) async fn check_restore_target_keys_kept(&self) -> UserResult<Option<String>> {
+    pub(crate) async fn find_restore_target_key_problem(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone() else {
             return Ok(Some("the scenario must run `record a restore target` first".to_owned()));
         };
-        self.compare_with_restore_target(&target, false).await
+        self.describe_mismatch_with_restore_target(&target, false).await
     }
 
-    async fn compare_with_restore_target(
+    async fn describe_mismatch_with_restore_target(
         &self,
-        target: &RecordedRestoreTarget,
+        target: &RecordedKeysAtRevision,
         require_exact_match: bool,
     ) -> UserResult<Option<String>> {
         let read = self.retry_etcd_request(async |client| {
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
-            let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), RecordedKeyValue::from(kv)));
+            let keys =
+                all.kvs().iter().map(|kv| (kv.key().to_vec(), KeyValueAtRestoreTarget::from(kv)));
             let keys: BTreeMap<_, _> = keys.collect();
             let lease = client.lease_time_to_live(target.lease, None).await?.granted_ttl();
             Ok((keys, lease))

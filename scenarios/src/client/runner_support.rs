@@ -99,11 +99,11 @@ impl User {
         for object in inventory::list_objects(&*self.world, &self.namespace).await? {
             if self.before.contains(&object.identity)
                 || own.contains(&object.identity)
-                || object.is_named_after(&second_cluster)
-                || object.is_named_after(super::BACKUP_PVC_NAME)
-                || object.is_named_after(third_party_tools::USER_SERVICE_NAME)
-                || object.is_named_after(external_names::EXTERNAL_ETCD_NAME)
-                || object.is_named_after(issuer::ISSUER_NAME)
+                || object.name_contains_cluster_name(&second_cluster)
+                || object.name_contains_cluster_name(super::BACKUP_PVC_NAME)
+                || object.name_contains_cluster_name(third_party_tools::USER_SERVICE_NAME)
+                || object.name_contains_cluster_name(external_names::EXTERNAL_ETCD_NAME)
+                || object.name_contains_cluster_name(issuer::CERT_MANAGER_ISSUER_NAME)
             {
                 continue;
             }
@@ -137,7 +137,7 @@ impl User {
     pub(crate) async fn read_back_writes(
         &self,
         history: &History,
-    ) -> UserResult<read_back::ReadBackReport> {
+    ) -> UserResult<read_back::WriteReadBackReport> {
         let mut reading = pin!(read_back::read_back(history, &*self.endpoint));
         loop {
             if let Ok(result) = tokio::time::timeout(ENDPOINT_REFRESH_INTERVAL, &mut reading).await
@@ -145,7 +145,7 @@ impl User {
                 return result.map_err(|error| WorldOperationError::Etcd(error.to_string()));
             }
             // The endpoint may be changing. If the status cannot be read, keep the last known one.
-            let _ = self.refresh_endpoint().await;
+            let _ = self.refresh_etcd_client_endpoint().await;
         }
     }
 
@@ -154,7 +154,7 @@ impl User {
     /// While `fault_free` is true, simulated hosts may skip heartbeats, which speeds up the run. Pass `false` at least
     /// five seconds before injecting a fault, or hosts may notice the fault late. See
     /// [`Net::rest`](simulator::net::Net::rest).
-    pub(crate) fn set_fault_free(&self, fault_free: bool) {
+    pub(crate) fn set_network_fault_free(&self, fault_free: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {
             kubernetes.net().rest(fault_free);
         }
@@ -164,11 +164,11 @@ impl User {
     /// Kubernetes is simulated.
     pub(crate) fn object_create_delete_counts(&self) -> BTreeMap<String, CreateDeleteCounts> {
         let Some(kubernetes) = self.world.kubernetes() else { return BTreeMap::new() };
-        kubernetes.with_api_server_state(|api| api.create_delete_counts().clone())
+        kubernetes.with_api_server_state(|api| api.create_and_delete_counts_by_object().clone())
     }
 
     /// Returns fuzzing coverage counters: how often the operator's API calls met each special case, like a stale read.
-    pub(crate) fn coverage_target_hit_counts(&self) -> BTreeMap<String, u64> {
-        self.world.wire().map(|it| it.coverage_counts()).unwrap_or_default()
+    pub(crate) fn special_case_hit_counts(&self) -> BTreeMap<String, u64> {
+        self.world.wire().map(|it| it.fuzz_coverage_counts()).unwrap_or_default()
     }
 }

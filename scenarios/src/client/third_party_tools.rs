@@ -20,15 +20,19 @@ use super::{
 
 /// The name of the Service that the user creates with its own label selector.
 pub(super) const USER_SERVICE_NAME: &str = "way-in-of-ours";
-const USER_SERVICE_SELECTOR_LABEL: &str = "scenarios/way-in";
+const LABEL_SELECTED_BY_USER_SERVICE: &str = "scenarios/way-in";
 
 /// The name of the ResourceQuota that limits the pod count to the cluster size.
-const POD_QUOTA_NAME: &str = "just-fits";
+const POD_COUNT_RESOURCE_QUOTA_NAME: &str = "just-fits";
 
 impl User {
     pub(crate) async fn delete_pod_quota(&self) -> WorldResult {
-        self.delete_by_type_and_name(RESOURCE_QUOTAS, POD_QUOTA_NAME, "delete the ResourceQuota")
-            .await
+        self.delete_by_type_and_name(
+            RESOURCE_QUOTAS,
+            POD_COUNT_RESOURCE_QUOTA_NAME,
+            "delete the ResourceQuota",
+        )
+        .await
     }
 
     pub(crate) async fn recreate_backup_objects(&self) -> WorldResult {
@@ -60,7 +64,7 @@ impl User {
         let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
         let pods = found.data["spec"]["size"].to_string();
         let quota = json!({
-            "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_QUOTA_NAME},
+            "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_COUNT_RESOURCE_QUOTA_NAME},
             "spec": {"hard": {"pods": pods}},
         });
         let quotas = self.namespaced_dynamic_api(RESOURCE_QUOTAS);
@@ -68,7 +72,7 @@ impl User {
     }
 
     pub(crate) async fn create_user_service(&self, cluster: &str) -> WorldResult {
-        let labels = json!({USER_SERVICE_SELECTOR_LABEL: "yes"});
+        let labels = json!({LABEL_SELECTED_BY_USER_SERVICE: "yes"});
         let service = json!({
             "apiVersion": "v1", "kind": "Service", "metadata": {"name": USER_SERVICE_NAME},
             "spec": {"selector": labels, "ports": [{"port": 2379}]},
@@ -99,7 +103,7 @@ impl User {
                 pods.filter_map(|pod| pod.ok().map(Arc::new)).collect()
             }
         };
-        let strays = pods.iter().filter(|pod| is_non_member_behind_service(pod, cluster));
+        let strays = pods.iter().filter(|pod| is_non_member_pod_behind_user_service(pod, cluster));
         let names = strays.filter_map(|pod| pod["metadata"]["name"].as_str());
         Ok(names.map(|name| ForbiddenBehavior::Stray(name.to_owned())).collect())
     }
@@ -119,14 +123,14 @@ fn copy_without_server_fields(object: &DynamicObject) -> Result<DynamicObject, s
     }))
 }
 
-fn is_non_member_behind_service(pod: &Value, cluster: &str) -> bool {
+fn is_non_member_pod_behind_user_service(pod: &Value, cluster: &str) -> bool {
     let name = pod["metadata"]["name"].as_str().unwrap_or_default();
     let ordinal = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
     let is_member = ordinal.is_some_and(|it| it.parse::<u32>().is_ok());
     let conditions = pod["status"]["conditions"].as_array();
     let is_ready =
         conditions.into_iter().flatten().any(|it| it["type"] == "Ready" && it["status"] == "True");
-    pod["metadata"]["labels"][USER_SERVICE_SELECTOR_LABEL] == "yes" && is_ready && !is_member
+    pod["metadata"]["labels"][LABEL_SELECTED_BY_USER_SERVICE] == "yes" && is_ready && !is_member
 }
 
 #[cfg(test)]
@@ -137,13 +141,13 @@ mod tests {
     fn a_ready_pod_with_the_label_is_a_member_or_a_stray() {
         let pod = |name: &str, label: &str| {
             json!({
-                "metadata": {"name": name, "labels": {USER_SERVICE_SELECTOR_LABEL: label}},
+                "metadata": {"name": name, "labels": {LABEL_SELECTED_BY_USER_SERVICE: label}},
                 "status": {"conditions": [{"type": "Ready", "status": "True"}]},
             })
         };
-        assert!(!is_non_member_behind_service(&pod("demo-0", "yes"), "demo"));
-        assert!(is_non_member_behind_service(&pod("demo-drill-0", "yes"), "demo"));
-        assert!(!is_non_member_behind_service(&pod("demo-drill-0", "no"), "demo"));
+        assert!(!is_non_member_pod_behind_user_service(&pod("demo-0", "yes"), "demo"));
+        assert!(is_non_member_pod_behind_user_service(&pod("demo-drill-0", "yes"), "demo"));
+        assert!(!is_non_member_pod_behind_user_service(&pod("demo-drill-0", "no"), "demo"));
     }
 
     #[test]

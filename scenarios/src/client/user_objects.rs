@@ -6,7 +6,7 @@ use kube::api::{DynamicObject, PostParams};
 use serde_json::{Value, json};
 
 use super::{
-    KubeErrorContext, User, UserObject, UserResult,
+    KubeErrorContext, User, UserOwnedObject, UserResult,
     manual_edits::{
         CONFIG_MAPS, DISRUPTION_BUDGETS, GroupVersionKindPlural, LIMIT_RANGES, RESOURCE_QUOTAS,
         SERVICES,
@@ -17,7 +17,7 @@ use super::{
 /// A user-owned object as it was right after creation.
 #[derive(Clone, Debug)]
 pub(super) struct UserObjectAsCreated {
-    own: UserObject,
+    own: UserOwnedObject,
     object: Value,
 }
 
@@ -29,7 +29,7 @@ impl UserObjectAsCreated {
     }
 }
 
-fn resource_type(object: &UserObject) -> GroupVersionKindPlural {
+fn resource_type(object: &UserOwnedObject) -> GroupVersionKindPlural {
     match object.kind {
         UserObjectKind::ConfigMap => CONFIG_MAPS,
         UserObjectKind::Service => SERVICES,
@@ -40,7 +40,10 @@ fn resource_type(object: &UserObject) -> GroupVersionKindPlural {
 }
 
 impl User {
-    pub(crate) async fn create_user_object(&self, user_object: Option<UserObject>) -> WorldResult {
+    pub(crate) async fn create_user_owned_object(
+        &self,
+        user_object: Option<UserOwnedObject>,
+    ) -> WorldResult {
         let Some(user_object) = user_object else { return Ok(()) };
         let doing = format!("create the {user_object}");
         let object: DynamicObject =
@@ -52,7 +55,10 @@ impl User {
         Ok(())
     }
 
-    pub(crate) async fn delete_user_object(&self, user_object: Option<UserObject>) -> WorldResult {
+    pub(crate) async fn delete_user_object(
+        &self,
+        user_object: Option<UserOwnedObject>,
+    ) -> WorldResult {
         let Some(user_object) = user_object else { return Ok(()) };
         self.user_objects.lock().retain(|created| created.own != user_object);
         self.delete_by_type_and_name(
@@ -79,7 +85,7 @@ impl User {
     }
 }
 
-fn user_object_manifest(user_object: &UserObject) -> Value {
+fn user_object_manifest(user_object: &UserOwnedObject) -> Value {
     use UserObjectKind::*;
     let labels = json!({"app": "something-else"});
     let (version, field, content) = match user_object.kind {

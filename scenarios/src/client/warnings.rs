@@ -7,7 +7,7 @@ use super::{KubeErrorContext, User, UserResult};
 
 impl User {
     /// Returns the namespace's distinct Warning events, oldest first, as `("KIND/NAME REASON", message)`.
-    pub(crate) async fn warning_events(&self) -> UserResult<Vec<(String, String)>> {
+    pub(crate) async fn list_distinct_warning_events(&self) -> UserResult<Vec<(String, String)>> {
         let events: Api<Event> = Api::namespaced(self.world.kube(), &self.namespace);
         let listed = events.list(&ListParams::default()).await;
         let mut events = listed.context("list the events")?.items;

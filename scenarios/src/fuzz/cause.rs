@@ -6,20 +6,20 @@ use chaos::Violation;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    oracles::{durability::NO_AVOIDABLE_LOSS_INVARIANT, spec::VALID_SPEC_ACCEPTED_INVARIANT},
+    oracles::{durability::NO_AVOIDABLE_WRITE_LOSS_INVARIANT, spec::VALID_SPEC_ACCEPTED_INVARIANT},
     report::{
         Verdict,
-        log_capture::{LoggedPlan, NO_ERROR_LOGGED_INVARIANT},
-        run::{ClusterSnapshot, MarkerKind, RunEvent, RunOutcome},
+        log_capture::{LoggedPlannerDecision, NO_ERROR_LOGGED_INVARIANT},
+        run::{ClusterSnapshot, DiagramMarkerKind, RunEvent, RunOutcome},
     },
 };
 
 /// The operator's planner counts as stuck once it has spent this long on the same action or wait.
-const STUCK_PLANNER_THRESHOLD: Duration = Duration::from_secs(30);
+const PLANNER_PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Invariants that unrelated bugs can violate. Two violations count as the same bug only if their messages match too.
 const INVARIANTS_GROUPED_BY_MESSAGE: &[&str] =
-    &[NO_ERROR_LOGGED_INVARIANT, VALID_SPEC_ACCEPTED_INVARIANT, NO_AVOIDABLE_LOSS_INVARIANT];
+    &[NO_ERROR_LOGGED_INVARIANT, VALID_SPEC_ACCEPTED_INVARIANT, NO_AVOIDABLE_WRITE_LOSS_INVARIANT];
 
 /// How many words of a failure's message are compared to group similar failures. Later words are only details, such as
 /// lists of objects.
@@ -53,7 +53,7 @@ impl FailureCause {
         }
         // A stuck planner fails whichever expectation comes next, so its symptoms would count as several bugs.
         let stuck =
-            context.stuck_planner_activity().filter(|_| outcome.verdict == Verdict::Liveness);
+            context.activity_planner_is_stuck_on().filter(|_| outcome.verdict == Verdict::Liveness);
         if let Some((step, rule)) = stuck {
             let what = format!("the operator is stuck at its step `{step}`");
             return Self { verdict, what, rule, call: None };
@@ -93,21 +93,21 @@ fn normalize_message(message: &str) -> String {
 #[derive(Debug, Default)]
 pub(super) struct OperatorActivityLog {
     cluster: String,
-    calls: Vec<DestructiveCallWithRule>,
+    calls: Vec<DestructiveCallWithPlannerRule>,
     /// The planner's current action or reason for waiting, with the rule that chose it. `None` if the planner is idle.
-    step: Option<PlannerActivity>,
+    step: Option<PlannerDecisionAndRule>,
     /// How long the operator's planner has spent on each action or reason for waiting. Cleared whenever the planner
     /// becomes idle, the user acts, or a fault starts or ends.
-    spent: BTreeMap<PlannerActivity, Duration>,
+    spent: BTreeMap<PlannerDecisionAndRule, Duration>,
     now: Duration,
 }
 
 /// What the operator's planner is doing, as `(name of the action or wait, rule that chose it)`.
-type PlannerActivity = (String, Option<String>);
+type PlannerDecisionAndRule = (String, Option<String>);
 
 /// An operator request that can destroy data, such as a pod deletion or `MemberRemove`.
 #[derive(Debug)]
-struct DestructiveCallWithRule {
+struct DestructiveCallWithPlannerRule {
     seen_at: Duration,
     /// The request as it appears in violation messages, such as `DELETE pods demo-1`.
     text: String,
@@ -123,7 +123,9 @@ impl OperatorActivityLog {
     pub(super) fn record_run_event(&mut self, event: &RunEvent) {
         match event {
             RunEvent::Looked(snapshot) => self.record_cluster_snapshot(snapshot),
-            RunEvent::Marked(mark) if mark.about != MarkerKind::Violation => self.spent.clear(),
+            RunEvent::Marked(mark) if mark.about != DiagramMarkerKind::Violation => {
+                self.spent.clear()
+            }
             _ => {}
         }
     }
@@ -134,9 +136,9 @@ impl OperatorActivityLog {
         }
         self.now = snapshot.at;
         let calls = snapshot.destructive_calls.iter();
-        self.calls.extend(calls.map(|call| attribute_call_to_rule(call, snapshot)));
+        self.calls.extend(calls.map(|call| attribute_request_to_planner_rule(call, snapshot)));
         for plan in snapshot.plans.new.iter().filter(|plan| plan.cluster == self.cluster) {
-            let LoggedPlan { rule, action, waiting, .. } = plan.clone();
+            let LoggedPlannerDecision { rule, action, waiting, .. } = plan.clone();
             self.step = action.or(waiting).map(|step| (step, rule));
             if self.step.is_none() {
                 self.spent.clear();
@@ -144,17 +146,20 @@ impl OperatorActivityLog {
         }
     }
 
-    fn call_causing_violation(&self, violation: &Violation) -> Option<&DestructiveCallWithRule> {
+    fn call_causing_violation(
+        &self,
+        violation: &Violation,
+    ) -> Option<&DestructiveCallWithPlannerRule> {
         let mut calls = self.calls.iter();
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
     /// Returns what the operator's planner is stuck on: the action or wait that took the most time. Returns `None` if
-    /// that time is below [`STUCK_PLANNER_THRESHOLD`].
-    fn stuck_planner_activity(&self) -> Option<PlannerActivity> {
+    /// that time is below [`PLANNER_PROGRESS_TIMEOUT`].
+    fn activity_planner_is_stuck_on(&self) -> Option<PlannerDecisionAndRule> {
         // The most recent activity would not identify the bug: a retry loop ends at a different point with each seed.
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
-        (*spent >= STUCK_PLANNER_THRESHOLD).then(|| step.clone())
+        (*spent >= PLANNER_PROGRESS_TIMEOUT).then(|| step.clone())
     }
 }
 
@@ -162,16 +167,16 @@ impl OperatorActivityLog {
 ///
 /// Only rules that can send this type of request are considered. Which other rules were active varies by seed, and the
 /// fuzzer groups failures by rule, so blaming one of those would split one bug into several groups.
-fn attribute_call_to_rule(
+fn attribute_request_to_planner_rule(
     request_text: &str,
     snapshot: &ClusterSnapshot,
-) -> DestructiveCallWithRule {
+) -> DestructiveCallWithPlannerRule {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = request_text.split(' ').collect();
     let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());
     let request = words[..words.len().min(if is_http { 2 } else { 1 })].join(" ");
-    let plan = snapshot.plans.plans_causing(&request).pop();
-    DestructiveCallWithRule {
+    let plan = snapshot.plans.plans_that_may_have_caused_call(&request).pop();
+    DestructiveCallWithPlannerRule {
         seen_at: snapshot.at,
         text: request_text.to_owned(),
         kind: plan.and_then(|plan| plan.action.clone()).unwrap_or(request),
@@ -182,15 +187,17 @@ fn attribute_call_to_rule(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{log_capture::LoggedPlans, run::RunOutcomeWithTrace};
+    use crate::report::{log_capture::LoggedReconcilePlans, run::RunOutcomeWithTrace};
 
     /// Builds an `OperatorActivityLog` from `(second, plan, destructive call)` observations.
-    fn context_from(observations: &[(u64, LoggedPlan, Option<&str>)]) -> OperatorActivityLog {
+    fn context_from(
+        observations: &[(u64, LoggedPlannerDecision, Option<&str>)],
+    ) -> OperatorActivityLog {
         let mut context = OperatorActivityLog::for_cluster("demo");
         for (second, plan, call) in observations {
             context.record_run_event(&RunEvent::Looked(Box::new(ClusterSnapshot {
                 at: Duration::from_secs(*second),
-                plans: LoggedPlans { previous: None, new: vec![plan.clone()] },
+                plans: LoggedReconcilePlans { previous: None, new: vec![plan.clone()] },
                 destructive_calls: call.iter().map(ToString::to_string).collect(),
                 ..ClusterSnapshot::default()
             })));
@@ -220,7 +227,7 @@ mod tests {
             let context = context_from(&[(9, plan, Some(call))]);
             violation_cause("copies", &format!("{call} left 2"), &context)
         };
-        let restart = |rule| LoggedPlan::with_action(rule, "RestartPod");
+        let restart = |rule| LoggedPlannerDecision::with_action(rule, "RestartPod");
         let first = cause(restart("a"), "DELETE pods demo-1");
         assert_eq!(
             first.to_string(),
@@ -234,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_call_that_the_evidence_does_not_name_is_not_part_of_the_cause() {
-        let plan = LoggedPlan::with_action("a", "RestartPod");
+        let plan = LoggedPlannerDecision::with_action("a", "RestartPod");
         let context = context_from(&[(9, plan, Some("DELETE pods demo-1"))]);
         let cause = violation_cause("no lost write", "key 7 is gone", &context);
         assert_eq!(cause.to_string(), "no lost write");
@@ -251,8 +258,8 @@ mod tests {
 
     #[test]
     fn the_longest_wait_of_a_planner_that_does_not_settle_is_the_cause() {
-        let waits = |reason| LoggedPlan::with_waiting_reason("promote learners", reason);
-        let cause = |message, last: &LoggedPlan, end| {
+        let waits = |reason| LoggedPlannerDecision::with_waiting_reason("promote learners", reason);
+        let cause = |message, last: &LoggedPlannerDecision, end| {
             let seen = [(0, waits("LearnerBehind"), None), (end, last.clone(), None)];
             FailureCause::from_outcome(&outcome(Verdict::Liveness, message), &context_from(&seen))
                 .to_string()
@@ -262,7 +269,10 @@ mod tests {
         assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 300), stuck);
         assert_eq!(cause("not ready", &waits("LearnerStarting"), 300), stuck);
         assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 5), "there are # pods");
-        let settled = LoggedPlan { cluster: "demo".to_owned(), ..LoggedPlan::default() };
+        let settled = LoggedPlannerDecision {
+            cluster: "demo".to_owned(),
+            ..LoggedPlannerDecision::default()
+        };
         assert_eq!(cause("there are 2 pods", &settled, 300), "there are # pods");
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use operator::plan::{Action, Waiting, rule_names};
 use serde::{Deserialize, Serialize};
 
-use crate::report::log_capture::LoggedPlan;
+use crate::report::log_capture::LoggedPlannerDecision;
 
 /// The planner's reasons for waiting (`Waiting` variants) that `--require-coverage` ignores. Each is paired with why no
 /// generated scenario can trigger it.
@@ -42,7 +42,7 @@ pub struct PlannerCoverage {
 
 /// Coverage of one category: planner rules, actions or waiting reasons.
 #[derive(Debug, Serialize)]
-pub(crate) struct PlannerCategoryCoverage<'a> {
+pub(crate) struct CoverageOfPlannerCategory<'a> {
     #[serde(skip)]
     pub title: &'static str,
     pub total: usize,
@@ -54,7 +54,7 @@ pub(crate) struct PlannerCategoryCoverage<'a> {
 }
 
 impl PlannerCoverage {
-    pub(crate) fn record_plan(&mut self, plan: &LoggedPlan) {
+    pub(crate) fn record_plan(&mut self, plan: &LoggedPlannerDecision) {
         let fields = [
             (&mut self.rules, &plan.rule),
             (&mut self.actions, &plan.action),
@@ -67,7 +67,7 @@ impl PlannerCoverage {
         }
     }
 
-    pub(crate) fn add(&mut self, other: &Self) {
+    pub(crate) fn add_counts_from(&mut self, other: &Self) {
         add_counts(&mut self.rules, &other.rules);
         add_counts(&mut self.actions, &other.actions);
         add_counts(&mut self.waiting_reasons, &other.waiting_reasons);
@@ -77,7 +77,7 @@ impl PlannerCoverage {
         *self == Self::default()
     }
 
-    pub(crate) fn coverage_by_category(&self) -> [PlannerCategoryCoverage<'_>; 3] {
+    pub(crate) fn coverage_by_category(&self) -> [CoverageOfPlannerCategory<'_>; 3] {
         let (rules, waiting) = (Vec::from_iter(rule_names()), &self.waiting_reasons);
         [
             build_category_coverage("planner rules", &rules, &self.rules, &[]),
@@ -101,12 +101,12 @@ fn build_category_coverage<'a>(
     names: &[&'static str],
     reached: &'a BTreeMap<String, u64>,
     exemptions: &[(&'static str, &'static str)],
-) -> PlannerCategoryCoverage<'a> {
+) -> CoverageOfPlannerCategory<'a> {
     let exempt = exemptions.iter().copied().filter(|(name, _)| !reached.contains_key(*name));
     let exempt: BTreeMap<_, _> = exempt.collect();
     let is_missing = |name: &&str| !reached.contains_key(*name) && !exempt.contains_key(*name);
     let never_reached = names.iter().copied().filter(is_missing).collect();
-    PlannerCategoryCoverage { title, total: names.len(), reached, never_reached, exempt }
+    CoverageOfPlannerCategory { title, total: names.len(), reached, never_reached, exempt }
 }
 
 pub(super) fn add_counts(sum: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
@@ -130,18 +130,19 @@ mod tests {
     fn coverage_is_complete_once_the_sum_has_every_name_that_is_not_exempt() {
         let (mut most, mut rest) = (PlannerCoverage::default(), PlannerCoverage::default());
         for rule in rule_names() {
-            let plans = Action::NAMES.iter().map(|action| LoggedPlan::with_action(rule, action));
+            let plans =
+                Action::NAMES.iter().map(|action| LoggedPlannerDecision::with_action(rule, action));
             plans.for_each(|plan| most.record_plan(&plan));
         }
         let skipped = ["Stopping", "ForeignMember", "LoginRequired"];
         for reason in Waiting::NAMES.iter().filter(|reason| !skipped.contains(reason)) {
-            most.record_plan(&LoggedPlan::with_waiting_reason("add members", reason));
+            most.record_plan(&LoggedPlannerDecision::with_waiting_reason("add members", reason));
         }
         let missing = most.coverage_by_category().map(|section| section.never_reached);
         assert_eq!(missing, [vec![], vec![], vec!["Stopping"]]);
         assert!(!most.is_everything_covered());
-        rest.record_plan(&LoggedPlan::with_waiting_reason("add members", "Stopping"));
-        most.add(&rest);
+        rest.record_plan(&LoggedPlannerDecision::with_waiting_reason("add members", "Stopping"));
+        most.add_counts_from(&rest);
         assert!(most.is_everything_covered());
         assert!(most.coverage_by_category()[2].exempt.contains_key("LoginRequired"));
     }

@@ -19,12 +19,12 @@ use crate::scenario::{
 /// # Errors
 ///
 /// Returns the reason why even a correct operator could fail the scenario.
-pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
+pub fn check_correct_operator_can_pass(scenario: &Scenario) -> Result<(), &'static str> {
     if scenario.unscripted {
-        return super::unscripted::check_scenario_is_passable(scenario);
+        return super::unscripted::check_scenario_is_feasible(scenario);
     }
     let is_approved = scenario.instructions().any(|it| *it == APPROVE_RECOVERY.to_instruction());
-    let mut state = PassableScenarioChecker {
+    let mut state = ScenarioFairnessChecker {
         state: ScenarioState::new(&scenario.cluster, scenario.traffic.is_some(), &[]),
         may_be_faulty: false,
         lost: 0,
@@ -38,12 +38,14 @@ pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
 /// For example, a scenario that expects an error in the status needs the edit that causes the error. The shrinker
 /// cannot tell which action is the cause. So `smaller` must keep every action between such an expectation and the last
 /// `expect N members` line before it, and must keep the same N.
-pub(super) fn preserves_expectation_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
-    let known = expectation_preconditions(larger);
-    expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
+pub(super) fn keeps_actions_needed_by_expectations(larger: &Scenario, smaller: &Scenario) -> bool {
+    let known = expectations_with_size_and_prior_actions(larger);
+    expectations_with_size_and_prior_actions(smaller).iter().all(|cause| known.contains(cause))
 }
 
-fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
+fn expectations_with_size_and_prior_actions(
+    scenario: &Scenario,
+) -> Vec<(&Expectation, u32, Vec<&Action>)> {
     let (mut size, mut done, mut causes) = (scenario.cluster.size, Vec::new(), Vec::new());
     for instruction in scenario.instructions() {
         match instruction {
@@ -51,7 +53,7 @@ fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec
             Instruction::Expect(Expectation::Members { count, .. }) => {
                 (size, done) = (*count, Vec::new());
             }
-            Instruction::Expect(it) if depends_on_prior_actions(it) => {
+            Instruction::Expect(it) if is_state_caused_by_earlier_action(it) => {
                 causes.push((it, size, done.clone()))
             }
             Instruction::Expect(_) => {}
@@ -62,7 +64,7 @@ fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec
 
 /// Whether `expectation` can hold only if an earlier scenario action caused it. For example, a cluster does not report
 /// `Ready=False` without a cause.
-fn depends_on_prior_actions(expectation: &Expectation) -> bool {
+fn is_state_caused_by_earlier_action(expectation: &Expectation) -> bool {
     match expectation {
         Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,
         Expectation::Condition { kind, holds, .. } => {
@@ -72,7 +74,7 @@ fn depends_on_prior_actions(expectation: &Expectation) -> bool {
     }
 }
 
-struct PassableScenarioChecker {
+struct ScenarioFairnessChecker {
     state: ScenarioState,
     /// Whether a fault may still be active or pending.
     may_be_faulty: bool,
@@ -83,7 +85,7 @@ struct PassableScenarioChecker {
     may_lose_quorum: bool,
 }
 
-impl PassableScenarioChecker {
+impl ScenarioFairnessChecker {
     fn check_instruction(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
         match instruction {
             Instruction::Do(Action::Strike(scheduled)) => {
@@ -98,7 +100,7 @@ impl PassableScenarioChecker {
                 }
                 let announced = scheduled.trigger != FaultTrigger::Now;
                 let lasts = scheduled.fault.duration().is_some()
-                    || scheduled.fault.trigger_call().is_some();
+                    || scheduled.fault.triggering_call_number_and_kind().is_some();
                 self.may_be_faulty |= announced || lasts;
             }
             Instruction::Do(Action::Heal) => self.may_be_faulty = false,
@@ -115,7 +117,7 @@ impl PassableScenarioChecker {
     }
 
     fn check_expectation(&mut self, expectation: &Expectation) -> Result<(), &'static str> {
-        if self.state.is_admission_blocked() {
+        if self.state.are_new_pods_or_pvcs_rejected() {
             return Err("an `expect` line runs while a ResourceQuota or LimitRange blocks new \
                  pods or PVCs. Delete that object first");
         }
@@ -159,7 +161,7 @@ mod tests {
 
     fn check_lines(lines: &str) -> Result<(), &'static str> {
         let text = format!("cluster demo: size 3, version 3.5.21\nstep \"a\"\n{lines}");
-        check_passable(&parse(&text).unwrap_or_else(|errors| panic!("{errors:?}")))
+        check_correct_operator_can_pass(&parse(&text).unwrap_or_else(|errors| panic!("{errors:?}")))
     }
 
     #[test]

@@ -10,7 +10,7 @@ use chaos::{faults::ScheduledFault, targeting::FaultTrigger};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    report::run::{MarkerKind, RunEvent},
+    report::run::{DiagramMarkerKind, RunEvent},
     scenario::{Action, Instruction, Scenario},
 };
 
@@ -29,7 +29,7 @@ pub struct FaultCounts {
 impl FaultCounts {
     /// Returns the number of injected faults divided by the number that were due, or `None` if none were due.
     #[must_use]
-    pub fn injected_fraction(&self) -> Option<f64> {
+    pub fn fraction_of_due_faults_injected(&self) -> Option<f64> {
         let due = self.landed + self.missed;
         (due > 0).then(|| self.landed as f64 / due as f64)
     }
@@ -71,7 +71,7 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 
     pub(super) fn record_run_event(&mut self, event: &RunEvent) {
-        use MarkerKind::{Fault, FaultBegins, User};
+        use DiagramMarkerKind::{Fault, FaultBegins, User};
         match event {
             RunEvent::Began { .. } => self.steps_began.push(self.now),
             RunEvent::Looked(snapshot) => self.now = self.now.max(snapshot.at),
@@ -84,7 +84,7 @@ impl<'a> FaultInjectionTracker<'a> {
                 }
             }
             RunEvent::Marked(mark) if mark.about == User => {
-                self.mark_executed_up_to(&mark.what, mark.at)
+                self.mark_instructions_executed_up_to(&mark.what, mark.at)
             }
             RunEvent::Marked(mark) if matches!(mark.about, Fault | FaultBegins) => {
                 let injection = (mark.at, mark.what.clone());
@@ -97,7 +97,7 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 
     /// Records that the run has reached `action`. Marks that instruction and all earlier ones as executed.
-    fn mark_executed_up_to(&mut self, action: &str, executed_at: Duration) {
+    fn mark_instructions_executed_up_to(&mut self, action: &str, executed_at: Duration) {
         let (done, started) = (self.executed_by.len(), self.steps_began.len());
         let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < started);
         let found = ahead.position(|(_, line)| {
@@ -112,15 +112,18 @@ impl<'a> FaultInjectionTracker<'a> {
     ///
     /// `situation_counts` says how often each situation occurred in the run. A fault that should kill the operator
     /// during an API call counts as injected only if such a kill is among these situations.
-    pub(super) fn count_faults(mut self, situation_counts: &BTreeMap<String, u64>) -> FaultCounts {
+    pub(super) fn count_injected_and_missed_faults(
+        mut self,
+        situation_counts: &BTreeMap<String, u64>,
+    ) -> FaultCounts {
         let (mut landings, mut kills) = (FaultCounts::default(), situation_counts.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
             let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
-            if self.take_matching_injection(scheduled, step)
+            if self.take_matching_injected_fault(scheduled, step)
                 && confirm_operator_kill_happened(scheduled, &mut kills)
             {
                 landings.landed += 1;
-            } else if self.was_fault_due(scheduled, index) {
+            } else if self.should_fault_have_been_injected(scheduled, index) {
                 landings.missed += 1;
             } else {
                 landings.not_due += 1;
@@ -129,7 +132,7 @@ impl<'a> FaultInjectionTracker<'a> {
         landings
     }
 
-    fn take_matching_injection(&mut self, scheduled: &ScheduledFault, step: usize) -> bool {
+    fn take_matching_injected_fault(&mut self, scheduled: &ScheduledFault, step: usize) -> bool {
         let Some(began) = self.steps_began.get(step) else { return false };
         let fault = scheduled.fault.to_string();
         let found = self.injected.iter().position(|(at, what)| at >= began && *what == fault);
@@ -137,13 +140,17 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 
     /// Whether the fault at instruction index `fault_index` should have been injected before the run ended.
-    fn was_fault_due(&self, scheduled: &ScheduledFault, fault_index: usize) -> bool {
+    fn should_fault_have_been_injected(
+        &self,
+        scheduled: &ScheduledFault,
+        fault_index: usize,
+    ) -> bool {
         let Some(scheduled_by) = self.executed_by.get(fault_index) else { return false };
         let ran_to_its_end = self.executed_by.len() == self.lines.len();
         let mut later = self.lines[fault_index..self.executed_by.len()].iter();
         let is_cancelled = later.any(|(_, line)| matches!(line, Instruction::Do(Action::Heal)));
         let is_overdue = match scheduled.trigger {
-            _ if scheduled.fault.trigger_call().is_some() => false,
+            _ if scheduled.fault.triggering_call_number_and_kind().is_some() => false,
             FaultTrigger::In(delay) | FaultTrigger::Every(delay, _) => {
                 *scheduled_by + delay.duration() < self.now
             }
@@ -161,7 +168,9 @@ fn confirm_operator_kill_happened(
     kills: &mut BTreeMap<String, u64>,
 ) -> bool {
     let fault = &scheduled.fault;
-    let situation = fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call));
+    let situation = fault
+        .triggering_call_number_and_kind()
+        .and_then(|(_, call)| (fault.definition().meets)(call));
     let Some(situation) = situation else { return true };
     kills.get_mut(&situation).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
 }

@@ -18,9 +18,9 @@ use simulator::{
 use super::{
     generator::ScenarioGenerator,
     neighbours::maybe_add_other_tenant_clusters,
-    side_activity::{self, SideActivity},
+    side_activity::{self, BackgroundActivityKind},
     swarm::FaultGenerator,
-    theme::ScenarioTheme,
+    theme::GeneratedScenarioTheme,
 };
 pub use crate::compat::fuzz_generate::*;
 use crate::scenario::{
@@ -37,7 +37,7 @@ const HEAVY_TRAFFIC_PROBABILITY: f64 = 0.25;
 /// The probability that the database is pre-filled, so that copying it takes noticeable time.
 const LARGE_DATABASE_PROBABILITY: f64 = 0.07;
 
-const QUOTA_FROM_VOLUME_PROBABILITY: f64 = 0.5;
+const QUOTA_FOLLOWS_VOLUME_SIZE_PROBABILITY: f64 = 0.5;
 
 /// The probability of adding an in-place restore to a scenario that mainly tests another feature.
 const IN_PLACE_RESTORE_PROBABILITY: f64 = 0.06;
@@ -65,7 +65,7 @@ const ETCD_3_6: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 /// Generates the scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
 pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
-    let (theme, seed) = (ScenarioTheme::for_seed(seed), Seed(seed).derive("fuzz"));
+    let (theme, seed) = (GeneratedScenarioTheme::for_seed(seed), Seed(seed).derive("fuzz"));
     let happens = |what, odds| seed.stream(what).random_bool(odds);
     let surroundings = random_kubernetes_setup(seed, theme.restores);
     let fills = happens("data", LARGE_DATABASE_PROBABILITY) && theme.may_be_filled;
@@ -86,25 +86,25 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
         side_activity::add_second_cluster(&mut steps, &mut seed.stream("its size"));
     }
     let is_about = |aside| theme.aside == Some(aside);
-    if is_about(SideActivity::SwitchOfTls)
+    if is_about(BackgroundActivityKind::SwitchOfTls)
         || happens("another mode", TLS_SWITCH_PROBABILITY)
             && theme.may_switch_tls
             && !has_join_secret
     {
         side_activity::add_tls_mode_change(&mut steps, cluster.tls, &mut seed.stream("which mode"));
     }
-    if is_about(SideActivity::Tenant) {
+    if is_about(BackgroundActivityKind::Tenant) {
         side_activity::add_etcd_user(&mut steps, &mut seed.stream("tenant"));
     }
     if happens("rules", QUOTA_OR_LIMIT_RANGE_PROBABILITY) {
         side_activity::add_quota_or_limit_range(&mut steps, &mut seed.stream("which rule"));
     }
-    let drills = is_about(SideActivity::Drills)
+    let drills = is_about(BackgroundActivityKind::Drills)
         || happens("schedule", SCHEDULED_BACKUP_PROBABILITY) && is_plain;
     if drills {
         side_activity::add_scheduled_restore_tests(&mut steps, &mut seed.stream("its time"));
     }
-    side_activity::maybe_add_maintenance_request(&mut steps, &mut seed.stream("upkeep"));
+    side_activity::maybe_add_pause_or_restart_actions(&mut steps, &mut seed.stream("upkeep"));
     let is_busy = happens("clients", HEAVY_TRAFFIC_PROBABILITY) && !drills && !theme.waits_long;
     let (puts, reads) = if is_busy { (4, 4) } else { (2, 1) };
     let scenario = Scenario {
@@ -120,7 +120,11 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     maybe_add_other_tenant_clusters(scenario, seed)
 }
 
-fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, prefills_database: bool) -> Cluster {
+fn random_cluster_settings(
+    seed: Seed,
+    theme: &GeneratedScenarioTheme,
+    prefills_database: bool,
+) -> Cluster {
     let mut random = seed.stream("cluster");
     let size = *[1, 1, 3, 3, 3, 5].choose(&mut random).unwrap_or(&3);
     let is_new = random.random_bool(0.3) || theme.is_recent;
@@ -131,7 +135,7 @@ fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, prefills_database:
         volumes: theme.volumes,
         tls: theme.tls.unwrap_or_else(|| random.random_bool(TLS_PROBABILITY)),
         quota_follows: (theme.quota_follows).unwrap_or_else(|| {
-            random.random_bool(QUOTA_FROM_VOLUME_PROBABILITY) && !prefills_database
+            random.random_bool(QUOTA_FOLLOWS_VOLUME_SIZE_PROBABILITY) && !prefills_database
         }),
     }
 }
@@ -140,7 +144,7 @@ fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, prefills_database:
 /// last steps. In between come up to three random cluster changes under faults.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
-    theme: &ScenarioTheme,
+    theme: &GeneratedScenarioTheme,
     random: &mut SmallRng,
 ) -> Vec<Step> {
     let mut steps = (theme.begin)(generator);
@@ -148,12 +152,12 @@ fn generate_steps(
     let changes = random.random_range(1..=if theme.aside.is_some() { 3 } else { 2 });
     steps.extend((1..=changes).map(|number| generator.random_change_step(number)));
     if generator.desired_size() > 0 && random.random_bool(USER_ERROR_PROBABILITY) {
-        steps.push(generator.user_error_step(random.random_bool(0.3)));
+        steps.push(generator.user_mistake_step(random.random_bool(0.3)));
     }
     steps.extend((theme.middle)(generator));
     // Once a restore target is recorded, restored data is compared with that target, so a restore from a backup would
     // fail.
-    if generator.can_restore_in_place() && !generator.has_restore_target() {
+    if generator.can_restore_in_place() && !generator.has_point_in_time_restore_setup_begun() {
         steps.push(generator.in_place_restore_step());
     }
     steps.extend((theme.end)(generator));
@@ -195,7 +199,7 @@ mod tests {
     use crate::{
         fuzz::{
             fairness,
-            theme::{THEME_COUNT, theme_index},
+            theme::{THEME_COUNT, theme_index_for_seed},
         },
         scenario::{Action, Instruction, parse},
     };
@@ -206,7 +210,11 @@ mod tests {
             let made = scenario(seed, &Fault::one_of_each_kind());
             let read = parse(&made.to_string());
             assert_eq!(read.as_ref(), Ok(&made), "seed {seed}:\n{made}");
-            assert_eq!(fairness::check_passable(&made), Ok(()), "seed {seed}:\n{made}");
+            assert_eq!(
+                fairness::check_correct_operator_can_pass(&made),
+                Ok(()),
+                "seed {seed}:\n{made}"
+            );
         }
     }
 
@@ -232,7 +240,8 @@ mod tests {
             "the user makes a mistake",
         ];
         for (index, sign) in signs.into_iter().enumerate() {
-            let seeds = (1..=THEME_COUNT as u64 * 30).filter(|seed| theme_index(*seed) == index);
+            let seeds =
+                (1..=THEME_COUNT as u64 * 30).filter(|seed| theme_index_for_seed(*seed) == index);
             let made = seeds.map(|seed| scenario(seed, &Fault::one_of_each_kind()).to_string());
             let count = made.filter(|text| sign.split('|').any(|it| text.contains(it))).count();
             // A few scenarios skip their restore because a node was removed permanently.

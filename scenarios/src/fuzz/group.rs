@@ -40,7 +40,7 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
         let group =
             groups.entry(cause).or_insert(FailureGroup { cause, seeds: vec![], example: found });
         group.seeds.push(found.attempt.seed);
-        if rank_as_group_example(found) < rank_as_group_example(group.example) {
+        if sort_key_for_choosing_example(found) < sort_key_for_choosing_example(group.example) {
             group.example = found;
         }
     }
@@ -50,7 +50,7 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
 
 /// Returns the sort key for choosing which of several equivalent failures a report shows; the lowest wins. Prefers a
 /// scenario that is already shrunk or saved, then a shorter scenario, then a lower seed.
-fn rank_as_group_example(failure: &FuzzFailure) -> (bool, usize, u64) {
+fn sort_key_for_choosing_example(failure: &FuzzFailure) -> (bool, usize, u64) {
     (!failure.is_saved && failure.tried == 0, failure.lines, failure.attempt.seed)
 }
 

@@ -43,7 +43,7 @@ use std::{
     time::Duration,
 };
 
-use chaos::{mutants::PlantedBug, world::CallCounts};
+use chaos::{mutants::PlantedBug, world::ApiAndEtcdCallCounts};
 use fault_counts::{FaultCounts, FaultInjectionTracker};
 use serde::{Deserialize, Serialize};
 use simulator::kubernetes::api::CreateDeleteCounts;
@@ -109,7 +109,7 @@ impl FuzzRunResult {
         let broken = outcome.violations.first().map(|it| it.invariant.to_owned());
         let reason = outcome.reason.clone();
         let detail = outcome.unmet.as_deref().or(reason.as_deref()).unwrap_or_default();
-        let what = broken.unwrap_or_else(|| mask_numbers_in_reason(detail));
+        let what = broken.unwrap_or_else(|| mask_numbers_in_failure_message(detail));
         Self {
             seed,
             symptom: FailureSymptom { verdict: outcome.verdict.to_string(), what },
@@ -147,12 +147,12 @@ pub fn run_with_planted_bug(
     seed: u64,
     planted: Option<&'static PlantedBug>,
 ) -> FuzzRunResult {
-    run_with_listener(scenario, seed, planted, &mut drop).0
+    run_scenario_with_event_sink(scenario, seed, planted, &mut drop).0
 }
 
 /// Like [`run_with_planted_bug`], but passes every event to `on_event` and also returns the full run result.
 #[must_use]
-pub fn run_with_listener(
+pub fn run_scenario_with_event_sink(
     scenario: &Scenario,
     seed: u64,
     planted: Option<&'static PlantedBug>,
@@ -171,7 +171,7 @@ pub fn run_with_listener(
             snapshot.plans.new.iter().for_each(|plan| coverage.record_plan(plan));
         }
         if let RunEvent::Ended(step) = &event {
-            writes += step.calls.as_ref().map_or(0, CallCounts::total_write_count);
+            writes += step.calls.as_ref().map_or(0, ApiAndEtcdCallCounts::total_write_count);
             steps.push(step.began);
         }
         on_event(event);
@@ -185,10 +185,11 @@ pub fn run_with_listener(
     let outcome = &ran.outcome;
     let violation = outcome.violations.first();
     let attempt = FuzzRunResult {
-        broken: violation.and_then(|it| truncate::ScenarioPosition::from_run_time(it.at, &steps)),
+        broken: violation
+            .and_then(|it| truncate::ScenarioPosition::from_elapsed_time(it.at, &steps)),
         cause: FailureCause::from_outcome(outcome, &context),
         coverage,
-        landings: faults.count_faults(&outcome.situations),
+        landings: faults.count_injected_and_missed_faults(&outcome.situations),
         ..FuzzRunResult::from_outcome(seed, outcome, writes)
     };
     (attempt, ran)
@@ -203,7 +204,7 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
 }
 
 /// Normalizes a failure message by masking numbers and IDs, which differ between runs of the same failure.
-fn mask_numbers_in_reason(text: &str) -> String {
+fn mask_numbers_in_failure_message(text: &str) -> String {
     let text = text.strip_prefix(PANIC_PREFIX).unwrap_or(text);
     let words = text
         .split_whitespace()

@@ -2,7 +2,7 @@
 //!
 //! Invariant: this module uses its own RNG stream, so it does not affect the rest of a seed's scenario.
 
-use chaos::targeting::DamageKind;
+use chaos::targeting::FaultDamageKind;
 use operator::cluster::identity::ALLOW_JOIN_ANNOTATION;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
@@ -12,46 +12,46 @@ use crate::{
     scenario::{
         Action, Instruction, Scenario,
         actions::{
-            DataEffect,
+            EffectOnClusterData,
             generic::ANNOTATE_CLUSTER,
             neighbours::{
                 ATTEMPT_JOIN_FROM_OTHER_NAMESPACE, CREATE_CLUSTERS_WITH_HANGING_JOIN,
-                CREATE_DEEPLY_NESTED_CLUSTER_SPEC, CREATE_INVALID_NEIGHBOUR_CLUSTERS,
+                CREATE_INVALID_NEIGHBOUR_CLUSTERS, CREATE_NEIGHBOUR_WITH_NESTED_SPEC,
             },
         },
         slot::SlotValue,
     },
 };
 
-const NEIGHBOUR_CLUSTERS_PROBABILITY: f64 = 0.05;
+const FAULTY_NEIGHBOUR_CLUSTERS_PROBABILITY: f64 = 0.05;
 
 /// How many extra EtcdClusters a scenario creates that try to join an unresponsive etcd endpoint. The count is low, and
 /// their specs are small, because each cluster costs CPU time for the whole run.
-const HANGING_JOIN_CLUSTER_COUNT: u32 = 2;
+const CLUSTERS_WITH_HANGING_JOIN_COUNT: u32 = 2;
 
 /// Occasionally extends the scenario's first step to create faulty EtcdClusters (*neighbours*) in another namespace.
 pub(super) fn maybe_add_other_tenant_clusters(mut scenario: Scenario, seed: Seed) -> Scenario {
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
-    if !random.random_bool(NEIGHBOUR_CLUSTERS_PROBABILITY)
-        || scenario.instructions().any(installs_older_crd)
+    if !random.random_bool(FAULTY_NEIGHBOUR_CLUSTERS_PROBABILITY)
+        || scenario.instructions().any(is_older_crd_fault)
     {
         return scenario;
     }
-    let lines = match random.random_range(0..4) {
-        0 => vec![CREATE_INVALID_NEIGHBOUR_CLUSTERS.to_instruction()],
-        1 => vec![CREATE_DEEPLY_NESTED_CLUSTER_SPEC.to_instruction()],
-        // The members of a deleted cluster have no EtcdCluster that could withhold its consent.
-        2 if !scenario.instructions().any(deletes_cluster) => {
-            join_attempt_instructions(scenario.unscripted, &mut random)
-        }
-        _ => {
-            vec![
-                CREATE_CLUSTERS_WITH_HANGING_JOIN
-                    .to_instruction_with_args([SlotValue::Number(HANGING_JOIN_CLUSTER_COUNT)]),
-            ]
-        }
-    };
+    let lines =
+        match random.random_range(0..4) {
+            0 => vec![CREATE_INVALID_NEIGHBOUR_CLUSTERS.to_instruction()],
+            1 => vec![CREATE_NEIGHBOUR_WITH_NESTED_SPEC.to_instruction()],
+            // The members of a deleted cluster have no EtcdCluster that could withhold its consent.
+            2 if !scenario.instructions().any(deletes_cluster) => {
+                instructions_for_join_attempt(scenario.unscripted, &mut random)
+            }
+            _ => {
+                vec![CREATE_CLUSTERS_WITH_HANGING_JOIN.to_instruction_with_args([
+                    SlotValue::Number(CLUSTERS_WITH_HANGING_JOIN_COUNT),
+                ])]
+            }
+        };
     if let Some(first) = scenario.steps.first_mut() {
         first.instructions.extend(lines);
     }
@@ -60,7 +60,7 @@ pub(super) fn maybe_add_other_tenant_clusters(mut scenario: Scenario, seed: Seed
 
 /// Returns instructions that make an EtcdCluster from another namespace try to join the cluster under test. If
 /// `is_unscripted` is true, the instructions sometimes begin by annotating the cluster under test to allow joins.
-fn join_attempt_instructions(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
+fn instructions_for_join_attempt(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
     let row = INPUT_TABLE.annotations.get(ALLOW_JOIN_ANNOTATION);
     let row = row.filter(|row| is_unscripted && random.random_bool(row.odds));
     let consent = row.and_then(|row| row.valid.choose(random)).map(|value| {
@@ -70,13 +70,13 @@ fn join_attempt_instructions(is_unscripted: bool, random: &mut SmallRng) -> Vec<
     consent.into_iter().chain([ATTEMPT_JOIN_FROM_OTHER_NAMESPACE.to_instruction()]).collect()
 }
 
-fn installs_older_crd(line: &Instruction) -> bool {
+fn is_older_crd_fault(line: &Instruction) -> bool {
     matches!(line, Instruction::Do(Action::Strike(it))
-        if it.fault.definition().damage == Some(DamageKind::Schema))
+        if it.fault.definition().damage == Some(FaultDamageKind::Schema))
 }
 
 fn deletes_cluster(line: &Instruction) -> bool {
-    matches!(line, Instruction::Do(Action::User(it)) if it.row.data == DataEffect::Ends)
+    matches!(line, Instruction::Do(Action::User(it)) if it.row.data == EffectOnClusterData::Ends)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use simulator::kubernetes::api::CreateDeleteCounts;
 
 /// The resource kinds whose creations and deletions are compared with those of a fault-free run. Endpoints and Leases
 /// are excluded, because faults alone change their counts.
-const COMPARED_RESOURCE_KINDS: [&str; 6] = [
+const KINDS_CHECKED_FOR_CHURN: [&str; 6] = [
     "configmaps",
     "persistentvolumeclaims",
     "poddisruptionbudgets.policy",
@@ -18,24 +18,25 @@ const COMPARED_RESOURCE_KINDS: [&str; 6] = [
     "statefulsets.apps",
 ];
 
-type ChurnCounts = BTreeMap<String, CreateDeleteCounts>;
+type CreateDeleteCountsByName = BTreeMap<String, CreateDeleteCounts>;
 
 /// Describes each object that the `observed` run created or deleted more often than the fault-free `baseline` run.
 ///
 /// An object is reported only if the total for its kind rose too. For example, deleting pod 1 instead of pod 2 is not
 /// extra work: a different member may have been the leader.
 #[must_use]
-pub fn churn_above_baseline(
+pub fn describe_object_churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
     observed: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {
     let (baseline, observed) =
-        (sum_by_name_ignoring_ids(baseline), sum_by_name_ignoring_ids(observed));
-    let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&observed));
+        (sum_by_name_ignoring_cluster_id(baseline), sum_by_name_ignoring_cluster_id(observed));
+    let (usually, in_all) =
+        (sum_churn_by_object_kind(&baseline), sum_churn_by_object_kind(&observed));
     let mut more = Vec::new();
     for (object, churn) in observed {
         let usual = baseline.get(&object).copied().unwrap_or_default();
-        let kind = kind_of(&object);
+        let kind = kind_from_object_description(&object);
         let all = in_all.get(kind).copied().unwrap_or_default();
         let all_usually = usually.get(kind).copied().unwrap_or_default();
         let counts = [
@@ -51,25 +52,28 @@ pub fn churn_above_baseline(
     more
 }
 
-fn sum_by_name_ignoring_ids(churn: &ChurnCounts) -> ChurnCounts {
+fn sum_by_name_ignoring_cluster_id(churn: &CreateDeleteCountsByName) -> CreateDeleteCountsByName {
     sum_by_key(churn, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
-        let counts = COMPARED_RESOURCE_KINDS.contains(&kind);
+        let counts = KINDS_CHECKED_FOR_CHURN.contains(&kind);
         counts.then(|| format!("{kind} {}", mask_cluster_id(name)))
     })
 }
 
-fn sum_by_kind(churn: &ChurnCounts) -> ChurnCounts {
-    sum_by_key(churn, |object| Some(kind_of(object).to_owned()))
+fn sum_churn_by_object_kind(churn: &CreateDeleteCountsByName) -> CreateDeleteCountsByName {
+    sum_by_key(churn, |object| Some(kind_from_object_description(object).to_owned()))
 }
 
-fn kind_of(object: &str) -> &str {
+fn kind_from_object_description(object: &str) -> &str {
     object.split(' ').next().unwrap_or_default()
 }
 
 /// Sums the counts of all objects that have the same `group_key`. Skips objects whose key is `None`.
-fn sum_by_key(churn: &ChurnCounts, group_key: impl Fn(&str) -> Option<String>) -> ChurnCounts {
-    let mut sums = ChurnCounts::new();
+fn sum_by_key(
+    churn: &CreateDeleteCountsByName,
+    group_key: impl Fn(&str) -> Option<String>,
+) -> CreateDeleteCountsByName {
+    let mut sums = CreateDeleteCountsByName::new();
     for (object, churn) in churn {
         if let Some(key) = group_key(object) {
             let sum = sums.entry(key).or_default();
@@ -91,7 +95,7 @@ fn mask_cluster_id(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn counts_from(of: &[(&str, u64, u64)]) -> ChurnCounts {
+    fn counts_from(of: &[(&str, u64, u64)]) -> CreateDeleteCountsByName {
         let counts = |created, deleted| CreateDeleteCounts { created, deleted };
         of.iter()
             .map(|&(name, created, deleted)| (name.to_owned(), counts(created, deleted)))
@@ -106,16 +110,19 @@ mod tests {
             "pods default/demo-1 created 2 times instead of 1",
             "pods default/demo-1 deleted 1 times instead of 0",
         ];
-        assert_eq!(churn_above_baseline(&baseline, &now), expected);
-        assert_eq!(churn_above_baseline(&baseline, &baseline), Vec::<String>::new());
-        assert_eq!(churn_above_baseline(&now, &baseline), Vec::<String>::new());
+        assert_eq!(describe_object_churn_above_baseline(&baseline, &now), expected);
+        assert_eq!(
+            describe_object_churn_above_baseline(&baseline, &baseline),
+            Vec::<String>::new()
+        );
+        assert_eq!(describe_object_churn_above_baseline(&now, &baseline), Vec::<String>::new());
     }
 
     #[test]
     fn the_same_churn_on_another_member_is_not_reported() {
         let baseline = counts_from(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 0)]);
         let now = counts_from(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 2, 1)]);
-        assert_eq!(churn_above_baseline(&baseline, &now), Vec::<String>::new());
+        assert_eq!(describe_object_churn_above_baseline(&baseline, &now), Vec::<String>::new());
     }
 
     #[test]
@@ -124,6 +131,6 @@ mod tests {
         let baseline = counts_from(&[(&claim("25d1ea5d"), 1, 1)]);
         let lease = "leases.coordination.k8s.io default/x";
         let now = counts_from(&[(&claim("0123abcd"), 1, 1), (lease, 5, 5)]);
-        assert_eq!(churn_above_baseline(&baseline, &now), Vec::<String>::new());
+        assert_eq!(describe_object_churn_above_baseline(&baseline, &now), Vec::<String>::new());
     }
 }

@@ -25,7 +25,7 @@ pub(crate) struct ShardResult {
     /// The number of this shard, from 1.
     pub shard: u64,
     pub shards: u64,
-    pub state: ShardState,
+    pub state: FuzzShardState,
     pub wall_ms: u64,
     pub tally: CampaignStats,
     pub found: Vec<FuzzFailure>,
@@ -33,12 +33,12 @@ pub(crate) struct ShardResult {
     pub examples: BTreeMap<u64, String>,
     pub known: Vec<KnownFailureCause>,
     /// The results of the scenario files that `scenarios ci` ran before fuzzing; `None` for `scenarios fuzz`.
-    pub suite: Option<SuiteResult>,
+    pub suite: Option<ScenarioSuiteResult>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum ShardState {
+pub(crate) enum FuzzShardState {
     Running,
     StoppedBySignal,
     StoppedAtFirstFailure,
@@ -49,7 +49,7 @@ pub(crate) enum ShardState {
 
 /// The results of the scenario files that `scenarios ci` runs before fuzzing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct SuiteResult {
+pub struct ScenarioSuiteResult {
     pub runs: usize,
     /// The number of failed runs whose scenario is marked `known to fail`.
     pub known: usize,
@@ -66,7 +66,7 @@ pub struct FailedScenario {
     pub reproduce: String,
 }
 
-impl SuiteResult {
+impl ScenarioSuiteResult {
     pub(crate) fn from_reports(reports: &[Report]) -> Self {
         let failed = reports
             .iter()
@@ -93,17 +93,17 @@ impl SuiteResult {
 /// The outcome of merging the shards of a fuzzing campaign: how many were merged, what is missing, and the combined
 /// results of the scenario files.
 #[derive(Debug, Default)]
-pub struct MergeSummary {
+pub struct ShardMergeSummary {
     /// The number of shards whose results were merged.
     pub joined: usize,
     pub shards: u64,
     /// Reasons why the report is incomplete. A report with any such reason never passes.
     pub problems: Vec<String>,
-    pub suite: SuiteResult,
+    pub suite: ScenarioSuiteResult,
 }
 
 /// The path of a shard's result. Shards can share a folder, because each has its own file.
-pub(crate) fn result_file(folder: &Path, shard: Shard) -> PathBuf {
+pub(crate) fn shard_result_path(folder: &Path, shard: Shard) -> PathBuf {
     folder.join(format!("result-{}-of-{}.json", shard.index + 1, shard.of))
 }
 

@@ -11,7 +11,7 @@ use super::{failure::instruction_count, fairness};
 pub use crate::compat::fuzz_shrink::*;
 use crate::scenario::{
     Action, Expectation, Instruction, KubernetesSetup, Scenario, Step,
-    actions::{DataEffect, cluster::CREATE},
+    actions::{EffectOnClusterData, cluster::CREATE},
     parse,
     state::ScenarioState,
 };
@@ -33,7 +33,7 @@ pub fn shrink(
 ) -> ShrinkResult {
     let mut shrinker =
         Shrinker { best: scenario.clone(), tried: 0, budget: max_runs, fails: still_fails };
-    shrinker.try_large_reductions();
+    shrinker.try_dropping_steps_faults_and_traffic();
     loop {
         let before = shrinker.best.clone();
         shrinker.remove_steps();
@@ -61,8 +61,8 @@ impl Shrinker<'_> {
             return false;
         }
         let makes_sense = parse(&candidate.to_string()).is_ok_and(|read| read == candidate);
-        let is_fair = fairness::check_passable(&candidate).is_ok()
-            && fairness::preserves_expectation_preconditions(&self.best, &candidate);
+        let is_fair = fairness::check_correct_operator_can_pass(&candidate).is_ok()
+            && fairness::keeps_actions_needed_by_expectations(&self.best, &candidate);
         if !makes_sense || !is_fair {
             return false;
         }
@@ -74,7 +74,7 @@ impl Shrinker<'_> {
         fails
     }
 
-    fn try_edit(&mut self, change: impl FnOnce(&mut Scenario)) -> bool {
+    fn keep_edit_if_still_failing(&mut self, change: impl FnOnce(&mut Scenario)) -> bool {
         let mut candidate = self.best.clone();
         change(&mut candidate);
         candidate.steps.retain(|step| !step.instructions.is_empty());
@@ -83,16 +83,18 @@ impl Shrinker<'_> {
 
     /// Tries three large reductions: dropping the leading steps, dropping all faults, and dropping client traffic.
     /// These come first in shrinking, because they make all later runs faster.
-    fn try_large_reductions(&mut self) {
+    fn try_dropping_steps_faults_and_traffic(&mut self) {
         for step in (1..self.best.steps.len()).rev() {
-            if self.try_edit(|scenario| replace_leading_steps_with_creation(scenario, step)) {
+            if self.keep_edit_if_still_failing(|scenario| {
+                collapse_earlier_steps_into_create_step(scenario, step)
+            }) {
                 break;
             }
         }
         let is_fault =
             |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal));
-        self.try_edit(|scenario| remove_instructions_if(scenario, is_fault));
-        self.try_edit(|scenario| {
+        self.keep_edit_if_still_failing(|scenario| remove_instructions_if(scenario, is_fault));
+        self.keep_edit_if_still_failing(|scenario| {
             scenario.traffic = None;
             scenario.finally.retain(|it| *it != Expectation::WritesReadable);
             remove_instructions_if(scenario, |it| {
@@ -104,7 +106,7 @@ impl Shrinker<'_> {
     /// Tries to remove each step. Starts with the last, because steps after the failure are the easiest to remove.
     fn remove_steps(&mut self) {
         for index in (0..self.best.steps.len()).rev() {
-            self.try_edit(|scenario| drop(scenario.steps.remove(index)));
+            self.keep_edit_if_still_failing(|scenario| drop(scenario.steps.remove(index)));
         }
     }
 
@@ -117,7 +119,9 @@ impl Shrinker<'_> {
             let mut end = instruction_count(&self.best);
             while end > 0 {
                 let begin = end.saturating_sub(width);
-                self.try_edit(|scenario| remove_instruction_range(scenario, begin..end));
+                self.keep_edit_if_still_failing(|scenario| {
+                    remove_instruction_range(scenario, begin..end)
+                });
                 end = begin;
             }
             width /= 2;
@@ -127,25 +131,29 @@ impl Shrinker<'_> {
     fn simplify_instructions(&mut self) {
         for step in 0..self.best.steps.len() {
             for index in 0..self.best.steps.get(step).map_or(0, |it| it.instructions.len()) {
-                while self.simplify_instruction(step, index) {}
+                while self.try_simplify_instruction(step, index) {}
             }
         }
     }
 
-    fn simplify_instruction(&mut self, step: usize, index: usize) -> bool {
+    fn try_simplify_instruction(&mut self, step: usize, index: usize) -> bool {
         let Some(instruction) = self.best.steps[step].instructions.get(index) else { return false };
-        simpler_instructions(instruction).into_iter().any(|simpler| {
-            self.try_edit(|scenario| scenario.steps[step].instructions[index] = simpler)
+        simpler_variants_of_instruction(instruction).into_iter().any(|simpler| {
+            self.keep_edit_if_still_failing(|scenario| {
+                scenario.steps[step].instructions[index] = simpler
+            })
         })
     }
 
     fn simplify_setup(&mut self) {
-        self.try_edit(|scenario| scenario.finally.clear());
-        self.try_edit(|scenario| scenario.traffic = None);
-        self.try_edit(|scenario| scenario.surroundings = KubernetesSetup::default());
+        self.keep_edit_if_still_failing(|scenario| scenario.finally.clear());
+        self.keep_edit_if_still_failing(|scenario| scenario.traffic = None);
+        self.keep_edit_if_still_failing(|scenario| {
+            scenario.surroundings = KubernetesSetup::default()
+        });
         for size in [1, 3] {
             if size < self.best.cluster.size {
-                self.try_edit(|scenario| set_initial_size(scenario, size));
+                self.keep_edit_if_still_failing(|scenario| set_initial_size(scenario, size));
             }
         }
     }
@@ -153,7 +161,7 @@ impl Shrinker<'_> {
 
 /// Replaces all steps before index `step` with one step that creates the cluster. The cluster starts at the size and
 /// version that the replaced steps ended with. Later instructions that become invalid are removed.
-fn replace_leading_steps_with_creation(scenario: &mut Scenario, step: usize) {
+fn collapse_earlier_steps_into_create_step(scenario: &mut Scenario, step: usize) {
     let initial_state =
         |it: &Scenario| ScenarioState::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);
     let mut state = initial_state(scenario);
@@ -194,7 +202,10 @@ fn set_initial_size(scenario: &mut Scenario, size: u32) {
     for instruction in scenario.steps.iter_mut().flat_map(|it| &mut it.instructions) {
         match instruction {
             Instruction::Do(Action::User(action))
-                if matches!(action.row.data, DataEffect::Moves | DataEffect::Ends) =>
+                if matches!(
+                    action.row.data,
+                    EffectOnClusterData::Moves | EffectOnClusterData::Ends
+                ) =>
             {
                 return;
             }
@@ -205,7 +216,7 @@ fn set_initial_size(scenario: &mut Scenario, size: u32) {
 }
 
 /// Returns simpler variants of a wait or fault instruction, the simplest first.
-fn simpler_instructions(instruction: &Instruction) -> Vec<Instruction> {
+fn simpler_variants_of_instruction(instruction: &Instruction) -> Vec<Instruction> {
     let Instruction::Do(action) = instruction else { return Vec::new() };
     let simpler: Vec<Action> = match action {
         Action::Wait(span) => shorter_durations(*span).into_iter().map(Action::Wait).collect(),
@@ -228,7 +239,7 @@ fn simpler_faults(scheduled: ScheduledFault) -> Vec<ScheduledFault> {
     for span in fault.duration().map(shorter_durations).into_iter().flatten() {
         simpler.push(ScheduledFault { trigger, fault: fault.with_duration(span) });
     }
-    if let Some((nth, call)) = fault.trigger_call() {
+    if let Some((nth, call)) = fault.triggering_call_number_and_kind() {
         let earlier = [1, nth / 2, nth - 1].into_iter().filter(|nth| *nth > 0);
         let earlier = earlier.map(|nth| fault.with_trigger_call(nth, call));
         simpler.extend(earlier.map(|fault| ScheduledFault { trigger, fault }));

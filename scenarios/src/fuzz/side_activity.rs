@@ -7,7 +7,7 @@
 use chaos::Span;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
-use super::generator::{CONVERGE_TIMEOUT_MS, remove_stability_checks};
+use super::generator::{CONVERGE_TIMEOUT_MS, remove_stable_size_expectations};
 use crate::scenario::{
     Action, Expectation, Instruction, Step,
     UserObjectKind::{LimitRange, ResourceQuota},
@@ -16,7 +16,8 @@ use crate::scenario::{
         data::{ENABLE_CONTINUOUS_BACKUP, RECORD_RESTORE_TARGET, SCHEDULE_BACKUPS},
         external::{
             CREATE_ETCD_USER, CREATE_SECOND_CLUSTER, CREATE_UNMANAGED_OBJECT, DELETE_ETCD_USER,
-            DELETE_UNMANAGED_OBJECT, REPLACE_ISSUER_CA, SCALE_SECOND_CLUSTER, USE_ISSUER,
+            DELETE_UNMANAGED_OBJECT, REPLACE_ISSUER_CA, SCALE_SECOND_CLUSTER,
+            USE_CERT_MANAGER_ISSUER,
         },
         maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESTART_ALL, RESUME},
         manual_changes::CREATE_USER_SERVICE,
@@ -25,7 +26,7 @@ use crate::scenario::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SideActivity {
+pub(super) enum BackgroundActivityKind {
     SwitchOfTls,
     Tenant,
     Drills,
@@ -35,7 +36,7 @@ pub(super) enum SideActivity {
 const SWITCH_TO_CERT_MANAGER_PROBABILITY: f64 = 0.3;
 
 /// The probability that the user pauses reconciliation while faults are active.
-const PAUSE_PROBABILITY: f64 = 0.04;
+const PAUSE_RECONCILIATION_PROBABILITY: f64 = 0.04;
 const REQUIRE_RESTART_APPROVAL_PROBABILITY: f64 = 0.04;
 const RESTART_ALL_MEMBERS_PROBABILITY: f64 = 0.04;
 
@@ -49,14 +50,14 @@ const RESTORE_TEST_TIMEOUT_MS: u64 = 600_000;
 
 /// Picks a random step that satisfies `is_eligible` and has a `heal everything` instruction, which ends the step's
 /// faults. The first and last steps are never picked. Returns the step and the index of that instruction.
-fn pick_step_with_faults<'a>(
+fn pick_step_and_heal_index<'a>(
     steps: &'a mut [Step],
     random: &mut SmallRng,
     is_eligible: impl Fn(&Step) -> bool,
 ) -> Option<(&'a mut Step, usize)> {
     let [_, changes @ .., _] = steps else { return None };
     let fitting = changes.iter_mut().filter_map(|step| {
-        let healed = first_heal_index(step)?;
+        let healed = index_of_first_heal_instruction(step)?;
         is_eligible(step).then_some((step, healed))
     });
     let mut fitting: Vec<_> = fitting.collect();
@@ -64,7 +65,7 @@ fn pick_step_with_faults<'a>(
     Some(fitting.swap_remove(chosen))
 }
 
-fn first_heal_index(step: &Step) -> Option<usize> {
+fn index_of_first_heal_instruction(step: &Step) -> Option<usize> {
     step.instructions.iter().position(|it| *it == Instruction::Do(Action::Heal))
 }
 
@@ -72,9 +73,9 @@ fn first_heal_index(step: &Step) -> Option<usize> {
 pub(super) fn add_tls_mode_change(steps: &mut [Step], has_tls: bool, random: &mut SmallRng) {
     let other = if has_tls { &DISABLE_TLS } else { &REQUIRE_TLS };
     let mode = [other, &PREFER_TLS].choose(random).copied();
-    let chosen = pick_step_with_faults(steps, random, |_| true);
+    let chosen = pick_step_and_heal_index(steps, random, |_| true);
     let Some(((step, healed), mode)) = chosen.zip(mode) else { return };
-    let Some(before) = last_wait_before_heal(step, healed) else { return };
+    let Some(before) = index_of_last_wait_before_heal(step, healed) else { return };
     let at = random.random_range(0..=before);
     if !random.random_bool(SWITCH_TO_CERT_MANAGER_PROBABILITY) {
         return step.instructions.insert(at, mode.to_instruction());
@@ -83,31 +84,31 @@ pub(super) fn add_tls_mode_change(steps: &mut [Step], has_tls: bool, random: &mu
         let later = random.random_range(at..=before);
         step.instructions.insert(later, REPLACE_ISSUER_CA.to_instruction());
     }
-    step.instructions.insert(at, USE_ISSUER.to_instruction());
+    step.instructions.insert(at, USE_CERT_MANAGER_ISSUER.to_instruction());
     // Members restart whenever cert-manager issues a certificate or clients pick up its CA, so the cluster is not
     // stable.
-    remove_stability_checks(steps);
+    remove_stable_size_expectations(steps);
 }
 
 /// Occasionally makes the user do one of three things in a random step: pause the cluster, require approval for
 /// restarts, or restart all members. The user resumes or approves just before the step's faults are healed.
-pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut SmallRng) {
-    let pause_or_hold = PAUSE_PROBABILITY + REQUIRE_RESTART_APPROVAL_PROBABILITY;
+pub(super) fn maybe_add_pause_or_restart_actions(steps: &mut [Step], random: &mut SmallRng) {
+    let pause_or_hold = PAUSE_RECONCILIATION_PROBABILITY + REQUIRE_RESTART_APPROVAL_PROBABILITY;
     let (first, last) = match random.random::<f64>() {
-        it if it < PAUSE_PROBABILITY => (&PAUSE, Some(&RESUME)),
+        it if it < PAUSE_RECONCILIATION_PROBABILITY => (&PAUSE, Some(&RESUME)),
         it if it < pause_or_hold => (&REQUIRE_RESTART_APPROVAL, Some(&APPROVE_RESTARTS)),
         it if it < pause_or_hold + RESTART_ALL_MEMBERS_PROBABILITY => (&RESTART_ALL, None),
         _ => return,
     };
-    let chosen = pick_step_with_faults(steps, random, has_numbered_change_title);
+    let chosen = pick_step_and_heal_index(steps, random, is_titled_change_with_number);
     let Some((step, healed)) = chosen else { return };
-    let at = random.random_range(0..=last_wait_before_heal(step, healed).unwrap_or(0));
+    let at = random.random_range(0..=index_of_last_wait_before_heal(step, healed).unwrap_or(0));
     step.instructions.splice(healed..healed, last.map(|it| it.to_instruction()));
     step.instructions.insert(at, first.to_instruction());
     // `Ready` stays True during requested restarts, so the scenario cannot wait for the last one.
     let restart = RESTART_ALL.to_instruction();
     if let Some(start) = steps.iter().position(|it| it.instructions.contains(&restart)) {
-        remove_stability_checks(&mut steps[start..]);
+        remove_stable_size_expectations(&mut steps[start..]);
     }
 }
 
@@ -116,7 +117,7 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
 pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng) {
     // A restore target cannot be archived while the log archiver pod is rejected.
     let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.to_instruction());
-    let Some((step, healed)) = pick_step_with_faults(steps, random, fits) else { return };
+    let Some((step, healed)) = pick_step_and_heal_index(steps, random, fits) else { return };
     let kind = if random.random_bool(0.5) { ResourceQuota } else { LimitRange };
     let rule = [SlotValue::Kind(kind), SlotValue::Text("of-the-house".to_owned())];
     let at = random.random_range(0..=healed);
@@ -131,8 +132,8 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
     let spans = [120_000, 10_000, RESTORE_TEST_TIMEOUT_MS].map(Span::from_millis);
     let [Some(every), Some(stored), Some(within)] = spans else { return };
     // Other steps delete the cluster or depend on a specific backup.
-    let fits = |step: &Step| has_numbered_change_title(step) && expects_running_members(step);
-    let Some((step, _)) = pick_step_with_faults(steps, random, fits) else { return };
+    let fits = |step: &Step| is_titled_change_with_number(step) && expects_running_members(step);
+    let Some((step, _)) = pick_step_and_heal_index(steps, random, fits) else { return };
     let schedule = SCHEDULE_BACKUPS.to_instruction_with_args([SlotValue::Span(every)]);
     let mut before = vec![CREATE_USER_SERVICE.to_instruction(), schedule];
     if random.random_bool(CONTINUOUS_BACKUP_PROBABILITY) {
@@ -148,12 +149,12 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
 ///
 /// Callers insert a user action before this wait, so that the operator has time to report the action's effect before
 /// the scenario checks the cluster's status.
-fn last_wait_before_heal(step: &Step, heal_index: usize) -> Option<usize> {
+fn index_of_last_wait_before_heal(step: &Step, heal_index: usize) -> Option<usize> {
     let before_heal = &step.instructions[..heal_index];
     before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
 }
 
-fn has_numbered_change_title(step: &Step) -> bool {
+fn is_titled_change_with_number(step: &Step) -> bool {
     step.title.strip_prefix("change ").is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
@@ -167,7 +168,7 @@ fn expects_running_members(step: &Step) -> bool {
 /// deny the certificate. etcd authentication stays enabled afterwards.
 pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
     let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) else { return };
-    let chosen = pick_step_with_faults(steps, random, expects_running_members);
+    let chosen = pick_step_and_heal_index(steps, random, expects_running_members);
     let Some((step, healed)) = chosen else { return };
     let expect = |admitted| Instruction::Expect(Expectation::Tenant { admitted, within });
     let after = [expect(true), DELETE_ETCD_USER.to_instruction(), expect(false)];
@@ -179,12 +180,12 @@ pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
 /// Adds a second EtcdCluster that exists from the first step and is scaled up while the main cluster has faults.
 pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     let [create, _, .., _] = steps else { return };
-    insert_second_cluster_expectation(create, 1);
+    expect_second_cluster_size_after_heal(create, 1);
     create
         .instructions
         .insert(0, CREATE_SECOND_CLUSTER.to_instruction_with_args([SlotValue::Number(1)]));
-    let Some((change, _)) = pick_step_with_faults(steps, random, |_| true) else { return };
-    let Some(healed) = insert_second_cluster_expectation(change, 2) else { return };
+    let Some((change, _)) = pick_step_and_heal_index(steps, random, |_| true) else { return };
+    let Some(healed) = expect_second_cluster_size_after_heal(change, 2) else { return };
     let at = random.random_range(0..=healed);
     change
         .instructions
@@ -194,8 +195,8 @@ pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
 /// Inserts an expectation that the second cluster has `member_count` members, right after the step's first `heal
 /// everything` instruction. Returns that instruction's index. If the step has no such instruction, inserts nothing and
 /// returns `None`.
-fn insert_second_cluster_expectation(step: &mut Step, member_count: u32) -> Option<usize> {
-    let healed = first_heal_index(step)?;
+fn expect_second_cluster_size_after_heal(step: &mut Step, member_count: u32) -> Option<usize> {
+    let healed = index_of_first_heal_instruction(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;
     let expected = Instruction::Expect(Expectation::Beside { count: member_count, within });
     // This goes first, because later expectations may need the operator to be done with the second cluster.

@@ -18,7 +18,7 @@ use crate::{
 
 /// Generates an endless sequence of random scenario steps (episodes) for a soak test.
 #[derive(Clone, Debug)]
-pub struct GeneratedEpisodes {
+pub struct SoakEpisodeGenerator {
     pub seed: u64,
     pub kinds: Vec<Fault>,
     /// Whether the StorageClass allows volume expansion.
@@ -35,7 +35,7 @@ pub struct GeneratedEpisodes {
 const FULL_DATABASE_PROBABILITY: f64 = 0.1;
 const RESTORE_PROBABILITY: f64 = 0.2;
 
-impl SoakStepGenerator for GeneratedEpisodes {
+impl SoakStepGenerator for SoakEpisodeGenerator {
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send> {
         let (seed, kinds) = (Seed(self.seed).derive("soak"), self.kinds.clone());
         let swarm = FaultGenerator::new(seed, &kinds);
@@ -49,7 +49,7 @@ impl SoakStepGenerator for GeneratedEpisodes {
         Box::new((1..).map(move |number| {
             let wants_to_fill = space.random_bool(FULL_DATABASE_PROBABILITY);
             let mut step = if wants_to_fill && generator.can_fill_database() {
-                let mut full = generator.full_database_step();
+                let mut full = generator.database_quota_exhaustion_step();
                 full.instructions.push(DELETE_FILLER_DATA.to_instruction());
                 full
             } else if back.random_bool(RESTORE_PROBABILITY) && generator.can_restore_in_place() {
@@ -62,7 +62,7 @@ impl SoakStepGenerator for GeneratedEpisodes {
                 step.instructions.extend(generator.random_change_step(number).instructions);
             }
             step.instructions.push(Instruction::Expect(Expectation::WritesReadable));
-            generator.redraw_fault_kinds(&kinds);
+            generator.pick_new_subset_of_fault_kinds(&kinds);
             step
         }))
     }
@@ -78,7 +78,7 @@ mod tests {
         let text = "cluster demo: size 3, version 3.5.21\nstep \"a\"\n  wait 1s\n";
         let cluster = parse(text).expect("a scenario").cluster;
         let (kinds, upgrades) = (Fault::one_of_each_kind(), Vec::new());
-        let episodes = GeneratedEpisodes {
+        let episodes = SoakEpisodeGenerator {
             seed: 1,
             kinds,
             volumes_grow: true,
@@ -87,7 +87,9 @@ mod tests {
             goes_back: false,
         };
         let size = |line: &Instruction| match line {
-            Instruction::Do(Action::User(it)) if it.is_kind(&SCALE) => Some(it.number_arg()),
+            Instruction::Do(Action::User(it)) if it.matches_definition(&SCALE) => {
+                Some(it.number_arg())
+            }
             _ => None,
         };
         let sizes = |step: Step| step.instructions.iter().filter_map(size).collect();

@@ -45,18 +45,18 @@ impl CampaignStats {
         self.failed += u64::from(!run.passed());
         self.world_ms += run.world_ms;
         add_counts(&mut self.situations, &run.situations);
-        self.coverage.add(&run.coverage);
+        self.coverage.add_counts_from(&run.coverage);
         self.landings += run.landings;
     }
 
-    pub(crate) fn add_shard(&mut self, shard: &Self) {
+    pub(crate) fn add_stats_from_shard(&mut self, shard: &Self) {
         self.runs += shard.runs;
         self.failed += shard.failed;
         self.known += shard.known;
         self.cpu_ms += shard.cpu_ms;
         self.world_ms += shard.world_ms;
         add_counts(&mut self.situations, &shard.situations);
-        self.coverage.add(&shard.coverage);
+        self.coverage.add_counts_from(&shard.coverage);
         self.landings += shard.landings;
     }
 
@@ -67,7 +67,7 @@ impl CampaignStats {
     /// Returns the coverage targets that were hit fewer than `min_hits` times. A target is a fault kind injected in a
     /// given cluster state, or during a given API call of the operator.
     #[must_use]
-    pub fn undercovered_targets(&self, min_hits: u64) -> Vec<&str> {
+    pub fn coverage_targets_with_too_few_hits(&self, min_hits: u64) -> Vec<&str> {
         let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);
         let missing = self.targets.iter().filter(|it| met(it) < min_hits);
         missing.map(String::as_str).collect()
@@ -111,7 +111,8 @@ impl CampaignStats {
             .into_iter()
             .chain(time_limit.map(|time_limit| time_limit.saturating_sub(elapsed)))
             .min();
-        let reached = self.coverage_target_count() - self.undercovered_targets(1).len();
+        let reached =
+            self.coverage_target_count() - self.coverage_targets_with_too_few_hits(1).len();
         format!(
             "{}{} runs, {} failed, {reached} of {} coverage targets reached, {:.0} runs per \
              core-minute, {} to go",
@@ -154,10 +155,10 @@ mod tests {
         let mut tally =
             CampaignStats::with_coverage_targets(["a", "b", "c"].map(str::to_owned).into());
         tally.add_run(&attempt_with("pass", &[("a", 3), ("b", 1), ("other", 1)]));
-        assert_eq!(tally.undercovered_targets(1), ["c"]);
-        assert_eq!(tally.undercovered_targets(2), ["b", "c"]);
+        assert_eq!(tally.coverage_targets_with_too_few_hits(1), ["c"]);
+        assert_eq!(tally.coverage_targets_with_too_few_hits(2), ["b", "c"]);
         tally.add_run(&attempt_with("safety", &[("b", 1), ("c", 2)]));
-        assert_eq!(tally.undercovered_targets(2), Vec::<&str>::new());
+        assert_eq!(tally.coverage_targets_with_too_few_hits(2), Vec::<&str>::new());
         assert_eq!((tally.runs, tally.failed), (2, 1));
         assert!((tally.simulated_days() - 1.0).abs() < 1e-9);
     }
@@ -166,7 +167,11 @@ mod tests {
     fn the_rate_is_in_cpu_time_summed_over_the_shards() {
         let mut tally = CampaignStats::default();
         for cpu_ms in [20_000, 40_000] {
-            tally.add_shard(&CampaignStats { runs: 15, cpu_ms, ..CampaignStats::default() });
+            tally.add_stats_from_shard(&CampaignStats {
+                runs: 15,
+                cpu_ms,
+                ..CampaignStats::default()
+            });
         }
         assert!((tally.runs_per_cpu_minute(Duration::from_secs(3600), 8) - 30.0).abs() < 1e-9);
     }

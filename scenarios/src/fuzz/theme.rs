@@ -6,11 +6,11 @@
 use rand::seq::SliceRandom;
 use simulator::determinism::Seed;
 
-use super::{generator::ScenarioGenerator, side_activity::SideActivity};
+use super::{generator::ScenarioGenerator, side_activity::BackgroundActivityKind};
 use crate::scenario::{Step, VolumeRetention};
 
 /// The operator feature that a generated scenario focuses on: the steps that test it and the cluster it needs.
-pub(super) struct ScenarioTheme {
+pub(super) struct GeneratedScenarioTheme {
     /// Generates the steps that precede the random changes.
     pub begin: fn(&mut ScenarioGenerator) -> Vec<Step>,
     /// Generates the theme's step for the middle of the scenario, after the random scaling and spec edits. Returns
@@ -20,7 +20,7 @@ pub(super) struct ScenarioTheme {
     pub end: fn(&mut ScenarioGenerator) -> Vec<Step>,
     /// An activity, such as a TLS change, that is inserted into a random step of the scenario. A theme that sets this
     /// field needs no step of its own from `middle`.
-    pub aside: Option<SideActivity>,
+    pub aside: Option<BackgroundActivityKind>,
     /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
     /// The initial cluster size; `None` picks it at random.
@@ -46,10 +46,10 @@ pub(super) struct ScenarioTheme {
     pub waits_long: bool,
 }
 
-const DEFAULT_THEME: ScenarioTheme = ScenarioTheme {
+const SCENARIO_THEME_DEFAULTS: GeneratedScenarioTheme = GeneratedScenarioTheme {
     begin: |generator| vec![generator.creation_step()],
     middle: |_| None,
-    end: |generator| vec![generator.final_step()],
+    end: |generator| vec![generator.generate_final_step()],
     aside: None,
     fewest_members: 1,
     size: None,
@@ -65,130 +65,146 @@ const DEFAULT_THEME: ScenarioTheme = ScenarioTheme {
     waits_long: false,
 };
 
-const BASE_RESTORE_THEME: ScenarioTheme =
-    ScenarioTheme { restores: true, may_be_filled: false, ..DEFAULT_THEME };
-const BASE_TLS_THEME: ScenarioTheme =
-    ScenarioTheme { tls: Some(true), may_switch_tls: false, ..DEFAULT_THEME };
-const BASE_PLAINTEXT_THEME: ScenarioTheme =
-    ScenarioTheme { tls: Some(false), may_switch_tls: false, ..DEFAULT_THEME };
+const DEFAULTS_FOR_RESTORE_THEMES: GeneratedScenarioTheme =
+    GeneratedScenarioTheme { restores: true, may_be_filled: false, ..SCENARIO_THEME_DEFAULTS };
+const DEFAULT_THEME_WITH_TLS: GeneratedScenarioTheme =
+    GeneratedScenarioTheme { tls: Some(true), may_switch_tls: false, ..SCENARIO_THEME_DEFAULTS };
+const BASE_PLAINTEXT_THEME: GeneratedScenarioTheme =
+    GeneratedScenarioTheme { tls: Some(false), may_switch_tls: false, ..SCENARIO_THEME_DEFAULTS };
 
-/// The number of [`ScenarioTheme`]s. Seeds are split into blocks of this size, and each block uses every theme once.
+/// The number of [`GeneratedScenarioTheme`]s. Seeds are split into blocks of this size, and each block uses every theme once.
 pub(super) const THEME_COUNT: usize = 16;
 
-static THEMES: [ScenarioTheme; THEME_COUNT] = [
+static THEMES: [GeneratedScenarioTheme; THEME_COUNT] = [
     // In-place restore from a backup.
-    ScenarioTheme {
+    GeneratedScenarioTheme {
         middle: |generator| {
             generator.can_add_restore_step().then(|| generator.in_place_restore_step())
         },
-        ..BASE_RESTORE_THEME
+        ..DEFAULTS_FOR_RESTORE_THEMES
     },
     // Point-in-time recovery to a target between two backups.
-    ScenarioTheme {
+    GeneratedScenarioTheme {
         middle: |generator| {
             generator.can_add_restore_step().then(|| generator.point_in_time_recovery_step())
         },
         waits_long: true,
-        ..BASE_RESTORE_THEME
+        ..DEFAULTS_FOR_RESTORE_THEMES
     },
     // Restore to a revision that occurred twice, before and after a quorum recovery.
-    ScenarioTheme {
-        end: ScenarioGenerator::restore_after_quorum_loss_steps,
+    GeneratedScenarioTheme {
+        end: ScenarioGenerator::steps_to_restore_after_quorum_loss,
         fewest_members: 3,
         loses_quorum: true,
-        ..BASE_RESTORE_THEME
+        ..DEFAULTS_FOR_RESTORE_THEMES
     },
     // Back up, delete, and recreate from the backup, with the original etcd version.
-    ScenarioTheme {
+    GeneratedScenarioTheme {
         end: |generator| {
             let lost =
                 generator.can_add_restore_step().then(|| generator.delete_and_restore_step());
-            lost.into_iter().chain([generator.final_step()]).collect()
+            lost.into_iter().chain([generator.generate_final_step()]).collect()
         },
         fewest_members: 3,
         may_upgrade: false,
-        ..BASE_RESTORE_THEME
+        ..DEFAULTS_FOR_RESTORE_THEMES
     },
     // Delete and recreate while the old PVCs are retained.
-    ScenarioTheme {
-        end: |generator| vec![generator.recreate_with_volumes_step()],
+    GeneratedScenarioTheme {
+        end: |generator| vec![generator.step_to_recreate_with_retained_pvcs()],
         volumes: VolumeRetention::Kept,
         ..BASE_PLAINTEXT_THEME
     },
     // The database reaches its quota.
-    ScenarioTheme {
+    GeneratedScenarioTheme {
         begin: |generator| {
             generator.fills_up = true;
             vec![generator.creation_step()]
         },
-        middle: |generator| generator.can_fill_database().then(|| generator.full_database_step()),
+        middle: |generator| {
+            generator.can_fill_database().then(|| generator.database_quota_exhaustion_step())
+        },
         quota_follows: Some(true),
         is_recent: true,
         may_be_filled: false,
-        ..DEFAULT_THEME
+        ..SCENARIO_THEME_DEFAULTS
     },
     // An edit waits for the PodDisruptionBudget. With three members, each has its own node.
-    ScenarioTheme {
+    GeneratedScenarioTheme {
         begin: |generator| {
             let create = generator.creation_step();
-            [create].into_iter().chain(generator.blocked_eviction_step()).collect()
+            [create].into_iter().chain(generator.step_with_eviction_blocked_by_pdb()).collect()
         },
         size: Some(3),
-        ..DEFAULT_THEME
+        ..SCENARIO_THEME_DEFAULTS
     },
     // Join an external etcd cluster.
-    ScenarioTheme {
-        begin: |generator| vec![generator.join_external_cluster_step()],
+    GeneratedScenarioTheme {
+        begin: |generator| vec![generator.step_to_join_external_cluster()],
         fewest_members: 0,
         may_switch_tls: true,
         may_be_filled: false,
         ..BASE_PLAINTEXT_THEME
     },
     // Migrate to external members, which run the original etcd version, and back.
-    ScenarioTheme {
+    GeneratedScenarioTheme {
         middle: |generator| Some(generator.migrate_to_external_etcd_and_back_step()),
         may_upgrade: false,
         may_be_filled: false,
         ..BASE_PLAINTEXT_THEME
     },
     // Change the client TLS mode.
-    ScenarioTheme { aside: Some(SideActivity::SwitchOfTls), fewest_members: 0, ..DEFAULT_THEME },
+    GeneratedScenarioTheme {
+        aside: Some(BackgroundActivityKind::SwitchOfTls),
+        fewest_members: 0,
+        ..SCENARIO_THEME_DEFAULTS
+    },
     // Rotate the CA.
-    ScenarioTheme {
-        end: |generator| vec![generator.ca_rotation_step(), generator.final_step()],
+    GeneratedScenarioTheme {
+        end: |generator| vec![generator.ca_rotation_step(), generator.generate_final_step()],
         fewest_members: 3,
         waits_long: true,
-        ..BASE_TLS_THEME
+        ..DEFAULT_THEME_WITH_TLS
     },
     // An EtcdUser gives an application its own client certificate.
-    ScenarioTheme {
-        aside: Some(SideActivity::Tenant),
+    GeneratedScenarioTheme {
+        aside: Some(BackgroundActivityKind::Tenant),
         quota_follows: Some(false),
-        ..BASE_TLS_THEME
+        ..DEFAULT_THEME_WITH_TLS
     },
     // Scheduled backups and restore drills, with a user's Service that selects pods by a custom label.
-    ScenarioTheme { aside: Some(SideActivity::Drills), waits_long: true, ..DEFAULT_THEME },
+    GeneratedScenarioTheme {
+        aside: Some(BackgroundActivityKind::Drills),
+        waits_long: true,
+        ..SCENARIO_THEME_DEFAULTS
+    },
     // Pause the cluster for longer than in-flight work may take.
-    ScenarioTheme {
-        middle: |generator| Some(generator.paused_cluster_step()),
+    GeneratedScenarioTheme {
+        middle: |generator| Some(generator.generate_pause_and_resume_step()),
         fewest_members: 0,
-        ..DEFAULT_THEME
+        ..SCENARIO_THEME_DEFAULTS
     },
     // Hold restarts for approval for longer than in-flight work may take.
-    ScenarioTheme { middle: |generator| Some(generator.restart_approval_step()), ..DEFAULT_THEME },
+    GeneratedScenarioTheme {
+        middle: |generator| Some(generator.step_testing_restart_approval()),
+        ..SCENARIO_THEME_DEFAULTS
+    },
     // The user deletes all PVCs while their pods run.
-    ScenarioTheme { middle: |generator| Some(generator.user_error_step(true)), ..DEFAULT_THEME },
+    GeneratedScenarioTheme {
+        middle: |generator| Some(generator.user_mistake_step(true)),
+        ..SCENARIO_THEME_DEFAULTS
+    },
 ];
 
-impl ScenarioTheme {
+impl GeneratedScenarioTheme {
     pub(super) fn for_seed(seed: u64) -> &'static Self {
-        &THEMES[theme_index(seed)]
+        &THEMES[theme_index_for_seed(seed)]
     }
 }
 
 /// Returns the index in `THEMES` of the feature that `seed` tests. The order is reshuffled every [`THEME_COUNT`] seeds.
 /// Otherwise, a parallel job that runs every nth seed would always test the same few features.
-pub(super) fn theme_index(seed: u64) -> usize {
+pub(super) fn theme_index_for_seed(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);
     deck.shuffle(&mut Seed(dealt / count).stream("themes"));
@@ -207,7 +223,7 @@ mod tests {
     fn every_round_of_seeds_has_every_theme() {
         for first in [0, 1, 300_000].map(|round| round * SEEDS_PER_ROUND + 1) {
             let dealt: BTreeSet<usize> =
-                (first..first + SEEDS_PER_ROUND).map(theme_index).collect();
+                (first..first + SEEDS_PER_ROUND).map(theme_index_for_seed).collect();
             assert_eq!(dealt.len(), THEMES.len(), "from seed {first}");
         }
     }
@@ -216,7 +232,7 @@ mod tests {
     fn every_shard_gets_every_theme() {
         for shard in 0..SEEDS_PER_ROUND {
             let dealt: BTreeSet<usize> =
-                (0..300).map(|it| theme_index(it * SEEDS_PER_ROUND + shard)).collect();
+                (0..300).map(|it| theme_index_for_seed(it * SEEDS_PER_ROUND + shard)).collect();
             assert_eq!(dealt.len(), THEMES.len(), "shard {shard}");
         }
     }

@@ -10,7 +10,7 @@ use super::{
     FuzzRunResult,
     shrink::shrink,
     truncate::truncated_scenarios,
-    worker::{TaskResult, Worker, WorkerTask},
+    worker::{FuzzWorkerTask, Worker, WorkerTaskResult},
 };
 use crate::{scenario::Scenario, stop_signal};
 
@@ -26,10 +26,10 @@ pub struct ShrinkLimits {
 
 /// The smallest failing scenario found within the limits.
 #[derive(Clone, Debug)]
-pub struct SmallestFailure {
+pub struct SmallestFailingScenario {
     pub scenario: Scenario,
     /// The result of running the shrunk `scenario`, or `None` if shrinking found nothing smaller that fails.
-    pub answer: Option<TaskResult>,
+    pub answer: Option<WorkerTaskResult>,
     /// The number of candidate scenarios that were run.
     pub tried: u32,
 }
@@ -46,7 +46,7 @@ pub fn shrink_with_limits(
     limits: &ShrinkLimits,
     worker_args: &[String],
     on_progress: &mut dyn FnMut(u32, &Scenario),
-) -> io::Result<SmallestFailure> {
+) -> io::Result<SmallestFailingScenario> {
     let until = real_monotonic_time() + limits.time;
     let is_over =
         || real_monotonic_time() >= until || stop_signal::received_stop_signal().is_some();
@@ -67,7 +67,7 @@ pub fn shrink_with_limits(
         tried += 1;
         on_progress(tried, &smallest);
         let scenario = Some(candidate.to_string());
-        let task = WorkerTask { scenario, ..WorkerTask::from_seed(failed.seed) };
+        let task = FuzzWorkerTask { scenario, ..FuzzWorkerTask::from_seed(failed.seed) };
         // A candidate that hangs or crashes its worker is a different failure.
         let Ok(now) = running.run_task(&task, limits.run, is_over) else { return false };
         worker = Some(running);
@@ -81,5 +81,5 @@ pub fn shrink_with_limits(
     let mut endings = failed.broken.into_iter().flat_map(|at| truncated_scenarios(scenario, at));
     let cut = endings.find(|ending| fails(ending));
     let scenario = shrink(cut.as_ref().unwrap_or(scenario), limits.tries, &mut fails).scenario;
-    spawn_error.map_or(Ok(SmallestFailure { scenario, answer, tried }), Err)
+    spawn_error.map_or(Ok(SmallestFailingScenario { scenario, answer, tried }), Err)
 }

@@ -25,7 +25,10 @@ pub struct ScenarioPosition {
 
 impl ScenarioPosition {
     /// Returns which step was running at `elapsed`, and for how long. All times are measured from the start of the run.
-    pub(super) fn from_run_time(elapsed: Duration, step_start_times: &[Duration]) -> Option<Self> {
+    pub(super) fn from_elapsed_time(
+        elapsed: Duration,
+        step_start_times: &[Duration],
+    ) -> Option<Self> {
         let step = step_start_times.iter().rposition(|began| *began <= elapsed)?;
         Some(Self { step, after_s: (elapsed - step_start_times[step]).as_secs() })
     }
@@ -71,7 +74,7 @@ mod tests {
         };
         let whole = scenario("wait 10s\nkill leader\nexpect 3 members\nstep \"b\"\nwait 1m");
         let steps = [0, 310].map(Duration::from_secs);
-        let at = ScenarioPosition::from_run_time(Duration::from_secs(14), &steps);
+        let at = ScenarioPosition::from_elapsed_time(Duration::from_secs(14), &steps);
         let expected = [scenario("wait 17s"), scenario("wait 10s\nkill leader\nwait 7s")];
         assert_eq!(truncated_scenarios(&whole, at.expect("in a step")), expected);
     }

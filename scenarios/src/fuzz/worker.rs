@@ -20,7 +20,7 @@ pub use crate::compat::fuzz_worker::*;
 
 /// A request for a worker process to run one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct WorkerTask {
+pub struct FuzzWorkerTask {
     pub seed: u64,
     /// The scenario text; if `None`, the worker generates the scenario from the seed.
     pub scenario: Option<String>,
@@ -31,16 +31,16 @@ pub struct WorkerTask {
     pub tag: usize,
 }
 
-impl WorkerTask {
+impl FuzzWorkerTask {
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         Self { seed, scenario: None, is_remembered: false, tag: 0 }
     }
 }
 
-/// A worker's result for one [`WorkerTask`].
+/// A worker's result for one [`FuzzWorkerTask`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct TaskResult {
+pub struct WorkerTaskResult {
     pub attempt: FuzzRunResult,
     /// The HTML report with the run's timeline, if the run failed and reports are enabled.
     pub page: Option<String>,
@@ -104,10 +104,10 @@ impl Worker {
     /// Fails on timeout, cancellation or the death of the worker. The worker cannot be reused afterwards.
     pub fn run_task(
         &mut self,
-        task: &WorkerTask,
+        task: &FuzzWorkerTask,
         timeout: Duration,
         is_cancelled: impl Fn() -> bool,
-    ) -> Result<TaskResult, WorkerError> {
+    ) -> Result<WorkerTaskResult, WorkerError> {
         use RecvTimeoutError::{Disconnected, Timeout};
         let line = serde_json::to_string(task).map_err(|_| WorkerError::Dead)?;
         writeln!(self.tasks, "{line}").map_err(|_| WorkerError::Dead)?;

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use super::{
     FailureSymptom, FuzzRunResult,
     cause::FailureCause,
-    worker::{POLL_INTERVAL, TaskResult, Worker, WorkerError, WorkerTask},
+    worker::{FuzzWorkerTask, POLL_INTERVAL, Worker, WorkerError, WorkerTaskResult},
 };
 use crate::report::Verdict;
 
@@ -42,14 +42,14 @@ impl WorkerPool {
     /// Fails if a worker process cannot be spawned.
     pub fn run(
         &self,
-        tasks: impl Iterator<Item = WorkerTask> + Send,
+        tasks: impl Iterator<Item = FuzzWorkerTask> + Send,
         should_stop: impl Fn() -> bool,
-        mut on_result: impl FnMut(TaskResult) -> bool,
+        mut on_result: impl FnMut(WorkerTaskResult) -> bool,
     ) -> io::Result<()> {
         let (tasks, over) = (Mutex::new(tasks), AtomicBool::new(false));
         let (sender, receiver) = mpsc::channel();
         thread::scope(|scope| {
-            let spawn = |sender: mpsc::Sender<TaskResult>| {
+            let spawn = |sender: mpsc::Sender<WorkerTaskResult>| {
                 scope.spawn(|| self.run_worker_loop(&tasks, &over, sender))
             };
             let workers: Vec<_> = vec![sender; self.jobs as usize].into_iter().map(spawn).collect();
@@ -74,9 +74,9 @@ impl WorkerPool {
 
     fn run_worker_loop(
         &self,
-        tasks: &Mutex<impl Iterator<Item = WorkerTask>>,
+        tasks: &Mutex<impl Iterator<Item = FuzzWorkerTask>>,
         is_stopped: &AtomicBool,
-        sender: mpsc::Sender<TaskResult>,
+        sender: mpsc::Sender<WorkerTaskResult>,
     ) -> io::Result<()> {
         let mut worker = None;
         while !is_stopped.load(Ordering::Relaxed) {
@@ -90,7 +90,7 @@ impl WorkerPool {
             let answer = match answer {
                 Ok(answer) => answer,
                 Err(WorkerError::Unwanted) => break,
-                Err(why) => crash_result(&task, &why.to_string()),
+                Err(why) => result_for_crashed_worker(&task, &why.to_string()),
             };
             if sender.send(answer).is_err() {
                 break;
@@ -100,7 +100,7 @@ impl WorkerPool {
     }
 }
 
-fn crash_result(task: &WorkerTask, reason: &str) -> TaskResult {
+fn result_for_crashed_worker(task: &FuzzWorkerTask, reason: &str) -> WorkerTaskResult {
     let attempt = FuzzRunResult {
         seed: task.seed,
         symptom: FailureSymptom { verdict: Verdict::Crash.to_string(), what: reason.to_owned() },
@@ -109,5 +109,11 @@ fn crash_result(task: &WorkerTask, reason: &str) -> TaskResult {
         lost: true,
         ..FuzzRunResult::default()
     };
-    TaskResult { attempt, page: None, is_remembered: task.is_remembered, tag: task.tag, cpu_ms: 0 }
+    WorkerTaskResult {
+        attempt,
+        page: None,
+        is_remembered: task.is_remembered,
+        tag: task.tag,
+        cpu_ms: 0,
+    }
 }

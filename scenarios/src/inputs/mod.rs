@@ -11,7 +11,8 @@ mod validity;
 mod yaml;
 
 pub(crate) use table::{
-    AnnotationEntry, INPUT_TABLE, InputTable, ScenarioPrefix, SpecFieldInputs, WhenSettable,
+    AnnotationTestInputs, INPUT_TABLE, ScenarioInputTable, ScenarioOpeningLines,
+    TestValuesForSpecField, WhenInputCanBeSet,
 };
 pub(crate) use validity::SpecValidity;
 pub use yaml::{InvalidYaml, YamlFlowMapping};

@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 
 const PLACEHOLDER_PREFIX: &str = "${";
 
-pub(crate) const BACKUP_PLACEHOLDER: &str = "${backup}";
+pub(crate) const BACKUP_NAME_PLACEHOLDER: &str = "${backup}";
 
 /// The text that replaces a placeholder whose value is not known. The text is deliberately invalid, so that the
 /// operator must reject an input that contains it.

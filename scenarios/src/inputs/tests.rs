@@ -91,6 +91,6 @@ fn a_spec_is_valid_only_if_the_table_says_so() {
         (json!({"options": compaction}), Invalid),
     ];
     for (spec, expected) in cases {
-        assert_eq!(INPUT_TABLE.validity(&spec), expected, "{spec}");
+        assert_eq!(INPUT_TABLE.validity_of_spec(&spec), expected, "{spec}");
     }
 }

@@ -3,7 +3,7 @@
 use chaos::json_path;
 use serde_json::Value;
 
-use super::{InputTable, SpecFieldInputs, placeholder};
+use super::{ScenarioInputTable, TestValuesForSpecField, placeholder};
 
 /// Whether a spec is valid according to the values listed in `table.yaml`. The variants are ordered from best to worst.
 /// A whole spec gets the worst result of any of its fields.
@@ -17,11 +17,11 @@ pub(crate) enum SpecValidity {
     Invalid,
 }
 
-impl InputTable {
-    pub(crate) fn validity(&self, spec: &Value) -> SpecValidity {
+impl ScenarioInputTable {
+    pub(crate) fn validity_of_spec(&self, spec: &Value) -> SpecValidity {
         let is_set = |path: &String| json_path::get(spec, path).is_some();
         let breaks_rule = self
-            .fields_set_in(spec)
+            .fields_set_in_spec(spec)
             .any(|(_, field)| !field.needs.iter().all(is_set) || field.excludes.iter().any(is_set));
         let has_conflict = self.conflicts.iter().any(|values| {
             values.iter().all(|(path, value)| json_path::get(spec, path) == Some(value))
@@ -49,12 +49,14 @@ impl InputTable {
         if is_group && value.as_object().is_some_and(|it| !it.is_empty()) {
             return self.validity_of_subfields(spec, &format!("{path}."), value);
         }
-        self.fields.get(path).map_or(SpecValidity::Unknown, |field| field.validity(spec, value))
+        self.fields
+            .get(path)
+            .map_or(SpecValidity::Unknown, |field| field.validity_of_value(spec, value))
     }
 }
 
-impl SpecFieldInputs {
-    fn validity(&self, spec: &Value, value: &Value) -> SpecValidity {
+impl TestValuesForSpecField {
+    fn validity_of_value(&self, spec: &Value, value: &Value) -> SpecValidity {
         let copied = self.copies.as_ref().and_then(|path| json_path::get(spec, path));
         let matches = |valid: &Value| match (valid.as_str(), value.as_str()) {
             (Some(template), Some(text)) => placeholder::matches_template(template, text),

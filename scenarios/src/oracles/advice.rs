@@ -9,11 +9,11 @@ use operator::cluster::identity::MAINTENANCE_ANNOTATION;
 use crate::inputs::placeholder;
 
 /// The minimum time before the simulated user runs the same recommended command again.
-const COMMAND_REPEAT_DELAY: Duration = Duration::from_secs(90);
+const RECOMMENDED_COMMAND_REPEAT_DELAY: Duration = Duration::from_secs(90);
 
 /// A kubectl command that the operator recommends in the message of a status condition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RecommendedCommand {
+pub(crate) enum RecommendedKubectlCommand {
     /// `kubectl annotate`. The value may contain placeholders.
     Annotate { key: String, value: String },
     /// One or more `kubectl delete KIND NAME` commands, as `(kind, name)` pairs.
@@ -24,14 +24,15 @@ pub(crate) enum RecommendedCommand {
 /// `kubectl annotate` commands, returns only the first.
 pub(crate) fn recommended_commands(
     resource: &ObservedCluster,
-) -> impl Iterator<Item = RecommendedCommand> {
+) -> impl Iterator<Item = RecommendedKubectlCommand> {
     // A message may quote the user's own annotation, which is not a recommendation.
     let is_quoted = |command: &&str| resource.annotations.values().any(|it| it.contains(command));
     resource.conditions.iter().filter_map(move |condition| {
         let mut commands =
             condition.message.split('`').skip(1).step_by(2).filter(|it| !is_quoted(it));
         let deletions: Vec<_> = commands.clone().filter_map(parse_delete_command).collect();
-        let delete = (!deletions.is_empty()).then_some(RecommendedCommand::Delete(deletions));
+        let delete =
+            (!deletions.is_empty()).then_some(RecommendedKubectlCommand::Delete(deletions));
         commands.find_map(parse_annotate_command).or(delete)
     })
 }
@@ -52,12 +53,12 @@ pub(crate) fn mentions_manual_step(resource: &ObservedCluster, step: &str) -> bo
     resource.conditions.iter().any(|it| it.message.contains(step))
 }
 
-fn parse_annotate_command(command: &str) -> Option<RecommendedCommand> {
+fn parse_annotate_command(command: &str) -> Option<RecommendedKubectlCommand> {
     let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
     // Placeholders stand for the time that the shell would insert and the backup name that the user would.
     let value = value.replace("$(date -u +%FT%TZ)", "${time}");
-    let value = value.replace("BACKUP", placeholder::BACKUP_PLACEHOLDER);
-    Some(RecommendedCommand::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
+    let value = value.replace("BACKUP", placeholder::BACKUP_NAME_PLACEHOLDER);
+    Some(RecommendedKubectlCommand::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
 }
 
 fn parse_delete_command(command: &str) -> Option<(String, String)> {
@@ -66,7 +67,7 @@ fn parse_delete_command(command: &str) -> Option<(String, String)> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct AdviceFollowingPolicy {
+pub(crate) struct StatusAdviceFollowingPolicy {
     /// How long the simulated user waits before running a recommended command. The command runs even if the status no
     /// longer recommends it by then.
     pub(crate) delay: Duration,
@@ -76,20 +77,20 @@ pub(crate) struct AdviceFollowingPolicy {
 /// A simulated user who watches the cluster's conditions and runs the commands that they recommend.
 #[derive(Debug, Default)]
 pub(crate) struct RecommendedCommandScheduler {
-    policy: Option<AdviceFollowingPolicy>,
+    policy: Option<StatusAdviceFollowingPolicy>,
     /// The recommended command that the user has read but not yet run, and when it was read.
-    pending: Option<(RecommendedCommand, Duration)>,
+    pending: Option<(RecommendedKubectlCommand, Duration)>,
     /// When each recommended command was last run.
-    done: BTreeMap<RecommendedCommand, Duration>,
+    done: BTreeMap<RecommendedKubectlCommand, Duration>,
     repeats_last: bool,
 }
 
 impl RecommendedCommandScheduler {
-    pub(crate) fn set_policy(&mut self, policy: Option<AdviceFollowingPolicy>) {
+    pub(crate) fn set_policy(&mut self, policy: Option<StatusAdviceFollowingPolicy>) {
         self.policy = policy;
     }
 
-    pub(crate) fn repeat_last_command(&mut self) {
+    pub(crate) fn schedule_repeat_of_last_command(&mut self) {
         self.repeats_last = true;
     }
 
@@ -98,16 +99,19 @@ impl RecommendedCommandScheduler {
         &mut self,
         resource: &ObservedCluster,
         now: Duration,
-    ) -> Option<RecommendedCommand> {
+    ) -> Option<RecommendedKubectlCommand> {
         if std::mem::take(&mut self.repeats_last) {
             return self.done.iter().max_by_key(|(_, at)| **at).map(|(advice, _)| advice.clone());
         }
         let policy = self.policy?;
         if self.pending.is_none() {
-            let is_wanted = |advice: &RecommendedCommand| {
-                let is_maintenance = matches!(advice, RecommendedCommand::Annotate { key, .. } if key == MAINTENANCE_ANNOTATION);
+            let is_wanted = |advice: &RecommendedKubectlCommand| {
+                let is_maintenance = matches!(advice, RecommendedKubectlCommand::Annotate { key, .. } if key == MAINTENANCE_ANNOTATION);
                 (policy.approves_maintenance || !is_maintenance)
-                    && self.done.get(advice).is_none_or(|at| now >= *at + COMMAND_REPEAT_DELAY)
+                    && self
+                        .done
+                        .get(advice)
+                        .is_none_or(|at| now >= *at + RECOMMENDED_COMMAND_REPEAT_DELAY)
             };
             self.pending = recommended_commands(resource).find(is_wanted).map(|it| (it, now));
         }
@@ -128,8 +132,8 @@ mod tests {
         ObservedCluster { conditions: vec![condition], ..ObservedCluster::default() }
     }
 
-    fn annotate(key: &str, value: &str) -> RecommendedCommand {
-        RecommendedCommand::Annotate { key: key.to_owned(), value: value.to_owned() }
+    fn annotate(key: &str, value: &str) -> RecommendedKubectlCommand {
+        RecommendedKubectlCommand::Annotate { key: key.to_owned(), value: value.to_owned() }
     }
 
     const ANNOTATE_COMMAND: &str = "kubectl annotate etcdcluster demo -n a --overwrite";
@@ -145,7 +149,7 @@ mod tests {
         assert_eq!(read(&time), Some(annotate("a", "${time}")));
         let deletions = [("pvc", "a"), ("pod", "b")].map(|(a, b)| (a.to_owned(), b.to_owned()));
         let message = "`kubectl delete pvc a` and `kubectl delete pod b`";
-        assert_eq!(read(message), Some(RecommendedCommand::Delete(deletions.into())));
+        assert_eq!(read(message), Some(RecommendedKubectlCommand::Delete(deletions.into())));
         assert_eq!(read("see `kubectl logs demo-0`"), None);
         let mut quoting = resource_with_message("the annotation has \"`kubectl delete pod a`\"");
         quoting.annotations.insert("a".to_owned(), "`kubectl delete pod a`".to_owned());
@@ -172,12 +176,14 @@ mod tests {
             None,
             "advice is ignored at first"
         );
-        reader
-            .set_policy(Some(AdviceFollowingPolicy { delay: at(30), approves_maintenance: false }));
+        reader.set_policy(Some(StatusAdviceFollowingPolicy {
+            delay: at(30),
+            approves_maintenance: false,
+        }));
         assert_eq!(reader.take_due_recommended_command(&advises, at(1)), None);
         assert_eq!(reader.take_due_recommended_command(&silent, at(31)), Some(annotate("a", "1")));
         assert_eq!(reader.take_due_recommended_command(&advises, at(62)), None);
-        reader.repeat_last_command();
+        reader.schedule_repeat_of_last_command();
         assert_eq!(reader.take_due_recommended_command(&silent, at(63)), Some(annotate("a", "1")));
     }
 }

@@ -16,7 +16,7 @@ pub(crate) struct AcknowledgedWrite {
 }
 
 #[derive(Debug)]
-struct RecordedWrite {
+struct SentCompareAndSwap {
     parent: Option<WriteId>,
     sent: Duration,
     /// The etcd revision of the write; `None` while its outcome is unknown.
@@ -25,7 +25,7 @@ struct RecordedWrite {
 
 /// One detected loss of acknowledged writes: the cluster went back to an earlier state that lacks them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct WriteLoss {
+pub(crate) struct AcknowledgedWriteLoss {
     /// When the client detected the loss.
     pub(crate) at: Duration,
     pub(crate) count: usize,
@@ -34,20 +34,23 @@ pub(crate) struct WriteLoss {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct WriteLedger {
-    writes: Vec<RecordedWrite>,
+pub(crate) struct ClientWriteLedger {
+    writes: Vec<SentCompareAndSwap>,
     /// The write whose value the client last saw in the key.
     head: Option<WriteId>,
     last_acknowledged: Option<AcknowledgedWrite>,
     /// The ID of the etcd cluster that acknowledged `last_acknowledged`.
     last_cluster_id: u64,
-    losses: Vec<WriteLoss>,
+    losses: Vec<AcknowledgedWriteLoss>,
 }
 
-impl WriteLedger {
+impl ClientWriteLedger {
     /// Records a compare-and-swap that is about to be sent. Returns `(expected value, new value)`.
-    pub(crate) fn record_write_sent(&mut self, now: Duration) -> (Option<WriteId>, WriteId) {
-        self.writes.push(RecordedWrite { parent: self.head, sent: now, revision: None });
+    pub(crate) fn record_next_compare_and_swap(
+        &mut self,
+        now: Duration,
+    ) -> (Option<WriteId>, WriteId) {
+        self.writes.push(SentCompareAndSwap { parent: self.head, sent: now, revision: None });
         (self.head, self.writes.len() - 1)
     }
 
@@ -68,12 +71,12 @@ impl WriteLedger {
         now: Duration,
     ) {
         let stored_write = stored_write.filter(|id| *id < self.writes.len());
-        let kept: BTreeSet<WriteId> = self.write_and_predecessors(stored_write).collect();
-        let lost = self.write_and_predecessors(self.head).take_while(|id| !kept.contains(id));
+        let kept: BTreeSet<WriteId> = self.ancestry_of_write(stored_write).collect();
+        let lost = self.ancestry_of_write(self.head).take_while(|id| !kept.contains(id));
         let lost: Vec<AcknowledgedWrite> =
             lost.filter_map(|id| self.acknowledged_write(id)).collect();
         if let (Some(&newest), Some(&oldest)) = (lost.first(), lost.last()) {
-            self.losses.push(WriteLoss { at: now, count: lost.len(), oldest, newest });
+            self.losses.push(AcknowledgedWriteLoss { at: now, count: lost.len(), oldest, newest });
         }
         self.head = stored_write;
     }
@@ -92,20 +95,17 @@ impl WriteLedger {
         self.last_acknowledged.filter(|_| is_same_cluster)
     }
 
-    pub(crate) fn take_losses(&mut self) -> Vec<WriteLoss> {
+    pub(crate) fn take_write_losses(&mut self) -> Vec<AcknowledgedWriteLoss> {
         std::mem::take(&mut self.losses)
     }
 
     /// Returns a write and the chain of earlier writes that it was based on, newest first.
-    fn write_and_predecessors(
-        &self,
-        newest_write: Option<WriteId>,
-    ) -> impl Iterator<Item = WriteId> {
+    fn ancestry_of_write(&self, newest_write: Option<WriteId>) -> impl Iterator<Item = WriteId> {
         std::iter::successors(newest_write, |id| self.writes[*id].parent)
     }
 
     fn acknowledged_write(&self, id: WriteId) -> Option<AcknowledgedWrite> {
-        let RecordedWrite { sent, revision, .. } = self.writes[id];
+        let SentCompareAndSwap { sent, revision, .. } = self.writes[id];
         Some(AcknowledgedWrite { revision: revision?, sent })
     }
 }
@@ -115,18 +115,21 @@ mod tests {
     use super::*;
 
     /// A ledger with writes 0, 1 and 2, acknowledged at revisions 10, 11 and 12.
-    fn three_writes() -> WriteLedger {
-        let mut ledger = WriteLedger::default();
+    fn three_writes() -> ClientWriteLedger {
+        let mut ledger = ClientWriteLedger::default();
         for revision in 10..13 {
-            let (_, id) = ledger.record_write_sent(Duration::ZERO);
+            let (_, id) = ledger.record_next_compare_and_swap(Duration::ZERO);
             ledger.acknowledge(id, revision, 0x1f);
         }
         ledger
     }
 
-    fn losses_after(ledger: &mut WriteLedger, found: Option<WriteId>) -> Vec<(usize, i64, i64)> {
+    fn losses_after(
+        ledger: &mut ClientWriteLedger,
+        found: Option<WriteId>,
+    ) -> Vec<(usize, i64, i64)> {
         ledger.record_failed_compare_and_swap(found, Duration::ZERO);
-        let losses = ledger.take_losses().into_iter();
+        let losses = ledger.take_write_losses().into_iter();
         losses.map(|it| (it.count, it.oldest.revision, it.newest.revision)).collect()
     }
 
@@ -146,7 +149,7 @@ mod tests {
     #[test]
     fn a_write_of_unknown_outcome_may_appear_and_disappear() {
         let mut ledger = three_writes();
-        let (_, unknown) = ledger.record_write_sent(Duration::ZERO);
+        let (_, unknown) = ledger.record_next_compare_and_swap(Duration::ZERO);
         assert_eq!(losses_after(&mut ledger, Some(unknown)), []);
         assert_eq!(losses_after(&mut ledger, Some(2)), []);
     }
@@ -155,7 +158,7 @@ mod tests {
     fn a_return_to_an_abandoned_branch_loses_the_current_one() {
         let mut ledger = three_writes();
         losses_after(&mut ledger, Some(0));
-        let (expected, id) = ledger.record_write_sent(Duration::ZERO);
+        let (expected, id) = ledger.record_next_compare_and_swap(Duration::ZERO);
         assert_eq!(expected, Some(0));
         ledger.acknowledge(id, 50, 0x1f);
         assert_eq!(losses_after(&mut ledger, Some(2)), [(1, 50, 50)]);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 /// The flattened field values of a cluster's Kubernetes objects, keyed by `Kind/name` and JSON path.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FlattenedObjects(BTreeMap<String, String>);
+pub(crate) struct FlattenedObjectFields(BTreeMap<String, String>);
 
 /// Labels and annotations whose keys have these prefixes are ignored when two clusters' objects are compared. They hold
 /// hashes, revisions or the operator's bookkeeping.
@@ -15,7 +15,7 @@ const IGNORED_METADATA_KEY_PREFIXES: [&str; 3] =
 
 /// Fields that are ignored when two clusters' objects are compared, because Kubernetes assigns them or they are
 /// immutable.
-const IGNORED_FIELDS: [&str; 6] = [
+const FIELDS_IGNORED_IN_COMPARISON: [&str; 6] = [
     "clusterIP",
     "clusterIPs",
     "nodePort",
@@ -27,7 +27,7 @@ const IGNORED_FIELDS: [&str; 6] = [
 /// Prefixes of the etcd config lines to ignore when comparing clusters. They vary with member ID and join history.
 const IGNORED_CONFIG_PREFIXES: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];
 
-impl FlattenedObjects {
+impl FlattenedObjectFields {
     pub(crate) fn from_objects(objects: &[Value], name: &str, uid: &str) -> Self {
         let mut settings = BTreeMap::new();
         for object in objects {
@@ -50,7 +50,10 @@ impl FlattenedObjects {
     }
 
     /// Returns the first differing field as `[path, value in self, value in other]`.
-    pub(crate) fn first_difference<'a>(&'a self, other: &'a Self) -> Option<[&'a str; 3]> {
+    pub(crate) fn first_differing_path_and_values<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> Option<[&'a str; 3]> {
         let mut paths = self.0.keys().chain(other.0.keys());
         let path = paths.find(|path| self.0.get(*path) != other.0.get(*path))?;
         let value = |of: &'a Self| of.0.get(path).map_or("absent", String::as_str);
@@ -84,7 +87,7 @@ fn flatten_json_into(value: &Value, path: &str, settings: &mut BTreeMap<String, 
         Value::Null => {}
         Value::Object(fields) => {
             for (key, value) in fields {
-                let is_ignored = IGNORED_FIELDS.contains(&key.as_str())
+                let is_ignored = FIELDS_IGNORED_IN_COMPARISON.contains(&key.as_str())
                     || IGNORED_METADATA_KEY_PREFIXES.iter().any(|it| key.starts_with(it));
                 if !is_ignored {
                     flatten_json_into(value, &format!("{path}.{key}"), settings);
@@ -120,7 +123,7 @@ fn mask_cluster_name_and_ids(text: &str, name: &str, uid: &str) -> String {
 mod tests {
     use super::*;
 
-    fn sample_objects(name: &str, hash: &str, quota: u64) -> FlattenedObjects {
+    fn sample_objects(name: &str, hash: &str, quota: u64) -> FlattenedObjectFields {
         let file = format!("name: {name}-0\ndata-dir: /{hash}\nquota-backend-bytes: {quota}\n");
         let objects = [
             json!({"kind": "ConfigMap", "metadata": {"name": name}, "data": {format!("{name}-0.yaml"): file}}),
@@ -130,16 +133,23 @@ mod tests {
                 "spec": {"nodeName": hash, "volumes": [{"name": format!("data-{hash}")}]},
             }),
         ];
-        FlattenedObjects::from_objects(&objects, name, "uid")
+        FlattenedObjectFields::from_objects(&objects, name, "uid")
     }
 
     #[test]
     fn clusters_differ_by_their_settings_and_not_by_their_identity() {
         let first = sample_objects("demo", "0123abcd", 134_217_728);
-        assert_eq!(first.first_difference(&sample_objects("other", "9999ffff", 134_217_728)), None);
+        assert_eq!(
+            first.first_differing_path_and_values(&sample_objects(
+                "other",
+                "9999ffff",
+                134_217_728
+            )),
+            None
+        );
         let larger = sample_objects("other", "9999ffff", 268_435_456);
-        let [path, ..] = first.first_difference(&larger).expect("the quota differs");
+        let [path, ..] = first.first_differing_path_and_values(&larger).expect("the quota differs");
         assert_eq!(path, "ConfigMap/NAME.data.NAME-0.yaml.quota-backend-bytes");
-        assert!(FlattenedObjects::default().first_difference(&first).is_some());
+        assert!(FlattenedObjectFields::default().first_differing_path_and_values(&first).is_some());
     }
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::inputs::{INPUT_TABLE, SpecValidity};
 
 pub(crate) const VALID_SPEC_ACCEPTED_INVARIANT: &str = "a valid spec is never rejected";
-const UPGRADE_WINDOW_INVARIANT: &str = "an upgrade waits for the maintenance window";
+const UPGRADE_WAITS_FOR_WINDOW_INVARIANT: &str = "an upgrade waits for the maintenance window";
 
 /// Condition reasons by which the operator rejects a spec as invalid, regardless of the cluster's state.
 const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
@@ -19,7 +19,7 @@ const SPEC_REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The condition reasons that the operator reports when a spec is valid, but cannot be applied to the cluster in its
 /// current state. An example is a request to shrink the volumes.
-const CANNOT_APPLY_SPEC_REASONS: [&str; 6] = [
+const INAPPLICABLE_SPEC_CONDITION_REASONS: [&str; 6] = [
     // A reason of `CertificatesValid`, for example when TLS is disabled while EtcdUsers exist.
     "Refused",
     "UpgradePathRefused",
@@ -30,7 +30,7 @@ const CANNOT_APPLY_SPEC_REASONS: [&str; 6] = [
 ];
 
 /// Returns the reason and message of the condition that rejects this EtcdCluster's current spec, if there is one.
-pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
+pub(crate) fn spec_rejection_reason_and_message(cluster: &Value) -> Option<(&str, &str)> {
     let conditions = cluster["status"]["conditions"].as_array()?.iter();
     let current = conditions.filter(|it| {
         // Conditions have no `observedGeneration` before the cluster has started.
@@ -39,12 +39,13 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
     let mut reasons =
         current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
     reasons.find(|(reason, _)| {
-        INVALID_SPEC_REASONS.contains(reason) || CANNOT_APPLY_SPEC_REASONS.contains(reason)
+        INVALID_SPEC_REASONS.contains(reason)
+            || INAPPLICABLE_SPEC_CONDITION_REASONS.contains(reason)
     })
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct SpecOracle {
+pub(crate) struct SpecComplianceOracle {
     /// The spec generation that the operator rejects, and when the rejection began. The time is cleared once this
     /// oracle has checked the rejection, so that it is reported only once. The whole field is `None` during a fault.
     rejected: Option<(i64, Option<Duration>)>,
@@ -55,7 +56,7 @@ pub(crate) struct SpecOracle {
     was_pruned: bool,
 }
 
-impl SpecOracle {
+impl SpecComplianceOracle {
     pub(crate) fn record_old_crd_installed(&mut self) {
         self.was_pruned = true;
     }
@@ -78,7 +79,7 @@ impl SpecOracle {
             self.find_rejection_of_valid_spec(observed.at, resource.generation, cluster, has_fault);
         let upgraded = self.find_unapproved_upgrade(observed, resource, cluster);
         let rejected = rejected.map(|it| broken(VALID_SPEC_ACCEPTED_INVARIANT, it));
-        rejected.or(upgraded.map(|it| broken(UPGRADE_WINDOW_INVARIANT, it)))
+        rejected.or(upgraded.map(|it| broken(UPGRADE_WAITS_FOR_WINDOW_INVARIANT, it)))
     }
 
     fn find_rejection_of_valid_spec(
@@ -91,7 +92,7 @@ impl SpecOracle {
         // The operator correctly refuses to start the cluster until the Secret of `secretRef` exists.
         let awaits_secret =
             cluster["spec"]["tls"]["secretRef"].is_object() && cluster["status"]["tls"].is_null();
-        let invalid = spec_rejection(cluster).filter(|(reason, _)| {
+        let invalid = spec_rejection_reason_and_message(cluster).filter(|(reason, _)| {
             INVALID_SPEC_REASONS.contains(reason) && !has_fault && !awaits_secret
         });
         self.rejected = self.rejected.filter(|(it, _)| *it == generation && invalid.is_some());
@@ -99,7 +100,7 @@ impl SpecOracle {
         let (_, since) = self.rejected.get_or_insert((generation, Some(now)));
         // Clear the time, so that each rejection is reported only once.
         since.take_if(|since| now >= *since + SPEC_REJECTION_GRACE_PERIOD)?;
-        (INPUT_TABLE.validity(&cluster["spec"]) == SpecValidity::Valid)
+        (INPUT_TABLE.validity_of_spec(&cluster["spec"]) == SpecValidity::Valid)
             .then(|| format!("the operator rejects a valid spec, saying \"{message}\""))
     }
 
@@ -116,7 +117,7 @@ impl SpecOracle {
         if !resource.awaits_approval || restarts_anyway {
             self.frozen_version = None;
         } else if observed.check_converged(resource.wanted).is_ok()
-            && spec_rejection(cluster_json).is_none()
+            && spec_rejection_reason_and_message(cluster_json).is_none()
         {
             let frozen = self.frozen_version.take().filter(|(uid, _)| *uid == resource.uid);
             self.frozen_version = frozen.or(Some((resource.uid.clone(), resource.version.clone())));
@@ -172,7 +173,7 @@ mod tests {
                 "status": {"conditions": [condition]},
             });
             let (mut oracle, mut observed) =
-                (SpecOracle::default(), observation("3.6.17", "3.6.17", false));
+                (SpecComplianceOracle::default(), observation("3.6.17", "3.6.17", false));
             assert_eq!(oracle.find_spec_violation(&observed, &cluster, false), None);
             observed.at += SPEC_REJECTION_GRACE_PERIOD;
             oracle.find_spec_violation(&observed, &cluster, false).map(|it| it.invariant)
@@ -190,11 +191,11 @@ mod tests {
                 observation("3.5.21", "3.6.17", !is_approved),
                 observation("3.6.17", "3.6.17", !is_approved),
             ];
-            let mut oracle = SpecOracle::default();
+            let mut oracle = SpecComplianceOracle::default();
             let found =
                 steps.iter().find_map(|it| oracle.find_spec_violation(it, &json!({}), false));
             found.map(|it| it.invariant)
         };
-        assert_eq!([broken(false), broken(true)], [Some(UPGRADE_WINDOW_INVARIANT), None]);
+        assert_eq!([broken(false), broken(true)], [Some(UPGRADE_WAITS_FOR_WINDOW_INVARIANT), None]);
     }
 }

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::durability::DataLineage;
+use super::durability::DataHistoryId;
 
 /// The etcd revisions that a backup store holds. Backups from before the last restore or quorum recovery do not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StoredRevisions {
+pub(crate) struct BackedUpRevisions {
     /// The highest revision that can be restored from a complete snapshot and the gap-free log after it.
     pub(crate) restorable: i64,
     /// The highest revision in any snapshot or archived log file. Exceeds `restorable` if the log has a gap.
@@ -21,8 +21,8 @@ pub(crate) struct StoredRevisions {
 /// quorum recovery count in `lineage`.
 pub(crate) fn stored_revisions(
     objects: &[(String, Bytes)],
-    lineage: &DataLineage,
-) -> Option<StoredRevisions> {
+    lineage: &DataHistoryId,
+) -> Option<BackedUpRevisions> {
     let history = &format!("{}-{}", lineage.cluster_id, lineage.recoveries);
     let mut log: Vec<(i64, i64)> = objects
         .iter()
@@ -31,8 +31,9 @@ pub(crate) fn stored_revisions(
     log.sort_unstable();
     let manifests = objects.iter().filter(|(path, _)| path.ends_with(".json"));
     let manifests = manifests.filter_map(|(_, text)| serde_json::from_slice::<Value>(text).ok());
-    let snapshots =
-        manifests.filter(|it| belongs_to_lineage(it, lineage, history)).filter_map(|manifest| {
+    let snapshots = manifests
+        .filter(|it| is_backup_of_same_cluster_history(it, lineage, history))
+        .filter_map(|manifest| {
             let file = manifest["path"].as_str()?.rsplit('/').next()?;
             objects.iter().find(|(path, _)| path.ends_with(file))?;
             manifest["revision"].as_i64()
@@ -42,13 +43,17 @@ pub(crate) fn stored_revisions(
         if first <= reached + 1 { reached.max(last) } else { reached }
     };
     let highest = log.iter().map(|(_, last)| *last).fold(snapshot, i64::max);
-    Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
+    Some(BackedUpRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
 /// Whether a backup's `manifest` matches `lineage`: the same etcd cluster, after the same number of quorum recoveries.
 ///
 /// `history_id` is `lineage` formatted as `CLUSTER_ID-RECOVERY_COUNT`.
-fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history_id: &str) -> bool {
+fn is_backup_of_same_cluster_history(
+    manifest: &Value,
+    lineage: &DataHistoryId,
+    history_id: &str,
+) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history_id;
     }
@@ -69,19 +74,19 @@ fn parse_log_file_revision_range(path: &str, history_id: &str) -> Option<(i64, i
 mod tests {
     use super::*;
 
-    fn lineage(recoveries: u64) -> DataLineage {
-        DataLineage { uid: "u".to_owned(), cluster_id: "1f".to_owned(), recoveries, since: None }
+    fn lineage(recoveries: u64) -> DataHistoryId {
+        DataHistoryId { uid: "u".to_owned(), cluster_id: "1f".to_owned(), recoveries, since: None }
     }
 
     #[test]
     fn a_backup_without_a_history_counts_if_it_was_requested_since_the_last_recovery() {
         let manifest = r#"{"cluster": "a/b/u", "time": "2026-01-01T00:05:00Z", "revision": 7, "path": "a.db"}"#;
         let objects = [("a.json".to_owned(), manifest.into()), ("a.db".to_owned(), Bytes::new())];
-        let since = |time: &str| DataLineage { since: time.parse().ok(), ..lineage(1) };
+        let since = |time: &str| DataHistoryId { since: time.parse().ok(), ..lineage(1) };
         let stored = stored_revisions(&objects, &since("2026-01-01T00:04:00Z"));
         assert_eq!(stored.map(|it| it.restorable), Some(7));
         assert_eq!(stored_revisions(&objects, &since("2026-01-01T00:06:00Z")), None);
-        let other = DataLineage { uid: "other".to_owned(), ..lineage(0) };
+        let other = DataHistoryId { uid: "other".to_owned(), ..lineage(0) };
         assert_eq!(stored_revisions(&objects, &other), None);
     }
 
@@ -95,14 +100,14 @@ mod tests {
     fn the_log_counts_up_to_its_first_gap() {
         let files = ["one.db", "log/1f-0/08-14-T.jsonl.zst", "log/1f-0/21-30-T.jsonl.zst"];
         let stored = stored_revisions(&store_with_files(&files), &lineage(0));
-        assert_eq!(stored, Some(StoredRevisions { restorable: 14, highest: 30 }));
+        assert_eq!(stored, Some(BackedUpRevisions { restorable: 14, highest: 30 }));
     }
 
     #[test]
     fn other_histories_and_manifests_without_a_snapshot_do_not_count() {
         let files = ["one.db", "log/1f-1/11-14-T.jsonl.zst"];
         let stored = stored_revisions(&store_with_files(&files), &lineage(0));
-        assert_eq!(stored, Some(StoredRevisions { restorable: 10, highest: 10 }));
+        assert_eq!(stored, Some(BackedUpRevisions { restorable: 10, highest: 10 }));
         assert_eq!(stored_revisions(&store_with_files(&files), &lineage(1)), None);
         assert_eq!(stored_revisions(&store_with_files(&[]), &lineage(0)), None);
     }

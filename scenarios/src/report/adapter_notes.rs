@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::CheckCategory;
+use super::ScoreCardFailureCategory;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -19,7 +19,7 @@ pub struct AdapterNotes {
     /// Longest time for which the status reported more ready members than there were running pods.
     pub overstated_ms: u64,
     /// The category of the operator failure that ended the run, if any.
-    pub stopped_by: Option<CheckCategory>,
+    pub stopped_by: Option<ScoreCardFailureCategory>,
 }
 
 impl AdapterNotes {

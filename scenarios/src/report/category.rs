@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum CheckCategory {
+pub enum ScoreCardFailureCategory {
     Data,
     Service,
     GetsThere,
@@ -18,7 +18,7 @@ pub enum CheckCategory {
     Manners,
 }
 
-impl CheckCategory {
+impl ScoreCardFailureCategory {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -13,11 +13,11 @@ mod untested;
 use std::{fmt, time::Duration};
 
 pub use adapter_notes::AdapterNotes;
-pub use category::CheckCategory;
-use chaos::{Violation, history::HistorySummary, world::CallCounts};
+pub use category::ScoreCardFailureCategory;
+use chaos::{Violation, history::HistorySummary, world::ApiAndEtcdCallCounts};
 use serde::{Deserialize, Serialize};
 
-pub use self::untested::{UntestedFault, UntestedReason};
+pub use self::untested::{UntestedFault, UntestedFaultReason};
 pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
@@ -172,8 +172,8 @@ impl Report {
 
     /// Applies `--strict`: fails a passing run if it has an [`UntestedFault`], or if no client write was acknowledged.
     #[must_use]
-    pub fn with_strict_checks(mut self) -> Self {
-        let first = self.untested_reasons().into_iter().next();
+    pub fn fail_if_anything_untested(mut self) -> Self {
+        let first = self.why_run_is_incompletely_tested().into_iter().next();
         if let (Verdict::Pass, Some(reason)) = (self.verdict, first) {
             self.verdict = Verdict::Liveness;
             self.reason = Some(format!(
@@ -185,7 +185,7 @@ impl Report {
     }
 
     /// Returns one line for each [`UntestedFault`], plus one if clients ran but no write was acknowledged.
-    pub(crate) fn untested_reasons(&self) -> Vec<String> {
+    pub(crate) fn why_run_is_incompletely_tested(&self) -> Vec<String> {
         let no_write = self
             .traffic
             .filter(|it| it.acknowledged == 0)
@@ -218,7 +218,7 @@ pub fn explain_failure(violations: &[Violation], status_lines: &[String]) -> Vec
             1 => String::new(),
             times => format!(". The rule was violated {times} times in all"),
         };
-        lines.push(format!("rule: {}{again}", violation.describe_invariant()));
+        lines.push(format!("rule: {}{again}", violation.describe_violated_invariant()));
     }
     lines.extend(status_lines.iter().cloned());
     lines
@@ -244,7 +244,7 @@ pub struct StepReport {
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
     /// The operator's API calls during the step, or `None` if the test environment cannot count them.
-    pub calls: Option<CallCounts>,
+    pub calls: Option<ApiAndEtcdCallCounts>,
     /// The events of the step, in order.
     pub timeline: Vec<TimelineEntry>,
     pub failed: Option<String>,

@@ -9,12 +9,12 @@ use serde::Serialize;
 pub struct UntestedFault {
     /// The fault's scenario line.
     pub fault: String,
-    pub why: UntestedReason,
+    pub why: UntestedFaultReason,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum UntestedReason {
+pub enum UntestedFaultReason {
     RunWasOver,
     CalledOff,
     LastedNoTime,
@@ -26,27 +26,29 @@ pub enum UntestedReason {
 
 impl UntestedFault {
     #[must_use]
-    pub fn never_triggered(&self) -> bool {
-        matches!(self.why, UntestedReason::RunWasOver | UntestedReason::CalledOff)
+    pub fn has_never_triggered(&self) -> bool {
+        matches!(self.why, UntestedFaultReason::RunWasOver | UntestedFaultReason::CalledOff)
     }
 }
 
 impl fmt::Display for UntestedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = match self.why {
-            UntestedReason::RunWasOver => "never triggered because the run ended first",
-            UntestedReason::CalledOff => "never triggered because `heal everything` cancelled it",
-            UntestedReason::LastedNoTime => {
+            UntestedFaultReason::RunWasOver => "never triggered because the run ended first",
+            UntestedFaultReason::CalledOff => {
+                "never triggered because `heal everything` cancelled it"
+            }
+            UntestedFaultReason::LastedNoTime => {
                 "had no time to take effect because `heal everything` followed immediately"
             }
-            UntestedReason::HitNobody => "found no target when it was due",
-            UntestedReason::Skipped => "was skipped (see the timeline for the reason)",
-            UntestedReason::NothingExpected => {
+            UntestedFaultReason::HitNobody => "found no target when it was due",
+            UntestedFaultReason::Skipped => "was skipped (see the timeline for the reason)",
+            UntestedFaultReason::NothingExpected => {
                 "was not tested because it had no time to take effect. Add an `expect` or `wait` \
                  line after the fault"
             }
         };
-        let noun = if self.why == UntestedReason::Skipped { "scenario line" } else { "fault" };
+        let noun = if self.why == UntestedFaultReason::Skipped { "scenario line" } else { "fault" };
         write!(f, "the {noun} `{}` {why}", self.fault)
     }
 }

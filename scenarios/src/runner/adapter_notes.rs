@@ -8,14 +8,14 @@ use chaos::{
 use simulator::kubernetes::api::resource::PODS;
 
 use super::{RunFailure, ScenarioRun, StepResult};
-use crate::report::{AdapterNotes, CheckCategory, Verdict};
+use crate::report::{AdapterNotes, ScoreCardFailureCategory, Verdict};
 
 /// Error texts that indicate a simulator limitation. The simulator reports "not modelled". Go clients report "no
 /// matches for kind" when the API server does not serve a kind.
 const SIMULATOR_LIMITATION_ERROR_TEXTS: [&str; 2] = ["not modelled", "no matches for kind"];
 
 /// The maximum `(lines, characters per line)` of the operator's log to quote in a failure report.
-const LOG_EXCERPT_LINES_AND_WIDTH: (usize, usize) = (3, 500);
+const LOG_EXCERPT_MAX_LINES_AND_WIDTH: (usize, usize) = (3, 500);
 
 #[derive(Default)]
 pub(super) struct ThirdPartyOperatorFindings {
@@ -33,7 +33,7 @@ impl ScenarioRun<'_> {
     /// operators exit on purpose when they lose their Lease or their connection to the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_impaired_by_fault() {
-            let category = Some(CheckCategory::GetsThere);
+            let category = Some(ScoreCardFailureCategory::GetsThere);
             return Err(RunFailure { category, ..RunFailure::new(Verdict::Crash, reason) });
         }
         self.add_timeline_note(format!(
@@ -46,7 +46,7 @@ impl ScenarioRun<'_> {
     /// Reads back the acknowledged writes after a failure, so that the score card can still report data loss.
     pub(super) async fn read_back_writes_after_failure(&mut self) {
         if self.user.world.program().is_some() && self.history_violations.is_empty() {
-            match self.user.read_back_writes(&self.current_history()).await {
+            match self.user.read_back_writes(&self.clone_client_request_history()).await {
                 Ok(read) => self.history_violations.extend(read.lost.into_iter().take(1)),
                 Err(_) => self.findings.unread = true,
             }
@@ -62,9 +62,10 @@ impl ScenarioRun<'_> {
         let panic = lines.iter().position(|line| line.starts_with("panic: "));
         let last = lines
             .iter()
-            .skip(panic.unwrap_or(lines.len().saturating_sub(LOG_EXCERPT_LINES_AND_WIDTH.0)));
-        let shown = |line: &String| format!("operator: {line:.*}", LOG_EXCERPT_LINES_AND_WIDTH.1);
-        last.take(LOG_EXCERPT_LINES_AND_WIDTH.0).map(shown).collect()
+            .skip(panic.unwrap_or(lines.len().saturating_sub(LOG_EXCERPT_MAX_LINES_AND_WIDTH.0)));
+        let shown =
+            |line: &String| format!("operator: {line:.*}", LOG_EXCERPT_MAX_LINES_AND_WIDTH.1);
+        last.take(LOG_EXCERPT_MAX_LINES_AND_WIDTH.0).map(shown).collect()
     }
 
     /// Returns a warning for each expression in the adapter file that never returned a value. These expressions read a
@@ -88,7 +89,10 @@ impl ScenarioRun<'_> {
         self.user.world.program().map(|it| it.last_lines()).unwrap_or_default()
     }
 
-    pub(super) async fn adapter_notes(&self, run_result: &StepResult) -> Option<AdapterNotes> {
+    pub(super) async fn notes_on_third_party_operator(
+        &self,
+        run_result: &StepResult,
+    ) -> Option<AdapterNotes> {
         self.user.world.adapter()?;
         let acts = self.user.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
         use ForbiddenBehavior::*;
@@ -107,8 +111,10 @@ impl ScenarioRun<'_> {
             not_modelled: if is_stuck { self.find_simulator_limitation().await } else { None },
             unread: self.findings.unread,
             stopped_by: run_result.as_ref().err().and_then(|it| it.category),
-            overstated_ms: u64::try_from(self.findings.ready.longest_overcount_time().as_millis())
-                .unwrap_or(u64::MAX),
+            overstated_ms: u64::try_from(
+                self.findings.ready.longest_ready_overcount_duration().as_millis(),
+            )
+            .unwrap_or(u64::MAX),
         })
     }
 
@@ -122,7 +128,8 @@ impl ScenarioRun<'_> {
         });
         let containers = statuses.flatten().flatten();
         let waiting = containers.filter_map(|it| it["state"]["waiting"]["message"].as_str());
-        let warnings = self.warning_events().await.into_iter().map(|(_, message)| message);
+        let warnings =
+            self.warning_event_labels_and_messages().await.into_iter().map(|(_, message)| message);
         warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
             let start = SIMULATOR_LIMITATION_ERROR_TEXTS.iter().find_map(|it| text.find(it))?;
             Some(format!("{:.200}", &text[start..]))

@@ -18,41 +18,43 @@ impl ScenarioRun<'_> {
     pub(super) async fn check_data_expectation(&mut self, expectation: &Expectation) -> StepResult {
         match expectation {
             Expectation::BackedUp { within } => {
-                let lacks = async |user: &User| user.check_backup_complete().await;
+                let lacks = async |user: &User| user.why_backup_is_incomplete().await;
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupNames { text, within } => {
                 let lacks = async |user: &User| {
-                    let state = user.check_backup_complete().await?;
+                    let state = user.why_backup_is_incomplete().await?;
                     let state = state.unwrap_or_else(|| "the EtcdBackup is complete".to_owned());
                     Ok((!state.contains(text)).then_some(state))
                 };
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::Restored { within } => {
-                let lacks = async |user: &User| user.check_restore_complete().await;
+                let lacks = async |user: &User| user.why_restore_not_complete().await;
                 self.poll_until_met(expectation, *within, lacks).await?;
-                let differs = self
-                    .with_api_retries(async |user, _| user.check_restore_matches_target().await);
-                fail_on_mismatch(expectation, differs.await?)?;
+                let differs = self.with_api_retries(async |user, _| {
+                    user.find_point_in_time_restore_mismatch().await
+                });
+                fail_on_data_mismatch(expectation, differs.await?)?;
                 self.start_traffic_with_empty_history();
                 Ok(())
             }
             Expectation::MomentStored { within } => {
                 let cluster = self.scenario.cluster.clone();
                 let lacks =
-                    async |user: &User| user.check_restore_target_archived(&cluster.name).await;
+                    async |user: &User| user.why_restore_target_not_archived(&cluster.name).await;
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupReadable => {
-                let check =
-                    async |user: &User, _: &Cluster| user.check_backup_marker_restored().await;
-                fail_on_mismatch(expectation, self.with_api_retries(check).await?)
+                let check = async |user: &User, _: &Cluster| {
+                    user.describe_restored_test_key_mismatch().await
+                };
+                fail_on_data_mismatch(expectation, self.with_api_retries(check).await?)
             }
             Expectation::MomentReadable => {
                 let check =
-                    async |user: &User, _: &Cluster| user.check_restore_target_keys_kept().await;
-                fail_on_mismatch(expectation, self.with_api_retries(check).await?)
+                    async |user: &User, _: &Cluster| user.find_restore_target_key_problem().await;
+                fail_on_data_mismatch(expectation, self.with_api_retries(check).await?)
             }
             Expectation::SameData => self.check_members_consistent(expectation).await,
             // `dispatch_expectation` handles all other expectations.
@@ -68,12 +70,15 @@ impl ScenarioRun<'_> {
         };
         let within = Span::from_millis(HASH_COMPARE_TIMEOUT_MS).unwrap_or(Span::SECOND);
         self.poll_until_met(expectation, within, lacks).await?;
-        fail_on_mismatch(expectation, difference.take())
+        fail_on_data_mismatch(expectation, difference.take())
     }
 }
 
 /// Fails the run with a safety violation if there is a `mismatch`, which says how the data differs from `expectation`.
-pub(super) fn fail_on_mismatch(expectation: &Expectation, mismatch: Option<String>) -> StepResult {
+pub(super) fn fail_on_data_mismatch(
+    expectation: &Expectation,
+    mismatch: Option<String>,
+) -> StepResult {
     let Some(what) = mismatch else { return Ok(()) };
     let reason = format!("`{expectation}` failed: {what}");
     Err(RunFailure::new(Verdict::Safety, reason))

@@ -6,10 +6,10 @@ use std::{collections::BTreeMap, time::Duration};
 use chaos::{
     Observation,
     traffic::REQUEST_TIMEOUT,
-    world::{CallCounts, WorldOperationError},
+    world::{ApiAndEtcdCallCounts, WorldOperationError},
 };
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_on_mismatch};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_on_data_mismatch};
 use crate::{
     client::User,
     report::{Verdict, run::RunEvent},
@@ -40,10 +40,10 @@ const MIN_IDLE_MEASUREMENT_TIME: Duration = Duration::from_secs(5);
 
 /// How long the check that reads back acknowledged writes waits for etcd to acknowledge a first write. If etcd
 /// acknowledges none, the check fails, because there is nothing to read back.
-const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+const FIRST_ACKNOWLEDGED_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long `expect N members for DURATION` waits for a cluster that is still being created.
-const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
+const CLUSTER_CREATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl ScenarioRun<'_> {
     pub(super) async fn dispatch_expectation(&mut self, expectation: &Expectation) -> StepResult {
@@ -54,10 +54,10 @@ impl ScenarioRun<'_> {
                 self.wait_until_observed(expectation, within.duration(), settled).await
             }
             Stays { count, lasting } => {
-                self.check_stays_stable(expectation, *count, *lasting).await
+                self.check_cluster_stays_stable(expectation, *count, *lasting).await
             }
             Beside { count, within } => {
-                self.wait_for_second_cluster(expectation, *count, *within).await
+                self.wait_for_second_cluster_to_converge(expectation, *count, *within).await
             }
             NothingLeft { within } => {
                 self.wait_for_cluster_deletion(expectation, *within, false).await
@@ -75,7 +75,7 @@ impl ScenarioRun<'_> {
                 self.wait_until_observed(expectation, within.duration(), reported).await
             }
             Tenant { admitted, within } => {
-                let lacks = async |user: &User| user.check_etcd_user_access(*admitted).await;
+                let lacks = async |user: &User| user.find_etcd_user_access_problem(*admitted).await;
                 self.poll_until_met(expectation, *within, lacks).await
             }
             BackedUp { .. }
@@ -103,7 +103,10 @@ impl ScenarioRun<'_> {
     async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
-            && !self.verify_history(&self.current_history()).violations.is_empty()
+            && !self
+                .check_client_request_history(&self.clone_client_request_history())
+                .violations
+                .is_empty()
         {
             // A read may have seen a write that is still in flight, and so is not in the request log yet. Wait for such
             // writes, then check again.
@@ -111,11 +114,11 @@ impl ScenarioRun<'_> {
             let remaining = self.violations();
             violations.retain(|it| remaining.iter().any(|other| other.invariant == it.invariant));
         }
-        violations.first().map_or(Ok(()), |it| Err(safety_failure(expectation, it)))
+        violations.first().map_or(Ok(()), |it| Err(failure_from_safety_violation(expectation, it)))
     }
 
     async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {
-        self.observe().await?;
+        self.observe_and_check_invariants().await?;
         let before = self.last.as_ref().and_then(last_passed_drill_time);
         let another = |observed: &Observation| match last_passed_drill_time(observed) {
             Some(now) if Some(&now) != before.as_ref() => Ok(()),
@@ -133,7 +136,7 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         let deadline = self.user.elapsed() + within;
         loop {
-            self.observe().await?;
+            self.observe_and_check_invariants().await?;
             let unobserved = Err("internal error: the test has no observation".to_owned());
             let seen = self.last.as_ref().map_or(unobserved, &mut check_met);
             let Err(missing) = seen else { return Ok(()) };
@@ -141,7 +144,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    async fn wait_for_second_cluster(
+    async fn wait_for_second_cluster_to_converge(
         &mut self,
         expectation: &Expectation,
         member_count: u32,
@@ -165,7 +168,7 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         let deadline = self.user.elapsed() + timeout.duration();
         loop {
-            self.observe().await?;
+            self.observe_and_check_invariants().await?;
             let missing = self.with_api_retries(async |user, _| find_unmet(user).await);
             let Some(missing) = missing.await? else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
@@ -198,19 +201,20 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         let Some(over) = self.faults.last_fault_end() else { return Ok(()) };
         let left_out_until =
-            self.faults.last_member_fault_end().map(|it| it + STALE_STATUS_GRACE_PERIOD);
+            self.faults.last_member_fault_end_time().map(|it| it + STALE_STATUS_GRACE_PERIOD);
         let mut excused = false;
         while self.user.elapsed() < over + REELECTION_GRACE_PERIOD {
-            self.observe().await?;
+            self.observe_and_check_invariants().await?;
             let Some(observed) = &self.last else { continue };
             let leaves_out = observed.resource.as_ref().is_some_and(|it| it.ready < member_count);
             // The fault explains two symptoms: a ready count that is briefly outdated, and members that disagree. After
             // either one, the cluster may be unhealthy for the rest of the wait.
             excused |= leaves_out && Some(observed.at) < left_out_until;
-            excused |= observed.check_members_agree(member_count).is_err();
+            excused |= observed.check_voters_healthy_and_agreeing(member_count).is_err();
             if !excused {
                 let settled = observed.check_converged(member_count);
-                settled.map_err(|missing| expectation_broken_failure(expectation, &missing))?;
+                settled
+                    .map_err(|missing| failure_from_broken_expectation(expectation, &missing))?;
             }
             self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
@@ -220,7 +224,7 @@ impl ScenarioRun<'_> {
 
     /// Checks that the cluster keeps `member_count` healthy members for `duration`, with no pod or member changes and
     /// an idle operator. For a cluster that is still being created, the period starts once it is healthy.
-    async fn check_stays_stable(
+    async fn check_cluster_stays_stable(
         &mut self,
         expectation: &Expectation,
         member_count: u32,
@@ -228,7 +232,7 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         if !self.has_converged {
             let converged = |observation: &Observation| observation.check_converged(member_count);
-            self.wait_until_observed(expectation, CREATION_TIMEOUT, converged).await?;
+            self.wait_until_observed(expectation, CLUSTER_CREATION_TIMEOUT, converged).await?;
         }
         self.wait_for_fault_recovery(expectation, member_count).await?;
         let began = self.user.elapsed();
@@ -239,14 +243,16 @@ impl ScenarioRun<'_> {
         let mut first: Option<Observation> = None;
         let mut calls = None;
         loop {
-            self.observe().await?;
+            self.observe_and_check_invariants().await?;
             let Some(observed) = &self.last else { continue };
             let converged = observed.check_converged(member_count);
-            converged.map_err(|missing| expectation_broken_failure(expectation, &missing))?;
+            converged.map_err(|missing| failure_from_broken_expectation(expectation, &missing))?;
             let before = first.get_or_insert_with(|| observed.clone());
-            if pod_identities(before) != pod_identities(observed) {
+            if pod_uids_restarts_and_member_ids(before)
+                != pod_uids_restarts_and_member_ids(observed)
+            {
                 let what = "a pod or member was replaced or restarted";
-                return Err(expectation_broken_failure(expectation, what));
+                return Err(failure_from_broken_expectation(expectation, what));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
@@ -265,16 +271,19 @@ impl ScenarioRun<'_> {
                     self.findings.is_not_idle |= rest.is_err();
                     return Ok(());
                 }
-                return rest.map_err(|what| expectation_broken_failure(expectation, &what));
+                return rest.map_err(|what| failure_from_broken_expectation(expectation, &what));
             }
             let missing = "checking that the cluster stays stable".to_owned();
             (self.emit)(RunEvent::Waiting { at, missing });
-            self.advance_time_with_interval(end - at, STABILITY_CHECK_INTERVAL).await?;
+            self.advance_time_with_observe_interval(end - at, STABILITY_CHECK_INTERVAL).await?;
         }
     }
 
     /// Returns the Kubernetes API requests in `calls` that count towards the request limit for an idle operator.
-    fn requests_counted_against_idle_limit(&self, calls: CallCounts) -> BTreeMap<String, u64> {
+    fn requests_counted_against_idle_limit(
+        &self,
+        calls: ApiAndEtcdCallCounts,
+    ) -> BTreeMap<String, u64> {
         let mut requests = calls.kubernetes;
         // Reconciling an EtcdCluster in another namespace also reads objects in this one, for example to check that it
         // may join this cluster. GETs therefore do not count if there is such an EtcdCluster.
@@ -292,7 +301,7 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         let deadline = self.user.elapsed() + within.duration();
         loop {
-            self.observe().await?;
+            self.observe_and_check_invariants().await?;
             let left = self
                 .with_api_retries(async |user, cluster| user.list_leftover_objects(cluster).await)
                 .await?;
@@ -300,7 +309,7 @@ impl ScenarioRun<'_> {
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(expectation_broken_failure(
+                return Err(failure_from_broken_expectation(
                     expectation,
                     "the volumes were deleted together with the \
                      cluster",
@@ -317,34 +326,36 @@ impl ScenarioRun<'_> {
     async fn check_user_objects_untouched(&mut self, expectation: &Expectation) -> StepResult {
         let touched =
             self.with_api_retries(async |user, _| user.describe_changed_user_objects().await);
-        fail_on_mismatch(expectation, touched.await?.into_iter().next())
+        fail_on_data_mismatch(expectation, touched.await?.into_iter().next())
     }
 
     fn check_no_write_stall(&self, expectation: &Expectation, max_stall: Span) -> StepResult {
         let now = self.user.elapsed();
-        let stall = self.current_history().longest_stall(self.step_began, now);
+        let stall = self.clone_client_request_history().longest_stall(self.step_began, now);
         if stall <= max_stall.duration() {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
-        Err(expectation_broken_failure(expectation, &what))
+        Err(failure_from_broken_expectation(expectation, &what))
     }
 
     fn check_failed_requests(&self, expectation: &Expectation, max_failures: u32) -> StepResult {
-        let failed = self.current_history().count_failed_requests_since(self.step_began);
+        let failed =
+            self.clone_client_request_history().count_failed_requests_since(self.step_began);
         if failed <= max_failures as usize {
             return Ok(());
         }
-        Err(expectation_broken_failure(expectation, &format!("{failed} requests failed")))
+        Err(failure_from_broken_expectation(expectation, &format!("{failed} requests failed")))
     }
 
     async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
-        let deadline = self.user.elapsed() + FIRST_WRITE_TIMEOUT + self.traffic_rate_period;
-        while self.current_history().acknowledged_puts().next().is_none() {
+        let deadline =
+            self.user.elapsed() + FIRST_ACKNOWLEDGED_WRITE_TIMEOUT + self.traffic_rate_period;
+        while self.clone_client_request_history().acknowledged_puts().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
             self.wait_for_next_poll(expectation, deadline, missing.to_owned()).await?;
         }
-        let history = self.current_history();
+        let history = self.clone_client_request_history();
         let result = self.user.read_back_writes(&history).await?;
         self.add_timeline_note(format!(
             "clients: {} acknowledged writes read back, {} lost{}",
@@ -360,7 +371,7 @@ impl ScenarioRun<'_> {
         ));
         let lost = result.lost.first().cloned();
         self.history_violations.extend(result.lost);
-        lost.map_or(Ok(()), |violation| Err(safety_failure(expectation, &violation)))
+        lost.map_or(Ok(()), |violation| Err(failure_from_safety_violation(expectation, &violation)))
     }
 }
 
@@ -400,7 +411,7 @@ fn describe_conditions(observed: &Observation) -> String {
 }
 
 /// Returns each pod's UID, restart count and member ID, which must not change in a stable cluster.
-fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
+fn pod_uids_restarts_and_member_ids(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
     let pods = observed.pods.iter();
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
@@ -410,10 +421,13 @@ pub(super) fn expectation_timeout_failure(expectation: &Expectation, missing: &s
     RunFailure { unmet: Some(missing.to_owned()), ..RunFailure::new(Verdict::Liveness, reason) }
 }
 
-fn expectation_broken_failure(expectation: &Expectation, reason: &str) -> RunFailure {
+fn failure_from_broken_expectation(expectation: &Expectation, reason: &str) -> RunFailure {
     RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not hold: {reason}"))
 }
 
-fn safety_failure(expectation: &Expectation, violation: &chaos::Violation) -> RunFailure {
+fn failure_from_safety_violation(
+    expectation: &Expectation,
+    violation: &chaos::Violation,
+) -> RunFailure {
     RunFailure::new(Verdict::Safety, format!("`{expectation}` failed: {violation}"))
 }

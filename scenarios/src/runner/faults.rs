@@ -18,20 +18,23 @@ use chaos::{
     },
 };
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, schedule::InjectedFault};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, schedule::UnhealedFault};
 use crate::{
     client::User,
-    report::{TimelineEntrySource, Verdict, run::MarkerKind},
+    report::{TimelineEntrySource, Verdict, run::DiagramMarkerKind},
     scenario::Cluster,
 };
 
 const API_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ScenarioRun<'_> {
-    pub(super) async fn inject_or_schedule(&mut self, scheduled: ScheduledFault) -> StepResult {
+    pub(super) async fn inject_or_schedule_fault(
+        &mut self,
+        scheduled: ScheduledFault,
+    ) -> StepResult {
         if scheduled.trigger == FaultTrigger::Now {
             // Choose targets from a fresh observation.
-            self.observe().await?;
+            self.observe_and_check_invariants().await?;
             return self.start_fault(scheduled.fault, !self.scenario.unscripted).await;
         }
         self.faults.schedule(scheduled, self.user.elapsed());
@@ -52,10 +55,10 @@ impl ScenarioRun<'_> {
     /// Sleeps until the next observation is due, then starts and heals the faults that are due. Wakes up early if a
     /// fault is due sooner, and never sleeps longer than `max_sleep`.
     pub(super) async fn advance_time(&mut self, max_sleep: Duration) -> StepResult {
-        self.advance_time_with_interval(max_sleep, OBSERVE_INTERVAL).await
+        self.advance_time_with_observe_interval(max_sleep, OBSERVE_INTERVAL).await
     }
 
-    pub(super) async fn advance_time_with_interval(
+    pub(super) async fn advance_time_with_observe_interval(
         &mut self,
         max_sleep: Duration,
         observe_interval: Duration,
@@ -136,13 +139,13 @@ impl ScenarioRun<'_> {
             let (world, nothing) = (&*self.user.world, Observation::default());
             let observed = self.last.as_ref().unwrap_or(&nothing);
             if !(fault.definition().can_hit)(world, observed, &FaultVictim::default()) {
-                return self.handle_missing_target(fault, must_inject);
+                return self.handle_fault_without_target(fault, must_inject);
             }
             return self.inject_fault(fault, None, must_inject).await;
         };
         let victims = self.choose_victims(&fault, target).await?;
         if victims.is_empty() {
-            return self.handle_missing_target(fault, must_inject);
+            return self.handle_fault_without_target(fault, must_inject);
         }
         for victim in victims {
             self.inject_fault(fault, Some(victim), must_inject).await?;
@@ -160,7 +163,7 @@ impl ScenarioRun<'_> {
         self.add_fault_timeline_entry(format!("fault: {fault}{suffix}"));
         let now = self.user.elapsed();
         self.faults.count_fault_injection(&fault);
-        if self.faults.extend_if_active(&fault, victim.as_ref(), now) {
+        if self.faults.extend_fault_if_active(&fault, victim.as_ref(), now) {
             return Ok(());
         }
         self.record_expected_fault_damage(&fault);
@@ -204,9 +207,12 @@ impl ScenarioRun<'_> {
         };
         let Some(observed) = &self.last else { return Ok(Vec::new()) };
         let world = &*self.user.world;
-        let choice =
-            fault.derive_seed(world.seed(), self.faults.fire_count(fault)).derive("victim").0;
-        let can_hit = |victim: &FaultVictim| can_inject_into(fault, world, observed, victim);
+        let choice = fault
+            .derive_seed(world.seed(), self.faults.injection_count_for_fault_kind(fault))
+            .derive("victim")
+            .0;
+        let can_hit =
+            |victim: &FaultVictim| can_inject_fault_into_pod(fault, world, observed, victim);
         let mut victims: Vec<FaultVictim> = match fault.peer() {
             Some(peer) => target.choose_victim_pair(peer, observed, choice).into_iter().collect(),
             None if target.accepts_any_member() && !target.selects_multiple_members() => {
@@ -229,8 +235,11 @@ impl ScenarioRun<'_> {
         let circumstance = ClusterStateAtFault::from_observation(self.last.as_ref());
         let met = format!("{} {}", fault.kind_name(), circumstance.label());
         *self.situations.entry(met).or_default() += 1;
-        let about =
-            if fault.duration().is_some() { MarkerKind::FaultBegins } else { MarkerKind::Fault };
+        let about = if fault.duration().is_some() {
+            DiagramMarkerKind::FaultBegins
+        } else {
+            DiagramMarkerKind::Fault
+        };
         let pod = victim.map(|victim| victim.pod.clone());
         self.emit_diagram_marker(about, fault.to_string(), pod);
     }
@@ -244,13 +253,13 @@ impl ScenarioRun<'_> {
             self.data_destroyed_at = Some(self.user.elapsed());
         }
         if let Some(damage) = fault.definition().damage {
-            self.monitor.tolerate_damage(damage);
+            self.monitor.disable_invariants_broken_by(damage);
         }
     }
 
-    fn handle_missing_target(&mut self, fault: Fault, must_inject: bool) -> StepResult {
+    fn handle_fault_without_target(&mut self, fault: Fault, must_inject: bool) -> StepResult {
         if fault.has_random_target() && !must_inject {
-            self.faults.postpone(fault);
+            self.faults.postpone_until_target_exists(fault);
             return Ok(());
         }
         let pods = self.last.iter().flat_map(|observed| observed.all_pods());
@@ -265,20 +274,20 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    async fn heal_fault(&mut self, injected: InjectedFault) -> StepResult {
+    async fn heal_fault(&mut self, injected: UnhealedFault) -> StepResult {
         let (fault, victim) = (&injected.fault, injected.victim.as_ref());
         let now = self.user.elapsed();
         match self.user.heal_fault(fault, victim).await {
             // Retry later: another fault may be blocking the API server.
             Err(Kubernetes { .. }) if now < injected.until + self.user.world.patience() => {
-                self.faults.keep_fault_active(injected);
+                self.faults.track_active_fault(injected);
             }
             healed => {
                 healed?;
                 self.add_fault_timeline_entry(format!("fault ended: {fault}"));
-                self.faults.record_end(victim, self.user.elapsed());
+                self.faults.record_fault_end(victim, self.user.elapsed());
                 let pod = victim.map(|victim| victim.pod.clone());
-                self.emit_diagram_marker(MarkerKind::FaultEnds, fault.to_string(), pod);
+                self.emit_diagram_marker(DiagramMarkerKind::FaultEnds, fault.to_string(), pod);
             }
         }
         Ok(())
@@ -287,7 +296,7 @@ impl ScenarioRun<'_> {
 
 /// Whether `fault` can be injected into the pod `victim`. A fault with a random target also requires a pod on which it
 /// has an effect: a scheduled pod for node and data-loss faults, and a running pod for all others.
-fn can_inject_into(
+fn can_inject_fault_into_pod(
     fault: &Fault,
     world: &dyn World,
     observed: &Observation,

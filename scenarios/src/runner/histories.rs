@@ -2,10 +2,10 @@
 
 use chaos::{
     history::{
-        CheckResults, History, HistorySummary, UndecidedCheck, linearizable::SearchBudget,
-        watch_delivery,
+        History, HistoryCheckFindings, HistorySummary, InconclusiveHistoryCheck,
+        linearizable::SearchBudget, watch_delivery,
     },
-    traffic::AllowedKeyRemovals,
+    traffic::AllowedKeyRemovalMethods,
 };
 
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult};
@@ -15,17 +15,17 @@ use crate::{
 };
 
 /// The results of checking finished client histories (logs of etcd requests), and the settings for those checks.
-pub(super) struct CompletedClientHistories {
+pub(super) struct ClientHistoryChecks {
     /// Whether clients may delete keys and attach leases to them in this run.
-    pub(super) removals: AllowedKeyRemovals,
+    pub(super) removals: AllowedKeyRemovalMethods,
     /// The finished client request logs. `None` unless `RunRequest::keep_histories` is set.
     pub(super) kept: Option<Vec<History>>,
     budget: SearchBudget,
     /// The first inconclusive check, such as a linearizability search that reached its work limit.
-    undecided: Option<UndecidedCheck>,
+    undecided: Option<InconclusiveHistoryCheck>,
 }
 
-impl CompletedClientHistories {
+impl ClientHistoryChecks {
     pub(super) fn new(request: &RunRequest) -> Self {
         Self {
             removals: allowed_key_removals(request),
@@ -43,7 +43,7 @@ impl CompletedClientHistories {
 
 /// Decides whether the test clients may delete keys or attach leases to them. Both are restricted in runs that test
 /// point-in-time restores, because the checks would mistake a deleted or expired key for data loss.
-fn allowed_key_removals(request: &RunRequest) -> AllowedKeyRemovals {
+fn allowed_key_removals(request: &RunRequest) -> AllowedKeyRemovalMethods {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {
         scenario.steps.iter().any(|it| it.instructions.contains(&instruction))
@@ -53,13 +53,13 @@ fn allowed_key_removals(request: &RunRequest) -> AllowedKeyRemovals {
         || scenario.finally.contains(&Expectation::MomentReadable);
     // If the run restores to a point in time, leased keys could expire soon after the restore.
     let may_note = request.soak.is_some() || has(RECORD_RESTORE_TARGET.to_instruction());
-    AllowedKeyRemovals { deletes: !compares_later, leases: !may_note }
+    AllowedKeyRemovalMethods { deletes: !compares_later, leases: !may_note }
 }
 
 impl ScenarioRun<'_> {
     /// Runs every check on a log of client requests, including that the watch client saw the logged writes.
-    pub(super) fn verify_history(&self, history: &History) -> CheckResults {
-        let mut findings = history.check_with_budget(self.ended_histories.budget);
+    pub(super) fn check_client_request_history(&self, history: &History) -> HistoryCheckFindings {
+        let mut findings = history.check_with_search_budget(self.ended_histories.budget);
         if let Some(watcher) = &self.watcher {
             let watched = watch_delivery::check_watch_delivery(
                 history,
@@ -74,7 +74,8 @@ impl ScenarioRun<'_> {
 
     /// Checks the request log of test clients that have stopped, and records the result.
     pub(super) fn check_finished_history(&mut self, history: &History) {
-        let CheckResults { violations, undecided } = self.verify_history(history);
+        let HistoryCheckFindings { violations, undecided } =
+            self.check_client_request_history(history);
         self.history_violations.extend(violations);
         let ended = &mut self.ended_histories;
         ended.undecided = ended.undecided.take().or(undecided.into_iter().next());

@@ -22,7 +22,7 @@ use chaos::{
     history::{History, HistorySummary},
     invariants::{Invariant, InvariantMonitor},
     traffic::{Traffic, TrafficRates, Watcher},
-    world::{CallCounts, WorldOperationError},
+    world::{ApiAndEtcdCallCounts, WorldOperationError},
 };
 
 use self::{expect::last_passed_drill_time, schedule::FaultSchedule};
@@ -31,13 +31,13 @@ pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
     client::User,
     report::{
-        CheckCategory, RUN_TIME_AFTER_VIOLATION, StepReport, TimelineEntry, TimelineEntrySource,
-        UntestedFault, Verdict,
-        run::{ClusterSnapshot, DiagramMarker, MarkerKind, RunRequest, SoakConfig},
+        RUN_TIME_AFTER_VIOLATION, ScoreCardFailureCategory, StepReport, TimelineEntry,
+        TimelineEntrySource, UntestedFault, Verdict,
+        run::{ClusterSnapshot, DiagramMarker, DiagramMarkerKind, RunRequest, SoakConfig},
     },
     scenario::{
         self, Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
-        actions::{DataEffect, external::CREATE_UNMANAGED_OBJECT},
+        actions::{EffectOnClusterData, external::CREATE_UNMANAGED_OBJECT},
         slot::SlotValue,
     },
 };
@@ -51,7 +51,7 @@ struct RunFailure {
     verdict: Verdict,
     reason: String,
     /// The category of the check that the operator failed. `None` if the test environment or scenario is to blame.
-    category: Option<CheckCategory>,
+    category: Option<ScoreCardFailureCategory>,
     /// If an expectation timed out, a description of what was still missing.
     unmet: Option<String>,
 }
@@ -64,8 +64,8 @@ impl RunFailure {
 
 impl From<WorldOperationError> for RunFailure {
     fn from(failed: WorldOperationError) -> Self {
-        let category =
-            matches!(failed, WorldOperationError::Etcd(_)).then_some(CheckCategory::GetsThere);
+        let category = matches!(failed, WorldOperationError::Etcd(_))
+            .then_some(ScoreCardFailureCategory::GetsThere);
         Self { category, ..Self::new(Verdict::Crash, failed.to_string()) }
     }
 }
@@ -82,16 +82,16 @@ pub async fn run_with_soak(
     emit: &mut dyn FnMut(RunEvent),
 ) -> RunOutcome {
     let request = RunRequest { soak: soak.cloned(), ..RunRequest::new(scenario.clone(), 0) };
-    run_request(user, &request, emit).await
+    run_requested_scenario(user, &request, emit).await
 }
 
-pub async fn run_request(
+pub async fn run_requested_scenario(
     user: &User,
     request: &RunRequest,
     emit: &mut dyn FnMut(RunEvent),
 ) -> RunOutcome {
     let (scenario, soak) = (&request.scenario, request.soak.as_ref());
-    *user.writes_much.lock() = scenario.needs_large_quota();
+    *user.writes_much.lock() = scenario.needs_large_backend_quota();
     let mut run = ScenarioRun {
         user,
         scenario,
@@ -101,7 +101,7 @@ pub async fn run_request(
         watcher: None,
         bootstraps_from_backup: false,
         history_violations: Vec::new(),
-        ended_histories: histories::CompletedClientHistories::new(request),
+        ended_histories: histories::ClientHistoryChecks::new(request),
         summary: HistorySummary::default(),
         last: None,
         split_brain: split_brain::SplitBrainDetector::default(),
@@ -122,11 +122,11 @@ pub async fn run_request(
         findings: adapter_notes::ThirdPartyOperatorFindings::default(),
         allowed_cluster_id_changes: 0,
         situations: BTreeMap::new(),
-        last_call_counts: CallCounts::default(),
+        last_call_counts: ApiAndEtcdCallCounts::default(),
         traffic_rate_period: soak.map_or(Duration::from_secs(1), |soak| soak.per),
         skips_unsupported: soak.is_some(),
         ends_when_broken: request.ends_when_broken,
-        oracles: unscripted::OracleState::default(),
+        oracles: unscripted::UnscriptedOracleState::default(),
     };
     let longest =
         soak.map_or(run_timeout(scenario), |soak| soak.lasting * 2 + run_timeout(scenario));
@@ -146,13 +146,13 @@ pub async fn run_request(
 
 /// Returns the time limit for a whole run: twice the sum of the scenario's waits and timeouts, plus 30 minutes.
 fn run_timeout(scenario: &Scenario) -> Duration {
-    const TIMEOUT_MARGIN: Duration = Duration::from_secs(30 * 60);
+    const RUN_TIMEOUT_MARGIN: Duration = Duration::from_secs(30 * 60);
     let spans = scenario.instructions().map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span)) => span.duration(),
         Instruction::Do(_) => Duration::ZERO,
-        Instruction::Expect(expectation) => expectation.max_duration(),
+        Instruction::Expect(expectation) => expectation.max_check_duration(),
     });
-    spans.sum::<Duration>() * 2 + TIMEOUT_MARGIN
+    spans.sum::<Duration>() * 2 + RUN_TIMEOUT_MARGIN
 }
 
 fn timeout_failure(after: Duration) -> RunFailure {
@@ -171,7 +171,7 @@ struct ScenarioRun<'a> {
     watcher: Option<Watcher>,
     bootstraps_from_backup: bool,
     history_violations: Vec<Violation>,
-    ended_histories: histories::CompletedClientHistories,
+    ended_histories: histories::ClientHistoryChecks,
     summary: HistorySummary,
     last: Option<Observation>,
     split_brain: split_brain::SplitBrainDetector,
@@ -205,14 +205,14 @@ struct ScenarioRun<'a> {
     allowed_cluster_id_changes: u32,
     situations: BTreeMap<String, u64>,
     /// The operator's call counts at the last observation.
-    last_call_counts: CallCounts,
+    last_call_counts: ApiAndEtcdCallCounts,
     /// The time unit of the test clients' request rates: one second, unless a soak run sets a longer one.
     traffic_rate_period: Duration,
     /// Whether to skip faults that the test environment cannot inject. True for the generated faults of a soak run.
     skips_unsupported: bool,
     ends_when_broken: bool,
     /// State of the checks for unscripted (randomly generated) scenarios.
-    oracles: unscripted::OracleState,
+    oracles: unscripted::UnscriptedOracleState,
 }
 
 impl ScenarioRun<'_> {
@@ -261,9 +261,9 @@ impl ScenarioRun<'_> {
 
     async fn perform_action(&mut self, action: &Action) -> StepResult {
         match action {
-            Action::Strike(fault) => self.inject_or_schedule(*fault).await,
+            Action::Strike(fault) => self.inject_or_schedule_fault(*fault).await,
             Action::Heal => {
-                self.record_cancelled_faults();
+                self.record_cancelled_faults_as_untested();
                 self.heal_all_faults().await
             }
             Action::Wait(span) => {
@@ -271,7 +271,7 @@ impl ScenarioRun<'_> {
                 let end = self.user.elapsed() + span.duration();
                 while self.user.elapsed() < end {
                     self.advance_time(end - self.user.elapsed()).await?;
-                    self.observe().await?;
+                    self.observe_and_check_invariants().await?;
                 }
                 self.unchecked_faults.clear();
                 Ok(())
@@ -283,16 +283,16 @@ impl ScenarioRun<'_> {
     /// Performs a user action. If it deletes or restores the cluster's data, also stops or restarts the test clients.
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {action}"));
-        self.emit_diagram_marker(MarkerKind::User, action.to_string(), None);
+        self.emit_diagram_marker(DiagramMarkerKind::User, action.to_string(), None);
         if self.scenario.unscripted {
-            return self.try_user_action(action).await;
+            return self.perform_user_action_if_allowed(action).await;
         }
         match action.row.data {
-            DataEffect::Ends => {
+            EffectOnClusterData::Ends => {
                 self.stop_traffic().await;
                 self.cluster_deleted_at = Some(self.user.elapsed());
             }
-            DataEffect::GoesBack => {
+            EffectOnClusterData::GoesBack => {
                 self.stop_traffic().await;
                 self.allowed_cluster_id_changes += 1;
             }
@@ -301,29 +301,31 @@ impl ScenarioRun<'_> {
         self.with_api_retries(async |user, cluster| (action.row.act)(user, cluster, action).await)
             .await?;
         match action.row.data {
-            DataEffect::Moves => self.record_resize(),
+            EffectOnClusterData::Moves => self.record_time_and_size_before_resize(),
             // The new cluster may start with data from a backup or from retained volumes.
-            DataEffect::BeginsAgain
+            EffectOnClusterData::BeginsAgain
                 if self.bootstraps_from_backup || self.retains_volumes_on_deletion() =>
             {
                 self.start_traffic_with_empty_history();
             }
-            DataEffect::Begins | DataEffect::BeginsAgain => {
+            EffectOnClusterData::Begins | EffectOnClusterData::BeginsAgain => {
                 self.bootstraps_from_backup = false;
                 self.highest_revision = 0;
                 self.start_traffic(0);
                 self.start_key_watcher();
             }
-            DataEffect::Returns => {
+            EffectOnClusterData::Returns => {
                 self.bootstraps_from_backup = true;
                 self.start_traffic_with_empty_history();
             }
-            DataEffect::Stays | DataEffect::GoesBack | DataEffect::Ends => {}
+            EffectOnClusterData::Stays
+            | EffectOnClusterData::GoesBack
+            | EffectOnClusterData::Ends => {}
         }
         Ok(())
     }
 
-    fn record_resize(&mut self) {
+    fn record_time_and_size_before_resize(&mut self) {
         let before = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
         self.last_resize = before.map(|before| (self.user.elapsed(), before.wanted));
     }
@@ -339,8 +341,8 @@ impl ScenarioRun<'_> {
             Instruction::Do(Action::User(action)) => Some(action.row.data),
             _ => None,
         });
-        let is_restored =
-            effects.any(|it| matches!(it, DataEffect::Returns | DataEffect::GoesBack));
+        let is_restored = effects
+            .any(|it| matches!(it, EffectOnClusterData::Returns | EffectOnClusterData::GoesBack));
         let watches = is_restored && self.scenario.traffic.is_some();
         self.watcher = watches.then(|| self.user.start_key_watcher());
     }
@@ -369,7 +371,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Observes the cluster once, updates the timeline and checks all invariants.
-    async fn observe(&mut self) -> StepResult {
+    async fn observe_and_check_invariants(&mut self) -> StepResult {
         if let Some(reason) = self.user.world.crashed() {
             self.handle_operator_exit(reason)?;
         }
@@ -394,10 +396,11 @@ impl ScenarioRun<'_> {
         let mut violations = self.monitor.check_observation(&observed);
         if self.scenario.unscripted {
             let found = self.check_oracles(&observed).await?;
-            violations.extend(found.into_iter().filter(|it| self.monitor.record_violation(it)));
+            violations
+                .extend(found.into_iter().filter(|it| self.monitor.record_violation_if_new(it)));
         }
         for violation in violations {
-            self.emit_diagram_marker(MarkerKind::Violation, violation.to_string(), None);
+            self.emit_diagram_marker(DiagramMarkerKind::Violation, violation.to_string(), None);
             let what = format!("VIOLATION {violation}");
             self.add_timeline_entry_at(observed.at, TimelineEntrySource::Violation, what);
         }
@@ -420,7 +423,12 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn emit_diagram_marker(&mut self, kind: MarkerKind, label: String, pod_name: Option<String>) {
+    fn emit_diagram_marker(
+        &mut self,
+        kind: DiagramMarkerKind,
+        label: String,
+        pod_name: Option<String>,
+    ) {
         let at = self.user.elapsed();
         (self.emit)(RunEvent::Marked(DiagramMarker {
             at,
@@ -481,7 +489,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Returns a copy of the clients' request log, so that they can keep running while the copy is checked.
-    fn current_history(&self) -> History {
+    fn clone_client_request_history(&self) -> History {
         self.traffic.as_ref().map(|traffic| traffic.history().clone()).unwrap_or_default()
     }
 
@@ -489,7 +497,9 @@ impl ScenarioRun<'_> {
         let mut all = self.monitor.violations().to_vec();
         all.extend(self.user.world.noticed());
         all.extend(self.history_violations.iter().cloned());
-        all.extend(self.verify_history(&self.current_history()).violations);
+        all.extend(
+            self.check_client_request_history(&self.clone_client_request_history()).violations,
+        );
         all
     }
 
@@ -514,15 +524,15 @@ impl ScenarioRun<'_> {
         for violation in violations.iter().filter(|it| !seen_before.contains(it)) {
             (self.emit)(RunEvent::Marked(DiagramMarker {
                 at: violation.at,
-                about: MarkerKind::Violation,
+                about: DiagramMarkerKind::Violation,
                 what: violation.to_string(),
                 whom: None,
             }));
         }
-        self.situations.extend(self.user.coverage_target_hit_counts());
+        self.situations.extend(self.user.special_case_hit_counts());
         let has_failed = !violations.is_empty() || run_result.is_err();
         let said = if has_failed { self.status_summary().await } else { Vec::new() };
-        let remarks = self.adapter_notes(&run_result).await;
+        let remarks = self.notes_on_third_party_operator(&run_result).await;
         let run_result =
             run_result.and_then(|()| self.ended_histories.fail_if_any_check_undecided());
         let unmet = run_result.as_ref().err().and_then(|stopped| stopped.unmet.clone());

@@ -13,7 +13,7 @@ use chaos::{
 #[derive(Debug, Default)]
 pub struct FaultSchedule {
     announced: Vec<(FaultStartCondition, ScheduledFault)>,
-    lasting: Vec<InjectedFault>,
+    lasting: Vec<UnhealedFault>,
     last_end: Option<Duration>,
     last_end_for_members: Option<Duration>,
     fired: BTreeMap<String, u64>,
@@ -41,7 +41,7 @@ impl FaultStartCondition {
 
 /// An injected fault that has not been healed yet.
 #[derive(Debug)]
-pub struct InjectedFault {
+pub struct UnhealedFault {
     /// Injection time, relative to the start of the run.
     pub began: Duration,
     /// The time at which to heal the fault.
@@ -63,7 +63,7 @@ impl FaultSchedule {
     }
 
     /// Queues a fault that found no target, to be retried until it finds one or is cancelled.
-    pub fn postpone(&mut self, fault: Fault) {
+    pub fn postpone_until_target_exists(&mut self, fault: Fault) {
         let scheduled = ScheduledFault { trigger: FaultTrigger::Now, fault };
         if !self.announced.iter().any(|(_, known)| *known == scheduled) {
             self.announced.push((FaultStartCondition::Postponed, scheduled));
@@ -75,7 +75,7 @@ impl FaultSchedule {
     }
 
     #[must_use]
-    pub fn fire_count(&self, fault: &Fault) -> u64 {
+    pub fn injection_count_for_fault_kind(&self, fault: &Fault) -> u64 {
         self.fired.get(&fault.kind_name()).copied().unwrap_or_default()
     }
 
@@ -99,14 +99,17 @@ impl FaultSchedule {
     pub fn take_due(&mut self, now: Duration, observed: Option<&Observation>) -> Vec<Fault> {
         let taken: Vec<_> =
             self.announced.extract_if(.., |(due, _)| due.is_met(now, observed)).collect();
-        self.announced
-            .extend(taken.iter().filter_map(|(_, scheduled)| next_occurrence(*scheduled, now)));
+        self.announced.extend(
+            taken
+                .iter()
+                .filter_map(|(_, scheduled)| next_occurrence_of_repeating_fault(*scheduled, now)),
+        );
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
     /// If the same fault is already active on `victim`, postpones its end and returns `true`. Injecting it twice would
     /// not work: healing the first injection would also undo the second.
-    pub fn extend_if_active(
+    pub fn extend_fault_if_active(
         &mut self,
         fault: &Fault,
         victim: Option<&FaultVictim>,
@@ -125,16 +128,16 @@ impl FaultSchedule {
 
     /// Records an injected fault as active, unless it is instantaneous.
     pub fn record_start(&mut self, fault: Fault, victim: Option<FaultVictim>, now: Duration) {
-        let until = match (fault.duration(), fault.trigger_call()) {
+        let until = match (fault.duration(), fault.triggering_call_number_and_kind()) {
             (Some(span), _) => now + span.duration(),
             // A fault that waits for an API call stays active until it is healed.
             (None, Some(_)) => Duration::MAX,
             (None, None) => return,
         };
-        self.lasting.push(InjectedFault { began: now, until, fault, victim });
+        self.lasting.push(UnhealedFault { began: now, until, fault, victim });
     }
 
-    pub fn take_expired(&mut self, now: Duration) -> Vec<InjectedFault> {
+    pub fn take_expired(&mut self, now: Duration) -> Vec<UnhealedFault> {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
@@ -146,17 +149,17 @@ impl FaultSchedule {
     ) -> Vec<(Fault, FaultVictim, FaultVictim)> {
         let moved = self.lasting.iter_mut().filter_map(|it| {
             let ends = it.victim.as_mut().filter(|victim| victim.peer.is_some())?;
-            let now = ends.with_current_pods(observed).filter(|now| now != ends)?;
+            let now = ends.with_refreshed_pod_details(observed).filter(|now| now != ends)?;
             Some((it.fault, std::mem::replace(ends, now.clone()), now))
         });
         moved.collect()
     }
 
-    pub fn keep_fault_active(&mut self, injected: InjectedFault) {
+    pub fn track_active_fault(&mut self, injected: UnhealedFault) {
         self.lasting.push(injected);
     }
 
-    pub fn record_end(&mut self, victim: Option<&FaultVictim>, now: Duration) {
+    pub fn record_fault_end(&mut self, victim: Option<&FaultVictim>, now: Duration) {
         self.last_end = Some(now);
         if victim.is_some() {
             self.last_end_for_members = Some(now);
@@ -165,16 +168,17 @@ impl FaultSchedule {
 
     /// Returns the scenario lines of the scheduled faults that have not fired yet.
     #[must_use]
-    pub fn pending_faults(&self) -> Vec<String> {
+    pub fn describe_pending_faults(&self) -> Vec<String> {
         let faults =
             self.announced.iter().filter(|(due, _)| !matches!(due, FaultStartCondition::Again(_)));
         faults.map(|(_, scheduled)| scheduled.to_string()).collect()
     }
 
     #[must_use]
-    pub fn faults_younger_than(&self, age: Duration, now: Duration) -> Vec<String> {
+    pub fn describe_faults_younger_than(&self, age: Duration, now: Duration) -> Vec<String> {
         // Exclude faults that wait for an API call, which have no duration.
-        let young = self.lasting.iter().filter(|it| it.fault.trigger_call().is_none());
+        let young =
+            self.lasting.iter().filter(|it| it.fault.triggering_call_number_and_kind().is_none());
         let young = young.filter(|it| now.saturating_sub(it.began) < age);
         young.map(|it| it.fault.to_string()).collect()
     }
@@ -190,7 +194,7 @@ impl FaultSchedule {
     /// Returns the largest client traffic multiplier of any active fault, or 1.
     #[must_use]
     pub fn traffic_multiplier(&self) -> u32 {
-        self.lasting.iter().filter_map(|it| it.fault.traffic_factor()).max().unwrap_or(1)
+        self.lasting.iter().filter_map(|it| it.fault.client_traffic_multiplier()).max().unwrap_or(1)
     }
 
     #[must_use]
@@ -204,7 +208,7 @@ impl FaultSchedule {
     }
 
     #[must_use]
-    pub fn last_member_fault_end(&self) -> Option<Duration> {
+    pub fn last_member_fault_end_time(&self) -> Option<Duration> {
         self.last_end_for_members
     }
 }
@@ -221,7 +225,7 @@ fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Optio
 }
 
 /// Returns the next occurrence of a repeating fault that has just fired, if any.
-fn next_occurrence(
+fn next_occurrence_of_repeating_fault(
     fired: ScheduledFault,
     now: Duration,
 ) -> Option<(FaultStartCondition, ScheduledFault)> {
@@ -259,11 +263,19 @@ mod tests {
     fn repeated_fault_extends_the_active_one() {
         let mut schedule = FaultSchedule::default();
         schedule.record_start(pause_fault(10), victim("a"), seconds(0));
-        assert!(schedule.extend_if_active(&pause_fault(10), victim("a").as_ref(), seconds(5)));
-        assert!(!schedule.extend_if_active(&pause_fault(10), victim("b").as_ref(), seconds(5)));
-        let young = schedule.faults_younger_than(seconds(3), seconds(2));
+        assert!(schedule.extend_fault_if_active(
+            &pause_fault(10),
+            victim("a").as_ref(),
+            seconds(5)
+        ));
+        assert!(!schedule.extend_fault_if_active(
+            &pause_fault(10),
+            victim("b").as_ref(),
+            seconds(5)
+        ));
+        let young = schedule.describe_faults_younger_than(seconds(3), seconds(2));
         assert_eq!(young, [pause_fault(10).to_string()]);
-        assert!(schedule.faults_younger_than(seconds(3), seconds(3)).is_empty());
+        assert!(schedule.describe_faults_younger_than(seconds(3), seconds(3)).is_empty());
         assert!(schedule.take_expired(seconds(14)).is_empty());
         assert_eq!(schedule.take_expired(seconds(15)).len(), 1);
         assert!(schedule.has_no_active_faults());
@@ -272,11 +284,14 @@ mod tests {
     #[test]
     fn a_postponed_fault_is_due_once_at_the_next_observation() {
         let mut schedule = FaultSchedule::default();
-        schedule.postpone(pause_fault(1));
-        schedule.postpone(pause_fault(1));
-        assert_eq!((schedule.next_event_time(), schedule.pending_faults().len()), (None, 1));
+        schedule.postpone_until_target_exists(pause_fault(1));
+        schedule.postpone_until_target_exists(pause_fault(1));
+        assert_eq!(
+            (schedule.next_event_time(), schedule.describe_pending_faults().len()),
+            (None, 1)
+        );
         assert_eq!(schedule.take_due(seconds(0), None), [pause_fault(1)]);
-        assert!(schedule.pending_faults().is_empty());
+        assert!(schedule.describe_pending_faults().is_empty());
     }
 
     #[test]
@@ -285,10 +300,10 @@ mod tests {
             let mut schedule = FaultSchedule::default();
             let trigger = FaultTrigger::Every(Span::SECOND, times);
             schedule.schedule(ScheduledFault { trigger, fault: pause_fault(1) }, seconds(0));
-            assert_eq!(schedule.pending_faults().len(), 1);
+            assert_eq!(schedule.describe_pending_faults().len(), 1);
             let came = (0..=5).filter(|at| !schedule.take_due(seconds(*at), None).is_empty());
             assert_eq!(came.collect::<Vec<_>>(), expected);
-            assert!(schedule.pending_faults().is_empty(), "no occurrence is pending");
+            assert!(schedule.describe_pending_faults().is_empty(), "no occurrence is pending");
         }
     }
 
@@ -303,7 +318,7 @@ mod tests {
         assert_eq!(schedule.take_due(seconds(2), None), [pause_fault(1)]);
         assert!(schedule.take_due(seconds(2), None).is_empty());
         schedule.schedule(scheduled, seconds(2));
-        assert_eq!(schedule.pending_faults(), [scheduled.to_string()]);
+        assert_eq!(schedule.describe_pending_faults(), [scheduled.to_string()]);
         schedule.cancel_all(seconds(2));
         assert!(schedule.take_due(seconds(9), None).is_empty());
     }

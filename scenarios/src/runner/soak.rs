@@ -19,7 +19,7 @@ const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long before the next soak step the simulated network must leave its fast mode. The network uses that mode
 /// between steps, and cannot inject faults in it.
-const NETWORK_WAKE_UP_MARGIN: Duration = Duration::from_secs(10);
+const FAST_NETWORK_MODE_EXIT_MARGIN: Duration = Duration::from_secs(10);
 
 /// The longest time that an idle soak run goes without checking and clearing the test clients' request log.
 const MAX_HISTORY_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
@@ -44,7 +44,7 @@ impl ScenarioRun<'_> {
             played = number;
             let end = (began + soak.episode).min(soak.lasting);
             loop {
-                self.check_and_reset_history(number).await?;
+                self.check_and_reset_client_history(number).await?;
                 self.idle_until(end.min(self.user.elapsed() + page)).await?;
                 if self.user.elapsed() >= end {
                     break;
@@ -52,7 +52,7 @@ impl ScenarioRun<'_> {
             }
         }
         // Emit a final report that covers the whole run.
-        self.check_and_reset_history(played).await
+        self.check_and_reset_client_history(played).await
     }
 
     fn desired_cluster(&self) -> Cluster {
@@ -67,18 +67,18 @@ impl ScenarioRun<'_> {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
             // Idle mode can only be left at the next observation, so allow for that interval.
-            let rests = left > NETWORK_WAKE_UP_MARGIN + IDLE_OBSERVE_INTERVAL
+            let rests = left > FAST_NETWORK_MODE_EXIT_MARGIN + IDLE_OBSERVE_INTERVAL
                 && self.faults.next_event_time().is_none();
-            self.user.set_fault_free(rests);
-            self.advance_time_with_interval(left, IDLE_OBSERVE_INTERVAL).await?;
-            self.observe().await?;
+            self.user.set_network_fault_free(rests);
+            self.advance_time_with_observe_interval(left, IDLE_OBSERVE_INTERVAL).await?;
+            self.observe_and_check_invariants().await?;
         }
         Ok(())
     }
 
     /// Checks the test clients' request log, then restarts the clients with an empty log. Also deletes the keys that
     /// they wrote, and reports the progress of the soak run.
-    async fn check_and_reset_history(&mut self, completed_steps: u32) -> StepResult {
+    async fn check_and_reset_client_history(&mut self, completed_steps: u32) -> StepResult {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));

@@ -75,7 +75,7 @@ mod tests {
             let pods = vec![ObservedPod { uid: uid.to_owned(), member, ..ObservedPod::default() }];
             let mut observed = Observation { pods, ..Observation::default() };
             second.hide_split_brain_member_lists(&mut observed);
-            observed.newest_member_list().is_some()
+            observed.newest_applied_index_and_member_list().is_some()
         })
     }
 

@@ -63,7 +63,7 @@ impl ScenarioRun<'_> {
         let conditions = format_unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
         let mut summary: Vec<String> = conditions.collect();
-        let warnings = self.warning_events().await;
+        let warnings = self.warning_event_labels_and_messages().await;
         let is_new =
             |(_, message): &&(String, String)| !summary.iter().any(|it| it.contains(message));
         let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
@@ -74,10 +74,10 @@ impl ScenarioRun<'_> {
         summary
     }
 
-    pub(super) async fn warning_events(&self) -> Vec<(String, String)> {
+    pub(super) async fn warning_event_labels_and_messages(&self) -> Vec<(String, String)> {
         tokio::select! {
             biased;
-            warnings = self.user.warning_events() => warnings.unwrap_or_default(),
+            warnings = self.user.list_distinct_warning_events() => warnings.unwrap_or_default(),
             () = self.user.sleep_for(LIST_EVENTS_TIMEOUT) => Vec::new(),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use chaos::{
     Observation,
-    destructive_call::CallEffect,
+    destructive_call::DestructiveCallEffect,
     observation::{ListedMember, ObservedCluster, ObservedPod},
 };
 
@@ -86,7 +86,7 @@ fn describe_member_removals(
     lines: &mut Vec<TimelineMessage>,
 ) {
     for call in &now.destructive_calls {
-        let CallEffect::RemovesMember(id) = call.act else { continue };
+        let DestructiveCallEffect::RemovesMember(id) = call.act else { continue };
         let members = members_by_id(before);
         let name = members.get(&id).map(|member| format!(" ({})", display_name(member, before)));
         lines.push((Operator, format!("operator: {}{}", call.call, name.unwrap_or_default())));
@@ -98,8 +98,9 @@ fn describe_membership_changes(
     now: &Observation,
     lines: &mut Vec<TimelineMessage>,
 ) {
-    let applied =
-        |observed: &Observation| observed.newest_member_list().map(|(applied, _)| applied);
+    let applied = |observed: &Observation| {
+        observed.newest_applied_index_and_member_list().map(|(applied, _)| applied)
+    };
     if applied(now).is_none() || applied(now) < applied(before) {
         return; // No member list is available, or only a stale one from a lagging member.
     }
@@ -127,7 +128,8 @@ fn describe_membership_changes(
 }
 
 fn members_by_id(observed: &Observation) -> BTreeMap<u64, &ListedMember> {
-    let members = observed.newest_member_list().map(|(_, list)| list.members.iter());
+    let members =
+        observed.newest_applied_index_and_member_list().map(|(_, list)| list.members.iter());
     members.into_iter().flatten().map(|member| (member.id, member)).collect()
 }
 

@@ -5,7 +5,7 @@ use chaos::faults::Fault;
 
 use super::{OBSERVE_INTERVAL, ScenarioRun, StepResult};
 use crate::{
-    report::{CheckCategory, UntestedFault, UntestedReason, Verdict},
+    report::{ScoreCardFailureCategory, UntestedFault, UntestedFaultReason, Verdict},
     scenario::Expectation,
 };
 
@@ -15,9 +15,10 @@ impl ScenarioRun<'_> {
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
-                stopped.category = self.failure_category(expectation, stopped.verdict);
+                stopped.category =
+                    self.category_of_failed_expectation(expectation, stopped.verdict);
             }
-            for fault in self.faults.pending_faults() {
+            for fault in self.faults.describe_pending_faults() {
                 self.add_timeline_note(format!(
                     "the expectation failed while the fault `{fault}` was still waiting for its trigger"
                 ));
@@ -30,50 +31,60 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    fn failure_category(&self, failed: &Expectation, verdict: Verdict) -> Option<CheckCategory> {
+    fn category_of_failed_expectation(
+        &self,
+        failed: &Expectation,
+        verdict: Verdict,
+    ) -> Option<ScoreCardFailureCategory> {
         Some(match failed {
             Expectation::NoViolation => {
-                CheckCategory::from_invariant(self.violations().first()?.invariant)
+                ScoreCardFailureCategory::from_invariant(self.violations().first()?.invariant)
             }
             Expectation::NothingLeft { .. }
             | Expectation::OnlyVolumesLeft { .. }
-            | Expectation::OwnUntouched => CheckCategory::Manners,
+            | Expectation::OwnUntouched => ScoreCardFailureCategory::Manners,
             Expectation::WritesReadable | Expectation::SameData if verdict == Verdict::Safety => {
-                CheckCategory::Data
+                ScoreCardFailureCategory::Data
             }
-            _ => CheckCategory::GetsThere,
+            _ => ScoreCardFailureCategory::GetsThere,
         })
     }
 
     /// Called on `heal everything`. Marks faults as untested if they have not started yet, or have only just started.
-    pub(super) fn record_cancelled_faults(&mut self) {
-        let young = self.faults.faults_younger_than(OBSERVE_INTERVAL, self.user.elapsed());
+    pub(super) fn record_cancelled_faults_as_untested(&mut self) {
+        let young = self.faults.describe_faults_younger_than(OBSERVE_INTERVAL, self.user.elapsed());
         self.unchecked_faults.retain(|fault| !young.contains(fault));
-        self.record_untested_faults(self.faults.pending_faults(), UntestedReason::CalledOff);
-        self.record_untested_faults(young, UntestedReason::LastedNoTime);
+        self.record_untested_faults(
+            self.faults.describe_pending_faults(),
+            UntestedFaultReason::CalledOff,
+        );
+        self.record_untested_faults(young, UntestedFaultReason::LastedNoTime);
     }
 
     /// Records that `fault` was not tested because it found no target. Does nothing in a soak run, to limit memory use.
     pub(super) fn record_fault_without_target(&mut self, fault: &Fault) {
         if !self.skips_unsupported {
-            self.record_untested_faults(vec![fault.to_string()], UntestedReason::HitNobody);
+            self.record_untested_faults(vec![fault.to_string()], UntestedFaultReason::HitNobody);
         }
     }
 
     pub(super) fn record_skipped_line(&mut self, line: &impl ToString, reason: &str) {
         self.add_timeline_note(format!("skipped `{}`: {reason}", line.to_string()));
-        self.record_untested_faults(vec![line.to_string()], UntestedReason::Skipped);
+        self.record_untested_faults(vec![line.to_string()], UntestedFaultReason::Skipped);
     }
 
     /// Returns the faults that never triggered or were never checked. Call at the end of a passing run.
     pub(super) fn take_untested_faults(&mut self) -> Vec<UntestedFault> {
-        self.record_untested_faults(self.faults.pending_faults(), UntestedReason::RunWasOver);
+        self.record_untested_faults(
+            self.faults.describe_pending_faults(),
+            UntestedFaultReason::RunWasOver,
+        );
         let unchecked_faults = std::mem::take(&mut self.unchecked_faults);
-        self.record_untested_faults(unchecked_faults, UntestedReason::NothingExpected);
+        self.record_untested_faults(unchecked_faults, UntestedFaultReason::NothingExpected);
         std::mem::take(&mut self.untested)
     }
 
-    fn record_untested_faults(&mut self, faults: Vec<String>, reason: UntestedReason) {
+    fn record_untested_faults(&mut self, faults: Vec<String>, reason: UntestedFaultReason) {
         for untested in faults.into_iter().map(|fault| UntestedFault { fault, why: reason }) {
             if !self.untested.contains(&untested) {
                 self.untested.push(untested);

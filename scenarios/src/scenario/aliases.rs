@@ -1,6 +1,6 @@
 //! The older wordings of sentences. They still parse, but are never printed.
 
-use chaos::faults::all_definitions;
+use chaos::faults::all_fault_definitions;
 
 /// Older wordings of scenario lines that are still accepted, as `(current pattern, older pattern)`.
 ///
@@ -94,15 +94,16 @@ static ALIASES: &[(&str, &str)] = &[
     ),
 ];
 
-pub(crate) fn current_and_older_patterns() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let faults = all_definitions().filter_map(|it| Some((it.words, it.older_words?)));
+pub(crate) fn current_and_legacy_syntax_pairs() -> impl Iterator<Item = (&'static str, &'static str)>
+{
+    let faults = all_fault_definitions().filter_map(|it| Some((it.words, it.older_words?)));
     ALIASES.iter().copied().chain(faults)
 }
 
 /// Rewrites a scenario line in its older wording. For example, `resume the cluster` becomes `end the pause`. Returns
 /// `None` if the line has no older wording.
-pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
-    let matches = current_and_older_patterns().filter_map(|(form, alias)| {
+pub(crate) fn sentence_in_older_wording(sentence: &str) -> Option<String> {
+    let matches = current_and_legacy_syntax_pairs().filter_map(|(form, alias)| {
         Some((form.len(), rewrite_in_older_wording(sentence, form, alias)?))
     });
     // A slot matches any text, so the longest pattern is the right one.

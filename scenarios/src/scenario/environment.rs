@@ -9,7 +9,7 @@ const DEFAULT_NODE_COUNT: u32 = 3;
 /// The infrastructure that a scenario runs on. The default has three worker nodes, one operator replica, and no added
 /// delays or clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Environment {
+pub struct ScenarioInfrastructure {
     /// The factor by which controllers, the scheduler and the kubelets react more slowly.
     pub kubernetes_slowdown: u32,
     /// How long cluster DNS caches its answers, including negative ones.
@@ -27,7 +27,7 @@ pub struct Environment {
     pub two_operators: bool,
 }
 
-impl Default for Environment {
+impl Default for ScenarioInfrastructure {
     fn default() -> Self {
         Self {
             kubernetes_slowdown: 1,
@@ -42,7 +42,7 @@ impl Default for Environment {
     }
 }
 
-/// One [`Environment`] setting, written as one line in the scenario header.
+/// One [`ScenarioInfrastructure`] setting, written as one line in the scenario header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EnvironmentSetting {
     KubernetesSlowdown(u32),
@@ -55,7 +55,7 @@ pub enum EnvironmentSetting {
     TwoOperators,
 }
 
-impl Environment {
+impl ScenarioInfrastructure {
     /// The settings that differ from the default, in the order in which they are printed.
     pub fn non_default_settings(&self) -> impl Iterator<Item = EnvironmentSetting> + use<> {
         let slowdown = self.kubernetes_slowdown;
@@ -73,7 +73,10 @@ impl Environment {
     }
 
     /// Applies a setting. Returns the earlier setting that it replaces, if any.
-    pub(super) fn set(&mut self, setting: EnvironmentSetting) -> Option<EnvironmentSetting> {
+    pub(super) fn replace_setting(
+        &mut self,
+        setting: EnvironmentSetting,
+    ) -> Option<EnvironmentSetting> {
         let replaced =
             self.non_default_settings().find(|it| discriminant(it) == discriminant(&setting));
         match setting {

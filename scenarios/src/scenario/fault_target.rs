@@ -10,7 +10,7 @@ use super::{
     actions::cluster::{CREATE, SCALE},
     lexer::Word,
     slot,
-    state::require_or_error,
+    state::require_condition,
 };
 
 /// Rejects faults whose target cannot exist at that line of the scenario, such as member 5 of a three-member cluster.
@@ -26,7 +26,9 @@ impl FaultTargetValidator {
     /// tracks the maximum possible number of pods, so call it for every instruction in order.
     pub(super) fn validate_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
-            Instruction::Do(Action::User(it)) if it.is_kind(&CREATE) || it.is_kind(&SCALE) => {
+            Instruction::Do(Action::User(it))
+                if it.matches_definition(&CREATE) || it.matches_definition(&SCALE) =>
+            {
                 self.pods = self.pods.map(|pods| pods.max(it.number_arg()));
             }
             Instruction::Do(Action::User(_)) => self.pods = None,
@@ -43,13 +45,13 @@ impl FaultTargetValidator {
         let ScheduledFault { trigger, fault } = scheduled;
         let is_too_fast = matches!(trigger, FaultTrigger::Every(span, _) if *span < Span::SECOND);
         let why = "a fault can repeat at most once per second: use `every 1s` or longer";
-        require_or_error(!is_too_fast, why)?;
+        require_condition(!is_too_fast, why)?;
         if let Some((one, other)) = fault.target().zip(fault.peer()) {
             let is_the_same =
                 one == other && matches!(one, FaultTarget::Leader | FaultTarget::Ordinal(_));
             let why = "this fault needs two different members, such as `the leader and a follower`";
             let has_group = one.selects_multiple_members() || other.selects_multiple_members();
-            require_or_error(!is_the_same && !has_group, why)?;
+            require_condition(!is_the_same && !has_group, why)?;
         }
         let pods = self.pods.filter(|_| *trigger == FaultTrigger::Now);
         fault.target().into_iter().chain(fault.peer()).try_for_each(|target| match (target, pods) {
@@ -72,7 +74,7 @@ impl FaultTargetValidator {
 }
 
 /// Returns an error message if `words` name a pod of another cluster, such as `other-0` when `cluster` is `demo`.
-pub(super) fn error_for_pod_of_other_cluster(words: &[Word], cluster: &str) -> Option<String> {
+pub(super) fn find_wrong_cluster_name_problem(words: &[Word], cluster: &str) -> Option<String> {
     let mut pods = words.iter().filter_map(slot::parse_pod_name);
     let (name, ordinal) = pods.find(|(name, _)| !name.eq_ignore_ascii_case(cluster))?;
     Some(format!(

@@ -7,7 +7,7 @@ use simulator::kubernetes::{
     control_plane::{ClusterTopology, VolumeTopology},
 };
 
-use super::{Environment, UserObject};
+use super::{ScenarioInfrastructure, UserOwnedObject};
 
 /// The Kubernetes setup that a scenario runs in. The default is a plain cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,8 +16,8 @@ pub struct KubernetesSetup {
     /// Installed admission add-ons that modify or reject pods.
     pub installed: AdmissionAddOns,
     /// User-owned objects that exist before the cluster is created.
-    pub own: Vec<UserObject>,
-    pub environment: Environment,
+    pub own: Vec<UserOwnedObject>,
+    pub environment: ScenarioInfrastructure,
 }
 
 /// Returns the scenario line that declares `topology`, or `None` for the default, which needs no line.
@@ -30,7 +30,7 @@ pub fn volume_topology_sentence(topology: VolumeTopology) -> Option<&'static str
     }
 }
 
-pub const CONTROL_PLANE_SENTENCE: &str = "a tainted control plane node";
+pub const TAINTED_CONTROL_PLANE_SENTENCE: &str = "a tainted control plane node";
 
 pub const SERVICE_MESH_SENTENCE: &str = "a service mesh injects a sidecar into each new pod";
 
@@ -52,7 +52,7 @@ impl fmt::Display for KubernetesSetup {
             writeln!(f, "{words}")?;
         }
         if self.places.control_plane {
-            writeln!(f, "{CONTROL_PLANE_SENTENCE}")?;
+            writeln!(f, "{TAINTED_CONTROL_PLANE_SENTENCE}")?;
         }
         for words in scenario_lines_for_add_ons(self.installed) {
             writeln!(f, "{words}")?;

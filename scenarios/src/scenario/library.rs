@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use chaos::{text, text::ReadTextError};
+use chaos::{text, text::TextFileReadError};
 
 use crate::scenario::{InvalidScenario, Scenario, nearest::closest_match, parse};
 
@@ -27,7 +27,7 @@ pub enum LoadError {
     #[error("{0}")]
     Refused(InvalidScenario),
     #[error("error: failed to read {path}: {source}")]
-    Unreadable { path: String, source: ReadTextError },
+    Unreadable { path: String, source: TextFileReadError },
     /// No built-in scenario or file has this name.
     #[error(
         "error: there is no built-in scenario or file named `{name}`{}\n  give the path of a \
@@ -76,7 +76,7 @@ fn matches_wildcard(pattern: &str, name: &str) -> bool {
 }
 
 #[must_use]
-pub fn built_in_source(name: &str) -> Option<&'static str> {
+pub fn built_in_scenario_text(name: &str) -> Option<&'static str> {
     BUILT_IN_SCENARIOS.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }
 
@@ -99,7 +99,7 @@ pub fn find(name_or_path: &str) -> Result<NamedScenario, LoadError> {
 }
 
 /// Reads a scenario file. Fails if it is larger than `MAX_SCENARIO_FILE_BYTES`.
-fn read_scenario_file(path: &Path) -> Result<String, ReadTextError> {
+fn read_scenario_file(path: &Path) -> Result<String, TextFileReadError> {
     let mut bytes = Vec::new();
     // The file may be endless, like `/dev/zero`. One extra byte is enough to show that it exceeds the limit.
     File::open(path)?.take(MAX_SCENARIO_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;

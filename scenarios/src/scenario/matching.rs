@@ -3,14 +3,17 @@
 use super::{
     Action,
     lexer::Word,
-    sentence::{FileSection, Sentence, Statement, alias_sentences, canonical_sentences},
+    sentence::{
+        ScenarioFileSection, Sentence, Statement, canonical_sentence_patterns,
+        sentence_patterns_with_older_wording,
+    },
     slot::{SlotValue, count_placeholder_words, describe_expected_value, parse_placeholder_value},
 };
 pub use crate::compat::scenario_matching::*;
 
 /// Describes why a line matches no sentence pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SentenceMismatch {
+pub struct SentencePatternMismatch {
     /// Index of the first word that no pattern accepts, or the word count if the line ends too early.
     pub at: usize,
     /// What the parser expected instead of the mismatched word, such as "a duration". One entry per alternative.
@@ -28,18 +31,18 @@ pub struct SentenceMismatch {
 /// When the line matches no pattern that is allowed in `section`.
 pub fn parse_statement(
     words: &[Word],
-    section: FileSection,
-) -> Result<Statement, SentenceMismatch> {
-    match_sentence_or_alias(words, |sentence| sentence.places.contains(&section))
+    section: ScenarioFileSection,
+) -> Result<Statement, SentencePatternMismatch> {
+    parse_with_current_or_older_patterns(words, |sentence| sentence.places.contains(&section))
 }
 
 /// Matches `words` against the current patterns first, then the older wordings, so a current pattern always wins.
-fn match_sentence_or_alias(
+fn parse_with_current_or_older_patterns(
     words: &[Word],
     is_allowed: impl Fn(&Sentence) -> bool,
-) -> Result<Statement, SentenceMismatch> {
-    let allowed = canonical_sentences().filter(|it| is_allowed(it));
-    let aliases = alias_sentences().filter(|it| is_allowed(it));
+) -> Result<Statement, SentencePatternMismatch> {
+    let allowed = canonical_sentence_patterns().filter(|it| is_allowed(it));
+    let aliases = sentence_patterns_with_older_wording().filter(|it| is_allowed(it));
     parse_with_first_matching_pattern(words, allowed).or_else(|canonical| {
         parse_with_first_matching_pattern(words, aliases).map_err(|alias| {
             // A mistyped canonical sentence can match one more word of an alias by chance. Report the alias's error
@@ -53,9 +56,9 @@ fn match_sentence_or_alias(
 fn parse_with_first_matching_pattern(
     words: &[Word],
     sentences: impl Iterator<Item = &'static Sentence>,
-) -> Result<Statement, SentenceMismatch> {
+) -> Result<Statement, SentencePatternMismatch> {
     let mut best =
-        SentenceMismatch { at: 0, expected: Vec::new(), literals: Vec::new(), reason: None };
+        SentencePatternMismatch { at: 0, expected: Vec::new(), literals: Vec::new(), reason: None };
     for sentence in sentences {
         match match_sentence(words, sentence) {
             Ok(values) => {
@@ -63,14 +66,17 @@ fn parse_with_first_matching_pattern(
                     return Ok(statement);
                 }
             }
-            Err(mismatch) => best = furthest_mismatch(best, mismatch),
+            Err(mismatch) => best = pick_later_mismatch_or_merge(best, mismatch),
         }
     }
     Err(best)
 }
 
 /// Returns the parse error that occurs later in the line. Errors at the same word are merged into one.
-fn furthest_mismatch(mut furthest: SentenceMismatch, other: SentenceMismatch) -> SentenceMismatch {
+fn pick_later_mismatch_or_merge(
+    mut furthest: SentencePatternMismatch,
+    other: SentencePatternMismatch,
+) -> SentencePatternMismatch {
     match other.at.cmp(&furthest.at) {
         std::cmp::Ordering::Less => furthest,
         std::cmp::Ordering::Greater => other,
@@ -95,7 +101,7 @@ pub fn matching_prefix_len(words: &[Word], sentence: &'static Sentence) -> usize
 fn match_sentence(
     words: &[Word],
     sentence: &'static Sentence,
-) -> Result<Vec<SlotValue>, SentenceMismatch> {
+) -> Result<Vec<SlotValue>, SentencePatternMismatch> {
     let mut values = Vec::new();
     let mut at = 0;
     for part in sentence.form.split(' ') {
@@ -124,13 +130,13 @@ fn match_sentence(
         }) {
             let literals: Vec<&str> = part.split('|').collect();
             let expected = literals.iter().take(1).map(|text| format!("`{text}`")).collect();
-            return Err(SentenceMismatch { at, expected, literals, reason: None });
+            return Err(SentencePatternMismatch { at, expected, literals, reason: None });
         }
         at += 1;
     }
     if at < words.len() {
         let expected = vec!["the end of the line".to_owned()];
-        return Err(SentenceMismatch { at, expected, literals: Vec::new(), reason: None });
+        return Err(SentencePatternMismatch { at, expected, literals: Vec::new(), reason: None });
     }
     Ok(values)
 }
@@ -141,7 +147,7 @@ fn invalid_placeholder_error(
     words: &[Word],
     word_index: usize,
     reason: Option<String>,
-) -> SentenceMismatch {
+) -> SentencePatternMismatch {
     let first = words.get(word_index).map(|word| word.text.to_ascii_lowercase());
     // In a fault target such as `the boss`, only the second word is wrong, so the error points at that word.
     let second = match first.as_deref() {
@@ -151,7 +157,7 @@ fn invalid_placeholder_error(
         Some("all") => &["members"],
         _ => &[],
     };
-    SentenceMismatch {
+    SentencePatternMismatch {
         at: word_index + usize::from(!second.is_empty()),
         expected: vec![describe_expected_value(slot).to_owned()],
         literals: second.to_vec(),
@@ -159,12 +165,12 @@ fn invalid_placeholder_error(
     }
 }
 
-fn parse_fault(words: &[Word], word_index: usize) -> Result<SlotValue, SentenceMismatch> {
+fn parse_fault(words: &[Word], word_index: usize) -> Result<SlotValue, SentencePatternMismatch> {
     let rest = words.get(word_index..).unwrap_or_default();
-    match match_sentence_or_alias(rest, Sentence::is_immediate_fault) {
+    match parse_with_current_or_older_patterns(rest, Sentence::is_fault_without_trigger) {
         Ok(Statement::Do(Action::Strike(scheduled))) => Ok(SlotValue::Fault(scheduled.fault)),
         Ok(_) => Err(invalid_placeholder_error("fault", words, word_index, None)),
-        Err(mismatch) => Err(SentenceMismatch { at: word_index + mismatch.at, ..mismatch }),
+        Err(mismatch) => Err(SentencePatternMismatch { at: word_index + mismatch.at, ..mismatch }),
     }
 }
 
@@ -172,11 +178,14 @@ fn parse_fault(words: &[Word], word_index: usize) -> Result<SlotValue, SentenceM
 mod tests {
     use super::*;
     use crate::scenario::{
-        aliases::{current_and_older_patterns, to_older_syntax},
+        aliases::{current_and_legacy_syntax_pairs, sentence_in_older_wording},
         lexer::split_words,
     };
 
-    fn parse_sample(form: &str, place: FileSection) -> Result<Statement, SentenceMismatch> {
+    fn parse_sample(
+        form: &str,
+        place: ScenarioFileSection,
+    ) -> Result<Statement, SentencePatternMismatch> {
         let samples = [
             ("<name>", "demo"),
             ("<size>", "2"),
@@ -194,18 +203,21 @@ mod tests {
     #[test]
     fn each_alias_names_a_sentence_with_the_same_slots() {
         let slots = |form: &'static str| form.split(' ').filter(|word| word.starts_with('<'));
-        for (form, alias) in current_and_older_patterns() {
-            assert!(canonical_sentences().any(|it| it.form == form), "no sentence `{form}`");
+        for (form, alias) in current_and_legacy_syntax_pairs() {
+            assert!(
+                canonical_sentence_patterns().any(|it| it.form == form),
+                "no sentence `{form}`"
+            );
             assert!(slots(alias).eq(slots(form)), "{alias}");
         }
     }
 
     #[test]
     fn each_alias_parses_like_its_sentence() {
-        for (form, alias) in current_and_older_patterns() {
-            let sentence = canonical_sentences().find(|it| it.form == form).expect(form);
+        for (form, alias) in current_and_legacy_syntax_pairs() {
+            let sentence = canonical_sentence_patterns().find(|it| it.form == form).expect(form);
             let mut prefixes = vec![""];
-            if sentence.is_immediate_fault() {
+            if sentence.is_fault_without_trigger() {
                 prefixes.extend(["in 2s: ", "every 2s: ", "when a pod is going: "]);
             }
             for &place in sentence.places {
@@ -221,29 +233,31 @@ mod tests {
     #[test]
     fn an_older_fault_prints_in_standard_terms_and_keeps_its_name_and_trace_text() {
         let older = "cut the link between member 2 and the leader for 5s";
-        let Ok(Statement::Do(Action::Strike(it))) = parse_sample(older, FileSection::Step) else {
+        let Ok(Statement::Do(Action::Strike(it))) = parse_sample(older, ScenarioFileSection::Step)
+        else {
             panic!("not a fault");
         };
         assert_eq!(it.to_string(), "partition member 2 from the leader for 5s");
         assert_eq!(it.fault.kind_name(), "cut the link between");
         assert_eq!(format!("{:#}", it.fault), older);
-        assert_eq!(to_older_syntax(&it.to_string()).as_deref(), Some(older));
+        assert_eq!(sentence_in_older_wording(&it.to_string()).as_deref(), Some(older));
     }
 
     #[test]
     fn aliases_do_not_change_the_error_for_a_mistyped_sentence() {
         for line in ["remove the pod of leader", "delete the pod and the volum of leader", "stop"] {
             let words = split_words(line).expect("no open quote");
-            let allowed = canonical_sentences().filter(|it| it.places.contains(&FileSection::Step));
+            let allowed = canonical_sentence_patterns()
+                .filter(|it| it.places.contains(&ScenarioFileSection::Step));
             let expected = parse_with_first_matching_pattern(&words, allowed).expect_err(line);
-            assert_eq!(parse_statement(&words, FileSection::Step), Err(expected));
+            assert_eq!(parse_statement(&words, ScenarioFileSection::Step), Err(expected));
         }
     }
 
     #[test]
     fn an_error_in_an_alias_points_to_the_wrong_word() {
         for (line, at) in [("cut off the leadr for 5s", 3), ("cut off leader for 5x", 4)] {
-            assert_eq!(parse_sample(line, FileSection::Step).expect_err(line).at, at);
+            assert_eq!(parse_sample(line, ScenarioFileSection::Step).expect_err(line).at, at);
         }
     }
 }

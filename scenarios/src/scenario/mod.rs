@@ -36,7 +36,7 @@ pub use chaos::Span;
 use chaos::faults::ScheduledFault;
 pub use condition::Condition;
 pub use diagnostic::{Diagnostic, InvalidScenario};
-pub use environment::{Environment, EnvironmentSetting};
+pub use environment::{EnvironmentSetting, ScenarioInfrastructure};
 pub use kubernetes_setup::KubernetesSetup;
 pub use oracle::Oracle;
 pub use parse::parse;
@@ -47,7 +47,7 @@ pub use version::parse_version;
 
 pub use crate::client::{
     Cluster, VolumeRetention,
-    objects::{UserObject, UserObjectKind},
+    objects::{UserObjectKind, UserOwnedObject},
 };
 pub use crate::compat::scenario::*;
 
@@ -82,9 +82,11 @@ impl Scenario {
 
     /// Whether the scenario needs a larger etcd backend quota than the usual 1 GiB. It does if its `fill the database`
     /// lines write more than 512 MiB in total.
-    pub(crate) fn needs_large_quota(&self) -> bool {
+    pub(crate) fn needs_large_backend_quota(&self) -> bool {
         let mebibytes = self.instructions().map(|it| match it {
-            Instruction::Do(Action::User(it)) if it.is_kind(&actions::data::FILL_DATABASE) => {
+            Instruction::Do(Action::User(it))
+                if it.matches_definition(&actions::data::FILL_DATABASE) =>
+            {
                 it.number_arg().into()
             }
             _ => 0,
@@ -183,7 +185,7 @@ pub enum Expectation {
 impl Expectation {
     /// Returns the maximum time that checking this expectation may take.
     #[must_use]
-    pub fn max_duration(&self) -> Duration {
+    pub fn max_check_duration(&self) -> Duration {
         match self {
             Self::Members { within, .. }
             | Self::Beside { within, .. }

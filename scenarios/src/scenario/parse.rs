@@ -7,10 +7,10 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 use super::{
     Action, Cluster, Diagnostic, Expectation, Instruction, KubernetesSetup, Scenario,
     ScenarioOptions, Step, Traffic,
-    fault_target::{FaultTargetValidator, error_for_pod_of_other_cluster},
+    fault_target::{FaultTargetValidator, find_wrong_cluster_name_problem},
     lexer::{Word, split_words},
     matching,
-    sentence::{FileSection, Statement},
+    sentence::{ScenarioFileSection, Statement},
     state::ScenarioState,
     syntax_error::syntax_diagnostic,
 };
@@ -30,7 +30,7 @@ pub fn parse(text: &str) -> Result<Scenario, Vec<Diagnostic>> {
 
 /// Parses one line of a step, without validating it against the preceding lines.
 pub(crate) fn parse_instruction(line: &str) -> Option<Instruction> {
-    match matching::parse_statement(&split_words(line).ok()?, FileSection::Step).ok()? {
+    match matching::parse_statement(&split_words(line).ok()?, ScenarioFileSection::Step).ok()? {
         Statement::Do(action) => Some(Instruction::Do(action)),
         Statement::Expect(expectation) => Some(Instruction::Expect(expectation)),
         _ => None,
@@ -71,7 +71,7 @@ impl SourceLine<'_> {
 
 #[derive(Default)]
 struct ScenarioParser<'a> {
-    place: FileSection,
+    place: ScenarioFileSection,
     cluster: Option<Cluster>,
     traffic: Option<Traffic>,
     run_as: ScenarioOptions,
@@ -103,7 +103,7 @@ impl<'a> ScenarioParser<'a> {
                 };
                 let place = (line.number, open.column, open.length);
                 self.diagnostics.push(Diagnostic::new(place.0, place.1, place.2, line.text, text));
-                self.enter_section_after_error(line);
+                self.start_section_despite_parse_error(line);
                 return;
             }
         };
@@ -114,7 +114,7 @@ impl<'a> ScenarioParser<'a> {
             Ok(statement) => {
                 if let Statement::Do(Action::Strike(_)) = &statement
                     && let Some(cluster) = &self.cluster
-                    && let Some(why) = error_for_pod_of_other_cluster(&words, &cluster.name)
+                    && let Some(why) = find_wrong_cluster_name_problem(&words, &cluster.name)
                 {
                     self.add_line_error(line, why);
                 }
@@ -124,18 +124,20 @@ impl<'a> ScenarioParser<'a> {
                 let diagnostic =
                     syntax_diagnostic(&words, &mismatch, (line.number, line.text), self.place);
                 self.diagnostics.push(diagnostic);
-                self.enter_section_after_error(line);
+                self.start_section_despite_parse_error(line);
             }
         }
     }
 
     /// After a malformed `step` or `finally` line, starts that section anyway, so that later lines still parse.
-    fn enter_section_after_error(&mut self, line: &SourceLine<'_>) {
+    fn start_section_despite_parse_error(&mut self, line: &SourceLine<'_>) {
         let first = line.text.split_whitespace().next().unwrap_or_default();
         let first = first.trim_end_matches(':').to_ascii_lowercase();
         match first.as_str() {
-            "step" if self.place != FileSection::End => self.place = FileSection::Step,
-            "finally" => self.place = FileSection::End,
+            "step" if self.place != ScenarioFileSection::End => {
+                self.place = ScenarioFileSection::Step
+            }
+            "finally" => self.place = ScenarioFileSection::End,
             _ => {}
         }
     }
@@ -172,7 +174,7 @@ impl<'a> ScenarioParser<'a> {
             Statement::Mesh => self.surroundings.installed.mesh = true,
             Statement::OwnedPodsOnly => self.surroundings.installed.owned_pods_only = true,
             Statement::Environment(setting) => {
-                if let Some(earlier) = self.surroundings.environment.set(setting) {
+                if let Some(earlier) = self.surroundings.environment.replace_setting(setting) {
                     let why = format!(
                         "this setting is already given by the earlier line `{earlier}`. Remove \
                          one of the two lines"
@@ -181,15 +183,15 @@ impl<'a> ScenarioParser<'a> {
                 }
             }
             // The only actions allowed in the header are those that create user-owned objects.
-            Statement::Do(Action::User(action)) if self.place == FileSection::Heading => {
-                let Some(own) = action.user_owned_object_arg() else { return };
+            Statement::Do(Action::User(action)) if self.place == ScenarioFileSection::Heading => {
+                let Some(own) = action.argument_as_user_object() else { return };
                 if self.surroundings.own.contains(&own) {
                     self.add_line_error(line, format!("a {own} already exists"));
                 }
                 self.surroundings.own.push(own);
             }
             Statement::Step(title) => self.start_step(title, line),
-            Statement::Finally => self.place = FileSection::End,
+            Statement::Finally => self.place = ScenarioFileSection::End,
             Statement::Do(action) => self.add_instruction(Instruction::Do(action), line),
             Statement::Expect(expectation) => {
                 self.add_instruction(Instruction::Expect(expectation), line);
@@ -201,7 +203,7 @@ impl<'a> ScenarioParser<'a> {
         if !self.step_titles.insert(title.clone()) {
             self.add_line_error(line, format!("a step named \"{title}\" already exists"));
         }
-        self.place = FileSection::Step;
+        self.place = ScenarioFileSection::Step;
         self.steps.push(Step { title, instructions: Vec::new() });
         self.step_lines.push(*line);
     }
@@ -209,7 +211,9 @@ impl<'a> ScenarioParser<'a> {
     fn add_instruction(&mut self, instruction: Instruction, line: &SourceLine<'a>) {
         self.instructions.push((instruction.clone(), *line));
         match (self.place, instruction) {
-            (FileSection::End, Instruction::Expect(expectation)) => self.finally.push(expectation),
+            (ScenarioFileSection::End, Instruction::Expect(expectation)) => {
+                self.finally.push(expectation)
+            }
             (_, instruction) => {
                 if let Some(step) = self.steps.last_mut() {
                     step.instructions.push(instruction);

@@ -74,7 +74,9 @@ pub(super) fn count_placeholder_words(slot: &str, words: &[Word]) -> usize {
     };
     match slot {
         "member" | "peer" if has_fallback_to_any_member(words) => 2 + ANY_MEMBER_SUFFIX.len(),
-        "member" | "peer" if words.first().is_none_or(|it| parse_one_word_target(it).is_none()) => {
+        "member" | "peer"
+            if words.first().is_none_or(|it| parse_one_word_fault_target(it).is_none()) =>
+        {
             2
         }
         "duration" | "delay" if is_apart() => 2,
@@ -114,7 +116,7 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
             texts.concat().parse().map(SlotValue::Span)
         }
         "version" => parse_version(text).map(SlotValue::Version),
-        "name" => parse_name(&text.to_ascii_lowercase()),
+        "name" => parse_dns_label(&text.to_ascii_lowercase()),
         "title" => parse_title(text),
         "key" => parse_annotation_key(text),
         "value" => {
@@ -154,7 +156,7 @@ pub(super) fn parse_pod_name(word: &Word) -> Option<(&str, u32)> {
 }
 
 /// Parses a fault target written as one word: a role such as `leader`, or a pod name.
-fn parse_one_word_target(word: &Word) -> Option<FaultTarget> {
+fn parse_one_word_fault_target(word: &Word) -> Option<FaultTarget> {
     match word.text.to_ascii_lowercase().as_str() {
         "leader" => Some(FaultTarget::Leader),
         "follower" => Some(FaultTarget::Follower),
@@ -183,7 +185,7 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
                 .to_owned()
         });
     }
-    if let Some(target) = words.first().and_then(parse_one_word_target) {
+    if let Some(target) = words.first().and_then(parse_one_word_fault_target) {
         return Ok(SlotValue::Member(target));
     }
     let texts: Vec<String> = words.iter().map(|word| word.text.to_ascii_lowercase()).collect();
@@ -212,7 +214,7 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
     Ok(SlotValue::Member(target))
 }
 
-fn parse_name(text: &str) -> Result<SlotValue, String> {
+fn parse_dns_label(text: &str) -> Result<SlotValue, String> {
     let inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let fine = text.starts_with(|c: char| c.is_ascii_lowercase())
         && text.chars().all(inner)

@@ -6,18 +6,20 @@
 //!
 //! Invariant: a line is rejected only if it would fail both in simulation and on a real cluster.
 
-use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, UserObject, VolumeRetention};
+use super::{
+    Action, Cluster, EtcdVersion, Expectation, Instruction, UserOwnedObject, VolumeRetention,
+};
 
 const NO_ETCD_USER_ERROR: &str =
     "there is no EtcdUser at this point: add `create an EtcdUser` first";
 
-pub(super) fn require_or_error(condition: bool, message: &str) -> Result<(), String> {
+pub(super) fn require_condition(condition: bool, message: &str) -> Result<(), String> {
     if condition { Ok(()) } else { Err(message.to_owned()) }
 }
 
 /// How far a scenario has got in preparing a point-in-time restore. The variants are in the order of those steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RestoreTargetStage {
+pub enum PointInTimeRestorePreparationStage {
     /// Continuous backup is enabled, but no restore target has been recorded yet.
     Followed,
     /// The scenario has chosen the point in time to restore to, and has recorded the cluster's keys at that time.
@@ -59,9 +61,9 @@ pub struct ScenarioState {
     /// An in-place restore was requested.
     pub goes_back: bool,
     /// How far the scenario has prepared a point-in-time restore. `None` until continuous backup is enabled.
-    pub moment: Option<RestoreTargetStage>,
+    pub moment: Option<PointInTimeRestorePreparationStage>,
     /// The Kubernetes objects that the user has created, such as ConfigMaps. The operator must leave them unchanged.
-    pub own: Vec<UserObject>,
+    pub own: Vec<UserOwnedObject>,
     /// Whether the scenario's EtcdUser exists: `Some(false)` after it was deleted, and `None` before it is created.
     pub tenant: Option<bool>,
     /// Whether a ResourceQuota limits the number of pods to the number of members, so that no extra pod can be created.
@@ -79,7 +81,7 @@ pub struct ScenarioState {
 impl ScenarioState {
     /// Creates the state before the first step.
     #[must_use]
-    pub fn new(cluster: &Cluster, traffic: bool, own: &[UserObject]) -> Self {
+    pub fn new(cluster: &Cluster, traffic: bool, own: &[UserOwnedObject]) -> Self {
         Self {
             cluster: cluster.clone(),
             traffic,
@@ -116,10 +118,12 @@ impl ScenarioState {
         match instruction {
             Instruction::Do(Action::User(action)) => (action.row.tell)(self, action),
             Instruction::Do(Action::Strike(it)) if it.fault.target().is_some() => {
-                self.require_cluster().map(drop)
+                self.require_cluster_and_get_size().map(drop)
             }
-            Instruction::Do(Action::Strike(it)) if it.fault.traffic_factor().is_some() => {
-                self.require_traffic()
+            Instruction::Do(Action::Strike(it))
+                if it.fault.client_traffic_multiplier().is_some() =>
+            {
+                self.require_client_traffic()
             }
             Instruction::Do(Action::Strike(_) | Action::Wait(_) | Action::Heal) => Ok(()),
             Instruction::Expect(expectation) => self.apply_expectation(expectation),
@@ -146,8 +150,8 @@ impl ScenarioState {
 
     /// Whether Kubernetes rejects new pods or new PVCs.
     #[must_use]
-    pub fn is_admission_blocked(&self) -> bool {
-        self.fits || self.own.iter().any(UserObject::restricts_admission)
+    pub fn are_new_pods_or_pvcs_rejected(&self) -> bool {
+        self.fits || self.own.iter().any(UserOwnedObject::restricts_pod_or_pvc_creation)
     }
 
     pub(super) fn cluster_name(&self) -> &str {
@@ -159,7 +163,7 @@ impl ScenarioState {
     }
 
     /// Returns the desired size, or an error if the cluster does not exist.
-    pub(super) fn require_cluster(&self) -> Result<u32, String> {
+    pub(super) fn require_cluster_and_get_size(&self) -> Result<u32, String> {
         self.size.ok_or_else(|| {
             let what = if self.created { "was deleted before" } else { "is not created yet at" };
             let fix = if self.created { "" } else { ": add `create the cluster` first" };
@@ -170,10 +174,10 @@ impl ScenarioState {
     pub(super) fn require_no_cluster(&self) -> Result<(), String> {
         let why = "the cluster already exists at this point. This line is valid only before the \
              cluster is created or after it is deleted";
-        require_or_error(self.size.is_none(), why)
+        require_condition(self.size.is_none(), why)
     }
 
-    pub(super) fn require_second_cluster(&self) -> Result<u32, String> {
+    pub(super) fn require_second_cluster_size(&self) -> Result<u32, String> {
         let fix = "add `create a second cluster of size 1` first";
         self.beside.ok_or_else(|| format!("there is no second cluster at this point: {fix}"))
     }
@@ -182,53 +186,55 @@ impl ScenarioState {
         let why = "this line works only in unscripted mode, which tracks which outages and data \
                    losses the earlier actions justify. Add the line `unscripted` before the first \
                    step";
-        require_or_error(self.unscripted, why)
+        require_condition(self.unscripted, why)
     }
 
     pub(super) fn require_backup(&self) -> Result<(), String> {
-        require_or_error(self.backed_up, "there is no backup: add `back up the cluster` first")
+        require_condition(self.backed_up, "there is no backup: add `back up the cluster` first")
     }
 
-    pub(super) fn require_restore_target(&self) -> Result<(), String> {
+    pub(super) fn require_archived_restore_target(&self) -> Result<(), String> {
         let why = "this line needs a restore target, which is a point in time covered by \
             continuous backup. Before this line, add `record a restore target` and then \
             `expect the restore target is archived within 5m`";
-        require_or_error(self.moment == Some(RestoreTargetStage::Stored), why)
+        require_condition(self.moment == Some(PointInTimeRestorePreparationStage::Stored), why)
     }
 
     pub(super) fn require_etcd_user(&self) -> Result<(), String> {
-        require_or_error(self.tenant == Some(true), NO_ETCD_USER_ERROR)
+        require_condition(self.tenant == Some(true), NO_ETCD_USER_ERROR)
     }
 
     fn apply_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
         use Expectation::*;
         match expectation {
             Beside { count, .. } => {
-                let size = self.require_second_cluster()?;
+                let size = self.require_second_cluster_size()?;
                 let why = format!(
                     "this line expects size {count}, but the second cluster's desired size is \
                      {size} at this point"
                 );
-                require_or_error(*count == size, &why)
+                require_condition(*count == size, &why)
             }
             Members { count, .. } => {
-                self.check_expected_size(*count)?;
+                self.check_size_expectation_is_valid(*count)?;
                 (self.least, self.claims_go) = (*count, false);
                 Ok(())
             }
-            Stays { count, .. } => self.check_expected_size(*count),
+            Stays { count, .. } => self.check_size_expectation_is_valid(*count),
             Tenant { admitted, .. } => {
-                self.require_cluster()?;
+                self.require_cluster_and_get_size()?;
                 if *admitted || self.tenant.is_none() {
                     return self.require_etcd_user();
                 }
                 let why = "the EtcdUser still exists: add `delete the EtcdUser` first";
-                require_or_error(self.tenant == Some(false), why)
+                require_condition(self.tenant == Some(false), why)
             }
-            Oracle { .. } => self.require_unscripted_mode().and(self.require_cluster().map(drop)),
+            Oracle { .. } => {
+                self.require_unscripted_mode().and(self.require_cluster_and_get_size().map(drop))
+            }
             NothingLeft { .. } => self.require_cluster_deleted(VolumeRetention::Deleted),
             OnlyVolumesLeft { .. } => self.require_cluster_deleted(VolumeRetention::Kept),
-            Condition { .. } | StatusNames { .. } => self.require_cluster().map(drop),
+            Condition { .. } | StatusNames { .. } => self.require_cluster_and_get_size().map(drop),
             BackedUp { .. }
             | BackupNames { .. }
             | BackupReadable
@@ -241,9 +247,9 @@ impl ScenarioState {
             }
             SameData => {
                 let why = "this line compares the members' data, but the cluster has size 0 here";
-                require_or_error(self.require_cluster()? > 0, why)
+                require_condition(self.require_cluster_and_get_size()? > 0, why)
             }
-            OwnUntouched => require_or_error(
+            OwnUntouched => require_condition(
                 !self.own.is_empty(),
                 "the user owns no objects at this point, so this line has nothing to check. \
                  Create one first with a line such as `a ConfigMap named NAME exists`",
@@ -261,31 +267,36 @@ impl ScenarioState {
                 let fix = "add `back up the cluster` first";
                 Err(format!("no backup was requested before this point: {fix}"))
             }
-            BackupReadable => self.require_cluster().map(drop),
+            BackupReadable => self.require_cluster_and_get_size().map(drop),
             Drilled { .. } => {
-                let size = self.require_cluster()?;
-                require_or_error(
+                let size = self.require_cluster_and_get_size()?;
+                require_condition(
                     size > 0,
                     "this line waits for a drill (restore test), but nothing is backed up while \
                     the cluster is at size 0. Scale the cluster up first",
                 )?;
                 let why = "no drills (restore tests) are scheduled at this point: add `schedule \
                      backups and drills every 2m` first";
-                require_or_error(self.has_drills, why)
+                require_condition(self.has_drills, why)
             }
             MomentStored { .. } => {
-                self.require_cluster()?;
+                self.require_cluster_and_get_size()?;
                 let why = "no earlier line records a point in time to restore to: add `record a \
                     restore target` first";
-                require_or_error(self.moment >= Some(RestoreTargetStage::Noted), why)?;
-                self.moment = Some(RestoreTargetStage::Stored);
+                require_condition(
+                    self.moment >= Some(PointInTimeRestorePreparationStage::Noted),
+                    why,
+                )?;
+                self.moment = Some(PointInTimeRestorePreparationStage::Stored);
                 Ok(())
             }
-            MomentReadable => self.require_cluster().and(self.require_restore_target()),
+            MomentReadable => {
+                self.require_cluster_and_get_size().and(self.require_archived_restore_target())
+            }
             Restored { .. } => {
                 let why = "no restore was requested before this point: add `restore the cluster \
                            in place` first";
-                require_or_error(self.goes_back, why)
+                require_condition(self.goes_back, why)
             }
             _ => Ok(()),
         }
@@ -294,22 +305,22 @@ impl ScenarioState {
     /// Fails if a scenario line that expects `count` members is invalid at this point in the scenario. `count` must be
     /// the desired size, and the cluster must not be paused. Unless `count` is 0, the cluster must also have no
     /// external members.
-    fn check_expected_size(&self, count: u32) -> Result<(), String> {
-        let size = self.require_cluster()?;
+    fn check_size_expectation_is_valid(&self, count: u32) -> Result<(), String> {
+        let size = self.require_cluster_and_get_size()?;
         let why = format!(
             "this line expects size {count}, but the cluster's desired size is \
             {size} at this point"
         );
-        require_or_error(count == size, &why)?;
-        require_or_error(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
+        require_condition(count == size, &why)?;
+        require_condition(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
         let why = "the member count cannot be checked while the cluster has members that the \
              operator does not manage: add `remove the external members` first";
-        require_or_error(!self.guest || size == 0, why)
+        require_condition(!self.guest || size == 0, why)
     }
 
     fn require_cluster_deleted(&self, volumes: VolumeRetention) -> Result<(), String> {
         let why = "the cluster was not deleted before this point: add `delete the cluster` first";
-        require_or_error(self.size.is_none() && self.created, why)?;
+        require_condition(self.size.is_none() && self.created, why)?;
         let why = match self.cluster.volumes {
             VolumeRetention::Kept => {
                 "this line expects the volumes to be gone, but this cluster's volumes are kept \
@@ -321,18 +332,18 @@ impl ScenarioState {
                  its volumes: use `expect nothing is left`"
             }
         };
-        require_or_error(volumes == self.cluster.volumes, why)
+        require_condition(volumes == self.cluster.volumes, why)
     }
 
-    fn require_traffic(&self) -> Result<(), String> {
+    fn require_client_traffic(&self) -> Result<(), String> {
         let why = "this line needs client traffic: add a `traffic:` line before the first step";
-        require_or_error(self.traffic, why)
+        require_condition(self.traffic, why)
     }
 
     fn require_traffic_and_members(&self) -> Result<(), String> {
-        self.require_traffic()?;
-        let has_members = self.require_cluster()? > 0 || self.elsewhere > Some(0);
+        self.require_client_traffic()?;
+        let has_members = self.require_cluster_and_get_size()? > 0 || self.elsewhere > Some(0);
         let why = "this line needs members that serve clients, but the cluster has size 0 here";
-        require_or_error(has_members, why)
+        require_condition(has_members, why)
     }
 }

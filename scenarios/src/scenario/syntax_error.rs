@@ -4,9 +4,9 @@
 use super::{
     Diagnostic,
     lexer::Word,
-    matching::{SentenceMismatch, matching_prefix_len},
+    matching::{SentencePatternMismatch, matching_prefix_len},
     nearest::closest_match,
-    sentence::{FileSection, canonical_sentences, format_pattern},
+    sentence::{ScenarioFileSection, canonical_sentence_patterns, format_pattern_for_help},
 };
 
 /// Maximum number of patterns to suggest for an unknown first word.
@@ -31,9 +31,9 @@ const KEYWORD_SYNONYMS: &[(&str, &[&str])] = &[
 
 pub(super) fn syntax_diagnostic(
     words: &[Word],
-    mismatch: &SentenceMismatch,
+    mismatch: &SentencePatternMismatch,
     (line_number, text): (usize, &str),
-    section: FileSection,
+    section: ScenarioFileSection,
 ) -> Diagnostic {
     let expected = join_alternatives(&mismatch.expected);
     let found = words.get(mismatch.at);
@@ -72,7 +72,7 @@ fn explain_unknown_keyword(
     diagnostic: &mut Diagnostic,
     word: &str,
     closest_keyword: Option<&str>,
-    section: FileSection,
+    section: ScenarioFileSection,
 ) {
     let typed = word.to_ascii_lowercase();
     let is_mark = !typed.contains(char::is_alphabetic);
@@ -83,10 +83,13 @@ fn explain_unknown_keyword(
         None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),
         None => "to list all valid scenario lines, run `scenarios language`".to_owned(),
     });
-    let here = canonical_sentences().filter(|sentence| sentence.places.contains(&section));
+    let here = canonical_sentence_patterns().filter(|sentence| sentence.places.contains(&section));
     let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));
-    diagnostic.allowed =
-        here.map(|it| format_pattern(&it.form)).filter(is_meant).take(MAX_SUGGESTIONS).collect();
+    diagnostic.allowed = here
+        .map(|it| format_pattern_for_help(&it.form))
+        .filter(is_meant)
+        .take(MAX_SUGGESTIONS)
+        .collect();
 }
 
 fn join_alternatives(expected: &[String]) -> String {
@@ -100,10 +103,10 @@ fn join_alternatives(expected: &[String]) -> String {
 /// Returns the valid line patterns to suggest for a syntax error. Each one matches the line up to the error's position.
 fn suggest_patterns_for_error(
     words: &[Word],
-    mismatch: &SentenceMismatch,
-    section: FileSection,
+    mismatch: &SentencePatternMismatch,
+    section: ScenarioFileSection,
 ) -> Vec<String> {
-    let here = canonical_sentences().filter(|sentence| sentence.places.contains(&section));
+    let here = canonical_sentence_patterns().filter(|sentence| sentence.places.contains(&section));
     let matching = here.filter(|sentence| matching_prefix_len(words, sentence) >= mismatch.at);
-    matching.map(|sentence| format_pattern(&sentence.form)).collect()
+    matching.map(|sentence| format_pattern_for_help(&sentence.form)).collect()
 }

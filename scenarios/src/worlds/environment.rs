@@ -5,14 +5,14 @@ use chaos::world::WorldSetupError;
 use jiff::SignedDuration;
 use simulator::{
     determinism::Seed,
-    kubernetes::{control_plane::WorkerOptions, controllers::timings::Timings},
+    kubernetes::{control_plane::WorkerNodeOptions, controllers::timings::Timings},
     net::Latency,
     world::WorldOptions,
 };
 
 #[cfg(target_os = "linux")]
 use crate::scenario::EnvironmentSetting;
-use crate::scenario::{Environment, KubernetesSetup, Span};
+use crate::scenario::{KubernetesSetup, ScenarioInfrastructure, Span};
 
 pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions {
     let environment = &setup.environment;
@@ -25,13 +25,15 @@ pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions
         dns_negative_cache: signed(environment.dns_cache),
         ..Timings::default().slowed_by(slowdown)
     };
-    let workers =
-        WorkerOptions { tainted: environment.tainted, clock_skew: signed(environment.clock_skew) };
+    let workers = WorkerNodeOptions {
+        tainted: environment.tainted,
+        clock_skew: signed(environment.clock_skew),
+    };
     let nodes = environment.nodes as usize;
     WorldOptions { seed, nodes, timings, places: setup.places, workers }
 }
 
-pub(super) fn simulated_latency_range(environment: &Environment) -> Latency {
+pub(super) fn simulated_latency_range(environment: &ScenarioInfrastructure) -> Latency {
     let max = environment.latency.map(Span::duration);
     max.map_or_else(Latency::default, |max| Latency { min: max / 5, max })
 }
@@ -42,7 +44,7 @@ pub(super) fn simulated_latency_range(environment: &Environment) -> Latency {
 #[cfg(target_os = "linux")]
 pub(super) fn reject_unsupported_settings(
     world_name: &str,
-    environment: &Environment,
+    environment: &ScenarioInfrastructure,
     runs_our_operator: bool,
 ) -> Result<(), WorldSetupError> {
     let is_unsupported = |setting: &EnvironmentSetting| match setting {
@@ -71,7 +73,10 @@ mod tests {
         let surroundings = parse(text).expect("a scenario").surroundings;
         let WorldOptions { nodes, timings, workers, .. } = world_options(&surroundings, Seed(1));
         let seconds = SignedDuration::from_secs;
-        assert_eq!((nodes, workers), (6, WorkerOptions { tainted: true, clock_skew: seconds(5) }));
+        assert_eq!(
+            (nodes, workers),
+            (6, WorkerNodeOptions { tainted: true, clock_skew: seconds(5) })
+        );
         assert_eq!((timings.mount.least, timings.dns_cache), (seconds(3), seconds(30)));
         assert_eq!(simulated_latency_range(&surroundings.environment).max.as_millis(), 10);
     }
@@ -84,7 +89,11 @@ mod tests {
 
     #[test]
     fn error_quotes_the_unsupported_setting() {
-        let environment = Environment { nodes: 5, two_operators: true, ..Environment::default() };
+        let environment = ScenarioInfrastructure {
+            nodes: 5,
+            two_operators: true,
+            ..ScenarioInfrastructure::default()
+        };
         assert!(reject_unsupported_settings("process", &environment, true).is_ok());
         let error =
             reject_unsupported_settings("serve", &environment, false).expect_err("a refusal");

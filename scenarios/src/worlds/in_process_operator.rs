@@ -8,7 +8,9 @@ use std::sync::{
 use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest};
 use simulator::{
     net::{HostId, KillMode},
-    world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
+    world::{
+        CallCounter, Operator, OperatorExit, OutgoingCallInterceptor, World, operator_options,
+    },
 };
 use tokio::{task::JoinSet, time::sleep};
 
@@ -30,10 +32,10 @@ struct InProcessOperator {
     _tasks: JoinSet<()>,
 }
 
-pub(super) fn start(
+pub(super) fn start_in_process_operator(
     world: &World,
     request: &RunRequest,
-    interceptor: Arc<dyn Interceptor>,
+    interceptor: Arc<dyn OutgoingCallInterceptor>,
 ) -> OperatorStartResult {
     world.install_crds().map_err(|why| world_setup_error("install the CRD", why))?;
     // A planted bug may make requests that the correct operator needs no permission for.

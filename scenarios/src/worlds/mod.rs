@@ -23,9 +23,9 @@ mod third_party;
 use std::{fmt::Display, path::Path, process::ExitCode, sync::Arc};
 
 use chaos::{adapter::Adapter, world::WorldSetupError};
-use kube::{KubeOptions, connection::KubeConnection, host_commands::HostCommandTable};
+use kube::{KubeOptions, connection::KubeConnection, host_commands::ConfiguredHostShellCommands};
 #[cfg(target_os = "linux")]
-use process::{EtcdBinary, NamespaceSandbox, ProcessRole, enter_sandbox};
+use process::{EtcdBinary, NamespaceSandbox, SandboxProcessRole, enter_sandbox};
 #[cfg(target_os = "linux")]
 use third_party::ThirdPartyOperator;
 
@@ -58,7 +58,7 @@ pub enum PreparedWorld {
     },
     Kube {
         options: KubeOptions,
-        commands: HostCommandTable,
+        commands: ConfiguredHostShellCommands,
     },
 }
 
@@ -107,7 +107,8 @@ fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldS
     let runtime = runtime.map_err(|error| world_setup_error("start the async runtime", error))?;
     // Fail early if no cluster is configured or reachable.
     drop(runtime.block_on(KubeConnection::open(options))?);
-    let commands = options.commands.as_deref().map(HostCommandTable::from_file).transpose();
+    let commands =
+        options.commands.as_deref().map(ConfiguredHostShellCommands::from_file).transpose();
     let commands = commands.map_err(WorldSetupError)?.unwrap_or_default();
     Ok(WorldSetupOutcome::Here(PreparedWorld::Kube { options: options.clone(), commands }))
 }
@@ -130,7 +131,7 @@ fn prepare_process_world(etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, 
 ///
 /// Fails if this machine lacks a requirement.
 #[cfg(target_os = "linux")]
-pub fn prepare_with_operator(
+pub fn prepare_world_for_third_party_operator(
     kind: WorldKind,
     etcd_path: Option<&Path>,
     adapter: &Arc<Adapter>,
@@ -151,13 +152,15 @@ fn prepare_sandboxed_world(
     build_world: impl FnOnce(NamespaceSandbox) -> PreparedWorld,
 ) -> Result<WorldSetupOutcome, WorldSetupError> {
     match enter_sandbox().map_err(|error| WorldSetupError(error.to_string()))? {
-        ProcessRole::Inside(enclosure) => Ok(WorldSetupOutcome::Here(build_world(enclosure))),
-        ProcessRole::Outside(code) => Ok(WorldSetupOutcome::Elsewhere(code)),
+        SandboxProcessRole::Inside(enclosure) => {
+            Ok(WorldSetupOutcome::Here(build_world(enclosure)))
+        }
+        SandboxProcessRole::Outside(code) => Ok(WorldSetupOutcome::Elsewhere(code)),
     }
 }
 
 #[cfg(not(target_os = "linux"))]
-pub fn prepare_with_operator(
+pub fn prepare_world_for_third_party_operator(
     _kind: WorldKind,
     _etcd_path: Option<&Path>,
     _adapter: &Arc<Adapter>,
@@ -212,7 +215,9 @@ impl PreparedWorld {
                 process::run::run(enclosure, program, foreign.as_deref(), request, events)
             }
             #[cfg(target_os = "linux")]
-            Self::Serve { enclosure, foreign } => serve::run(enclosure, foreign, request, events),
+            Self::Serve { enclosure, foreign } => {
+                serve::run_scenario_in_serve_world(enclosure, foreign, request, events)
+            }
             Self::Kube { options, commands } => kube::run::run(options, commands, request, events),
         }
     }

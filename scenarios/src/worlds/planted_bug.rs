@@ -1,7 +1,7 @@
 //! Starts the background task of a planted bug: a deliberate operator bug that the checks must detect.
 
 use chaos::{
-    mutants::{BugMechanism, extra_action},
+    mutants::{PlantedBugMechanism, extra_action},
     world::NAMESPACE,
 };
 use simulator::world::{Operator, World};
@@ -17,7 +17,7 @@ pub(super) fn spawn_planted_bug_tasks(
     operator: &Operator,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    if let Some(BugMechanism::Besides(actions)) = request.planted.map(|bug| bug.how) {
+    if let Some(PlantedBugMechanism::Besides(actions)) = request.planted.map(|bug| bug.how) {
         let (world, operator) = (world.clone(), operator.clone());
         tasks.spawn(extra_action::inject_harmful_actions(actions, world, operator, NAMESPACE));
     }

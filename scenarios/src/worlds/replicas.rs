@@ -11,7 +11,9 @@ use parking_lot::Mutex;
 use simulator::{
     kubernetes::api::resource::LEASES,
     net::{HostId, KillMode},
-    world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
+    world::{
+        CallCounter, Operator, OperatorExit, OutgoingCallInterceptor, World, operator_options,
+    },
 };
 use tokio::{task::JoinSet, time::sleep};
 
@@ -33,11 +35,11 @@ struct ReplicatedOperator {
 struct OperatorDeployment {
     world: World,
     operators: [Operator; 2],
-    state: Mutex<DeploymentState>,
+    state: Mutex<OperatorDeploymentState>,
 }
 
 #[derive(Default)]
-struct DeploymentState {
+struct OperatorDeploymentState {
     restarts: [u32; 2],
     is_scaled_to_zero: bool,
 }
@@ -45,12 +47,13 @@ struct DeploymentState {
 pub(super) fn start_replicated_operator(
     world: &World,
     request: &RunRequest,
-    interceptor: Arc<dyn Interceptor>,
+    interceptor: Arc<dyn OutgoingCallInterceptor>,
 ) -> OperatorStartResult {
     let failed = |why| world_setup_error("start the operator", why);
-    let first = world.start_intercepted_operator(replica_options(0, 0), Some(interceptor));
+    let first =
+        world.start_intercepted_operator(options_for_operator_replica(0, 0), Some(interceptor));
     let first = first.map_err(failed)?;
-    let second = first.start_replica(replica_options(1, 0)).map_err(failed)?;
+    let second = first.start_replica(options_for_operator_replica(1, 0)).map_err(failed)?;
     let mut tasks = spawn_planted_bug_tasks(world, request, &first);
     let (world, operators) = (world.clone(), [first, second]);
     let deployment = Arc::new(OperatorDeployment { world, operators, state: Mutex::default() });
@@ -71,7 +74,7 @@ fn lease_identity(replica_index: usize, restarts: u32) -> String {
     format!("operator-{replica_index}-{restarts}")
 }
 
-fn replica_options(replica_index: usize, restarts: u32) -> Options {
+fn options_for_operator_replica(replica_index: usize, restarts: u32) -> Options {
     let leadership = LeaderElectionConfig {
         namespace: LEASE_NAMESPACE.to_owned(),
         name: LEASE_NAME.to_owned(),
@@ -85,7 +88,7 @@ impl OperatorDeployment {
         let (operator, mut state) = (&self.operators[replica], self.state.lock());
         if operator.exit_status() == Some(OperatorExit::Killed) && !state.is_scaled_to_zero {
             state.restarts[replica] += 1;
-            operator.restart(replica_options(replica, state.restarts[replica]));
+            operator.restart(options_for_operator_replica(replica, state.restarts[replica]));
         }
     }
 
@@ -112,7 +115,7 @@ impl OperatorUnderTest for ReplicatedOperator {
         self.deployment.leader_or_first_replica().host()
     }
 
-    fn hosts(&self) -> Vec<HostId> {
+    fn replica_hosts(&self) -> Vec<HostId> {
         self.deployment.operators.iter().map(Operator::host).collect()
     }
 
@@ -153,7 +156,7 @@ impl OperatorUnderTest for ReplicatedOperator {
             net.pause(self.host());
         } else {
             // The Lease may have moved since the pause began.
-            self.hosts().into_iter().for_each(|host| net.resume(host));
+            self.replica_hosts().into_iter().for_each(|host| net.resume(host));
         }
     }
 }

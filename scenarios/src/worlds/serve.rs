@@ -5,11 +5,12 @@
 use std::io;
 
 use chaos::{
-    adapter::ImageBehavior,
+    adapter::NonEtcdImageBehavior,
     world::{SimPods, WorldSetupError},
 };
 use simulator::{
-    determinism::Simulation, net::run_in_real_time, runtime::ImageSubstitute, world::SimWorld,
+    determinism::Simulation, net::run_in_real_time, runtime::UnsimulatedImageBehavior,
+    world::SimWorld,
 };
 
 use super::{
@@ -22,7 +23,7 @@ use super::{
 };
 use crate::report::run::{EventSink, RunOutcomeWithTrace, RunRequest};
 
-pub(super) fn run(
+pub(super) fn run_scenario_in_serve_world(
     sandbox: &NamespaceSandbox,
     operator: &ThirdPartyOperator,
     request: &RunRequest,
@@ -35,10 +36,14 @@ pub(super) fn run(
         let options = world_options(surroundings, simulation.seed.derive("world"));
         let sim = SimWorld::start(&simulation, options, Vec::new()).await.map_err(failed)?;
         for (image, behavior) in &operator.adapter.images {
-            let busybox = operator.busybox.as_ref().filter(|_| *behavior == ImageBehavior::Busybox);
+            let busybox =
+                operator.busybox.as_ref().filter(|_| *behavior == NonEtcdImageBehavior::Busybox);
             let scripts =
-                busybox.map(|it| ImageSubstitute::Prepares(it.image(sandbox, &sim.world)));
-            sim.pods.register_image_substitute(image, scripts.unwrap_or(ImageSubstitute::Idles));
+                busybox.map(|it| UnsimulatedImageBehavior::Prepares(it.image(sandbox, &sim.world)));
+            sim.pods.register_image_substitute(
+                image,
+                scripts.unwrap_or(UnsimulatedImageBehavior::Idles),
+            );
         }
         let pods = PodBackend::Simulated(SimPods::new(&sim, simulation.net.clone()));
         let start = async |interceptor| operator.start(&sim.world, interceptor).await;

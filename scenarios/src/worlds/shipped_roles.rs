@@ -13,11 +13,11 @@ use super::world_setup_error;
 pub(super) const LEASE_NAMESPACE: &str = "kube-system";
 
 pub(super) fn enforce_operator_rbac(world: &World) -> Result<(), WorldSetupError> {
-    static MANIFEST: LazyLock<Result<Vec<Value>, String>> = LazyLock::new(|| {
+    static OPERATOR_MANIFEST_OBJECTS: LazyLock<Result<Vec<Value>, String>> = LazyLock::new(|| {
         let text = include_str!("../../../kind-config/operator/operator.yaml");
         run_with_fixed_entropy(|| serde_saphyr::from_multiple(text).map_err(|why| why.to_string()))
     });
-    let manifest = MANIFEST
+    let manifest = OPERATOR_MANIFEST_OBJECTS
         .as_ref()
         .map_err(|why| world_setup_error("parse the operator's RBAC roles", why))?;
     let enforced = world.enforce_operator_roles(manifest, LEASE_NAMESPACE);

@@ -3,7 +3,7 @@
 //! Invariants: with the same build, the same scenario and seed always produce the same sequence of events.
 
 use chaos::{
-    mutants::BugMechanism,
+    mutants::PlantedBugMechanism,
     world::{SimPods, WorldSetupError},
 };
 use simulator::{
@@ -38,19 +38,21 @@ pub fn run(
         let options = world_options(surroundings, simulation.seed.derive("world"));
         let world = SimWorld::start(&simulation, options, Vec::new()).await;
         let world = world.map_err(|error| world_setup_error("start the simulation", error))?;
-        if let Some(BugMechanism::Agents(interceptor)) = request.planted.map(|bug| bug.how) {
+        if let Some(PlantedBugMechanism::Agents(interceptor)) = request.planted.map(|bug| bug.how) {
             world.set_agent_interceptor(interceptor());
         }
         let pods = SimPods::new(&world, simulation.net.clone());
         pods.start_s3().await.map_err(|error| world_setup_error("start the S3 server", error))?;
         if let Some(time) = surroundings.environment.snapshot_transfer {
-            pods.store.set_snapshot_transfer_time(time.duration());
+            pods.store.set_snapshot_transfer_duration(time.duration());
         }
         let pods = PodBackend::Simulated(pods);
-        let start =
-            async |interceptor| in_process_operator::start(&world.world, request, interceptor);
+        let start = async |interceptor| {
+            in_process_operator::start_in_process_operator(&world.world, request, interceptor)
+        };
         let result = simulated::run(&world.world, pods, start, request, events).await?;
-        let (polls, packets) = (simulation.net.poll_count(), simulation.net.packet_count());
+        let (polls, packets) =
+            (simulation.net.total_task_poll_count(), simulation.net.packet_count());
         let effort = Some(SimulationCost { polls, packets });
         Ok(RunOutcomeWithTrace { trace_hash: Some(simulation.trace.hash()), effort, ..result })
     };

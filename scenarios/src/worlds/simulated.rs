@@ -17,10 +17,11 @@ use chaos::{
     destructive_call::DestructiveCall,
     mutants::PlantedBugInterceptor,
     recorder::CallRecorder,
-    targeting::DamageKind,
+    targeting::FaultDamageKind,
     world::{
-        ActiveFault, CallCounts, ExternalOperator, NAMESPACE, NetworkFault, OperatorInterceptor,
-        OperatorUnderTest, SimPods, World, WorldOperationError, WorldResult, WorldSetupError,
+        ActiveFault, ApiAndEtcdCallCounts, ExternalOperatorProcess, NAMESPACE, NetworkFault,
+        OperatorInterceptor, OperatorUnderTest, SimPods, World, WorldOperationError, WorldResult,
+        WorldSetupError,
     },
 };
 use etcd_client::Client;
@@ -32,7 +33,7 @@ use simulator::{
     etcd::StatusSnapshot,
     kubernetes::kubelet::NodePowerState,
     net::{BoxFuture, HostId, KillMode},
-    world::{CallCounter, Interceptor, World as Kubernetes},
+    world::{CallCounter, OutgoingCallInterceptor, World as Kubernetes},
 };
 use tokio::{task::JoinSet, time::sleep};
 
@@ -62,7 +63,7 @@ pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSe
 pub async fn run(
     world: &Kubernetes,
     pods: PodBackend,
-    start_operator: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
+    start_operator: impl AsyncFnOnce(Arc<dyn OutgoingCallInterceptor>) -> OperatorStartResult,
     request: &RunRequest,
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
@@ -74,7 +75,7 @@ pub async fn run(
     let simulated = SimulatedWorld::start(world.clone(), pods, start_operator, request).await?;
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
     let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
-    let outcome = runner::run_request(&user, request, events).await;
+    let outcome = runner::run_requested_scenario(&user, request, events).await;
     let trace = if request.keep_trace { format_trace(world) } else { Vec::new() };
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace, effort: None })
 }
@@ -82,7 +83,7 @@ pub async fn run(
 fn has_volume_rollback(scenario: &Scenario) -> bool {
     scenario.instructions().any(|instruction| {
         matches!(instruction, Instruction::Do(Action::Strike(injection))
-            if injection.fault.definition().damage == Some(DamageKind::Rollback))
+            if injection.fault.definition().damage == Some(FaultDamageKind::Rollback))
     })
 }
 
@@ -108,11 +109,11 @@ struct SimulatedWorld {
     interceptor: Arc<OperatorInterceptor>,
     pods: PodBackend,
     recorder: Arc<CallRecorder>,
-    state: Arc<Mutex<ActiveFaultState>>,
+    state: Arc<Mutex<ActiveApiAndNodeFaults>>,
 }
 
 #[derive(Default)]
-struct ActiveFaultState {
+struct ActiveApiAndNodeFaults {
     api_frozen: bool,
     nodes: Vec<(String, NodePowerState)>,
 }
@@ -121,26 +122,26 @@ impl SimulatedWorld {
     async fn start(
         kubernetes: Kubernetes,
         pods: PodBackend,
-        start_operator: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
+        start_operator: impl AsyncFnOnce(Arc<dyn OutgoingCallInterceptor>) -> OperatorStartResult,
         request: &RunRequest,
     ) -> Result<Self, WorldSetupError> {
         let add_ons = request.scenario.surroundings.installed;
         kubernetes.with_api_server_state(|api| api.set_admission_add_ons(add_ons));
         let interceptor = Arc::new(OperatorInterceptor::default());
-        let inner: Arc<dyn Interceptor> = match request.planted {
+        let inner: Arc<dyn OutgoingCallInterceptor> = match request.planted {
             Some(bug) => Arc::new(PlantedBugInterceptor::new(interceptor.clone(), bug)),
             None => interceptor.clone(),
         };
         let runtime = pods.simulated_pods().map(|pods| pods.runtime.clone());
         let recorder = CallRecorder::new(inner, kubernetes.clone(), runtime);
-        let recorder = Arc::new(recorder.with_adapter(request.adapter.clone()));
+        let recorder = Arc::new(recorder.with_operator_adapter(request.adapter.clone()));
         let operator = start_operator(recorder.clone()).await?;
         let host = kubernetes.net().add_host("user");
         let host = host.map_err(|error| {
             world_setup_error("create the simulated host for the test clients", error)
         })?;
         let counter = CallCounter::default();
-        let kube = kubernetes.client_with_own_api_server(host, "user", &counter).await;
+        let kube = kubernetes.start_extra_api_server_and_connect(host, "user", &counter).await;
         let kube =
             kube.map_err(|error| world_setup_error("create the test's Kubernetes client", error))?;
         Ok(Self {
@@ -216,9 +217,11 @@ impl World for SimulatedWorld {
         Some(pods.iter().map(see).collect())
     }
 
-    fn calls(&self) -> Option<CallCounts> {
+    fn calls(&self) -> Option<ApiAndEtcdCallCounts> {
         Some(
-            self.interceptor.exclude_other_tenant_calls(&CallCounts::from(self.operator.counter())),
+            self.interceptor.without_calls_for_other_tenant(&ApiAndEtcdCallCounts::from(
+                self.operator.counter(),
+            )),
         )
     }
 
@@ -230,7 +233,7 @@ impl World for SimulatedWorld {
         self.adapter.as_deref()
     }
 
-    fn program(&self) -> Option<&dyn ExternalOperator> {
+    fn program(&self) -> Option<&dyn ExternalOperatorProcess> {
         self.operator.program()
     }
 
@@ -303,7 +306,7 @@ impl World for SimulatedWorld {
     }
 
     async fn disturb(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
-        let mut hosts = self.operator.hosts();
+        let mut hosts = self.operator.replica_hosts();
         hosts.push(self.host);
         self.pods.inject_network_fault(it, packets, &hosts)
     }
@@ -330,7 +333,7 @@ impl World for SimulatedWorld {
     }
 }
 
-fn effective_node_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> NodePowerState {
+fn effective_node_power_state(state: &Mutex<ActiveApiAndNodeFaults>, node: &str) -> NodePowerState {
     use NodePowerState::{KubeletDown, Off, OldFiles, On};
     let state = state.lock();
     let is_active =
@@ -340,7 +343,7 @@ fn effective_node_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> No
 
 async fn start_api_server(
     kubernetes: Kubernetes,
-    state: Arc<Mutex<ActiveFaultState>>,
+    state: Arc<Mutex<ActiveApiAndNodeFaults>>,
 ) -> WorldResult {
     let (net, host) = (kubernetes.net(), kubernetes.api_server_host());
     // A paused host cannot bind a port.

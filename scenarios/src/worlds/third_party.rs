@@ -5,15 +5,15 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use chaos::{
-    adapter::{Adapter, ImageBehavior, cluster_api_resource},
-    world::{ExternalOperator, OperatorUnderTest, WorldSetupError},
+    adapter::{Adapter, NonEtcdImageBehavior, api_resource_for_cluster_kind},
+    world::{ExternalOperatorProcess, OperatorUnderTest, WorldSetupError},
 };
 use serde_json::Value;
-use simulator::world::{Interceptor, World};
+use simulator::world::{OutgoingCallInterceptor, World};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    process::{Busybox, OperatorCommands, OperatorProgram},
+    process::{Busybox, OperatorLaunchCommands, OperatorProgram},
     simulated::OperatorStartResult,
     world_setup_error,
 };
@@ -30,7 +30,7 @@ pub struct ThirdPartyOperator {
     pub(super) adapter: Arc<Adapter>,
     /// The host's busybox. Needed only if the operator creates pods that run shell scripts.
     pub(super) busybox: Option<Busybox>,
-    commands: OperatorCommands,
+    commands: OperatorLaunchCommands,
     crds: Vec<Value>,
 }
 
@@ -44,16 +44,19 @@ impl ThirdPartyOperator {
         let program = arguments.iter().map(Path::new).find(|argument| argument.exists());
         let crds = adapter.load_crds(program.unwrap_or(Path::new("")));
         let crds = crds.map_err(|why| WorldSetupError(format!("failed to {why}")))?;
-        check_crd_defined(adapter, &crds)?;
-        let busybox =
-            adapter.images.values().any(|it| *it == ImageBehavior::Busybox).then(Busybox::find);
+        check_cluster_kind_has_crd(adapter, &crds)?;
+        let busybox = adapter
+            .images
+            .values()
+            .any(|it| *it == NonEtcdImageBehavior::Busybox)
+            .then(Busybox::find);
         let busybox = busybox.transpose().map_err(|why| {
             WorldSetupError(format!(
                 "failed to run busybox: {why}. The adapter file needs busybox to run scripts in \
                  pods. Install it (on Debian, the package busybox-static)"
             ))
         })?;
-        let commands = OperatorCommands {
+        let commands = OperatorLaunchCommands {
             operator: command.to_owned(),
             another_build: second_build_command.map(str::to_owned),
             environment: adapter.environment.clone(),
@@ -64,7 +67,7 @@ impl ThirdPartyOperator {
     pub(super) async fn start(
         &self,
         world: &World,
-        interceptor: Arc<dyn Interceptor>,
+        interceptor: Arc<dyn OutgoingCallInterceptor>,
     ) -> OperatorStartResult {
         for crd in &self.crds {
             let name = &crd["metadata"]["name"];
@@ -90,7 +93,7 @@ impl ThirdPartyOperator {
         world: &World,
         operator: &OperatorProgram,
     ) -> Result<(), String> {
-        let (kind, started) = (cluster_api_resource(Some(&self.adapter)), Instant::now());
+        let (kind, started) = (api_resource_for_cluster_kind(Some(&self.adapter)), Instant::now());
         let command = &self.commands.operator;
         loop {
             let served = world
@@ -128,7 +131,7 @@ impl ThirdPartyOperator {
     }
 }
 
-fn check_crd_defined(adapter: &Adapter, crds: &[Value]) -> Result<(), WorldSetupError> {
+fn check_cluster_kind_has_crd(adapter: &Adapter, crds: &[Value]) -> Result<(), WorldSetupError> {
     let kinds = crds.iter().map(|it| &it["spec"]).flat_map(|spec| {
         let versions = spec["versions"].as_array().into_iter().flatten();
         versions.map(|it| {

@@ -10,7 +10,7 @@ use std::{
 
 use simulator::{
     determinism::prepare_process,
-    serve::{PlaygroundOptions, playground},
+    serve::{PlaygroundOptions, run_playground_until_stopped},
 };
 use tokio::{runtime::Builder, sync::oneshot, time::sleep};
 
@@ -37,7 +37,8 @@ impl Playground {
         let serve = move || {
             let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
             let stopped = async { stopped.await.unwrap_or(()) };
-            let served = runtime.block_on(playground(&options, &mut io::sink(), stopped));
+            let served =
+                runtime.block_on(run_playground_until_stopped(&options, &mut io::sink(), stopped));
             served.map_err(|error| format!("the playground failed: {error}"))
         };
         let thread = thread::spawn(serve);

@@ -12,7 +12,7 @@ use operator::api::{BackupPhase, EtcdBackup, EtcdBackupStatus};
 use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,
-    s3::{S3, S3Fault, UploadRule},
+    s3::{S3, S3Fault, UploadRequirement},
 };
 use tokio::time::sleep;
 
@@ -330,7 +330,7 @@ fn a_bucket_that_asks_for_checksums_and_encryption_gets_them() {
         let stage = Stage::set(&simulation).await;
         let fields = json!({"checksums": true, "serverSideEncryption": "AES256"});
         let store = create_cluster_with_bucket(&stage, 1, fields).await;
-        let rules = [UploadRule::Retention, UploadRule::Encryption];
+        let rules = [UploadRequirement::Retention, UploadRequirement::Encryption];
         store.bucket().set_upload_rules(&rules);
         create_backup(&stage, "b", json!({"clusterRef": {"name": "demo"}})).await;
         wait_for_backup(&stage, "b").await;

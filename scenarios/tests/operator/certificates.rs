@@ -23,7 +23,7 @@ impl Stage {
     async fn store_user_certificate(&self, name: &str) -> TlsClient {
         let (now, names) = (self.sim.world.clock().now(), [name.to_owned()]);
         let signers = ClusterCas::new("corp", now).expect("authorities");
-        let made = ActiveCertificates::issue_initial(&DesiredCertificates {
+        let made = ActiveCertificates::issue_for_new_cluster(&DesiredCertificates {
             signers: &signers,
             own: None,
             names: &names,

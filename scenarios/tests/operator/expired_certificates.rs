@@ -58,7 +58,7 @@ impl Stage {
         let signers = ClusterCas { clients: both("tls", "next"), peers: both("peer", "next-peer") };
         let names = ["demo-client.default.svc.cluster.local", "localhost"].map(str::to_owned);
         let then = self.sim.world.clock().now() - SignedDuration::from_hours(24 * 370);
-        let old = ActiveCertificates::issue_initial(&DesiredCertificates {
+        let old = ActiveCertificates::issue_for_new_cluster(&DesiredCertificates {
             signers: &signers,
             own: None,
             names: &names,

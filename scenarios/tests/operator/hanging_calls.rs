@@ -13,7 +13,7 @@ use kube::{Api, ResourceExt, api::DeleteParams, api::ListParams};
 use serde_json::Value;
 use simulator::{
     determinism::simulate,
-    world::{CallDestination, InterceptDecision, Interceptor, OutgoingCall},
+    world::{CallDestination, InterceptDecision, OutgoingCall, OutgoingCallInterceptor},
 };
 use tokio::time::{Instant, sleep};
 
@@ -28,7 +28,7 @@ struct HangingInterceptor {
     kubernetes_too: bool,
 }
 
-impl Interceptor for HangingInterceptor {
+impl OutgoingCallInterceptor for HangingInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let is_told =
             call.watches || call.path.contains("/status?") || call.path.contains("/leases/");

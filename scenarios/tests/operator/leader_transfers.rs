@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use serde_json::json;
 use simulator::{
     determinism::simulate,
-    world::{InterceptDecision, Interceptor, OutgoingCall},
+    world::{InterceptDecision, OutgoingCall, OutgoingCallInterceptor},
 };
 
 use crate::one_cluster::Stage;
@@ -18,7 +18,7 @@ use crate::one_cluster::Stage;
 #[derive(Default)]
 struct TransferCounter(AtomicU32);
 
-impl Interceptor for TransferCounter {
+impl OutgoingCallInterceptor for TransferCounter {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         self.0.fetch_add(u32::from(call.name == "MoveLeader"), SeqCst);
         InterceptDecision::Pass

@@ -167,7 +167,9 @@ fn a_report_has_the_objects_and_no_secret() {
         let spec = json!({"size": 1, "version": IMAGE_VERSION, "tls": {}, "podTemplate": template});
         stage.create_with(spec).await;
         stage.until("ready", async || stage.condition("Ready").await.0 == "True").await;
-        let text = report::build_report(&plugin_session(&stage), "demo").await.expect("a report");
+        let text = report::build_diagnostic_report(&plugin_session(&stage), "demo")
+            .await
+            .expect("a report");
         for part in [
             "==== EtcdCluster ====",
             "==== StatefulSet ====",

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,
     kubernetes::kubelet::NodePowerState,
-    world::{InjectedError, InterceptDecision, Interceptor, OutgoingCall},
+    world::{InjectedError, InterceptDecision, OutgoingCall, OutgoingCallInterceptor},
 };
 use tokio::time::sleep;
 
@@ -208,7 +208,7 @@ fn drill_verifies_the_latest_backup_and_cleans_up() {
 /// Rejects the first 20 EtcdCluster creations with 503, more than the client retries in one call.
 struct BusyApiServer(AtomicU32);
 
-impl Interceptor for BusyApiServer {
+impl OutgoingCallInterceptor for BusyApiServer {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         if call.name != "POST etcdclusters" || self.0.fetch_add(1, Ordering::Relaxed) >= 20 {
             return InterceptDecision::Pass;

@@ -14,7 +14,7 @@ use operator::Options;
 use serde_json::Value;
 use simulator::{
     determinism::simulate,
-    world::{CallDestination, InterceptDecision, Interceptor, OutgoingCall},
+    world::{CallDestination, InterceptDecision, OutgoingCall, OutgoingCallInterceptor},
 };
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +23,7 @@ use super::stage::{Stage, options};
 /// Delays every Kubernetes API call by the given duration.
 struct SlowApiServer(Duration);
 
-impl Interceptor for SlowApiServer {
+impl OutgoingCallInterceptor for SlowApiServer {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         match call.to {
             CallDestination::Kubernetes => InterceptDecision::Late(self.0),
@@ -61,7 +61,7 @@ fn an_operator_leads_and_scales_though_each_answer_takes_more_than_a_second() {
 /// Hangs the first read of the EtcdCluster, like a connection whose peer lost power.
 struct HangFirstRead(AtomicBool);
 
-impl Interceptor for HangFirstRead {
+impl OutgoingCallInterceptor for HangFirstRead {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let is_read = call.path.ends_with("/etcdclusters/demo") && !call.writes && !call.watches;
         if call.to == CallDestination::Kubernetes
@@ -95,7 +95,7 @@ fn hanging_request_times_out_within_seconds() {
 /// Once enabled, hangs the next watch request for member pods, like a dead connection.
 struct HangNextWatch(AtomicBool);
 
-impl Interceptor for HangNextWatch {
+impl OutgoingCallInterceptor for HangNextWatch {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let is_theirs = call.name == "WATCH pods" && call.path.contains("managed-by");
         if is_theirs && self.0.swap(false, Ordering::Relaxed) {

@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use operator::{Metrics, Options, resources::stateful_set::RENDERING_VERSION};
+use operator::{Metrics, Options, resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION};
 use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,
@@ -188,7 +188,7 @@ impl Fleet {
     pub fn outdate_pods(&self, cluster: Key) {
         let annotations = json!({
             TEMPLATE_HASH_ANNOTATION: OUTDATED_HASH,
-            "etcd.etcd.io/rendering": (RENDERING_VERSION - 1).to_string(),
+            "etcd.etcd.io/rendering": (POD_TEMPLATE_RENDERER_VERSION - 1).to_string(),
         });
         for pod in self.member_pods(cluster) {
             let name = pod["metadata"]["name"].as_str().expect("a name");

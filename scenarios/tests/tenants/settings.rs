@@ -11,7 +11,7 @@ use std::{
 use operator::{Metrics, Options, api::TenantPolicy, memory::RolloutLimits};
 use serde_json::{Value, json};
 use simulator::world::{
-    InjectedError, InterceptDecision, Interceptor, OutgoingCall, operator_options,
+    InjectedError, InterceptDecision, OutgoingCall, OutgoingCallInterceptor, operator_options,
 };
 use tokio::time::sleep;
 
@@ -177,7 +177,7 @@ struct FailingPodLists {
     is_failing: AtomicBool,
 }
 
-impl Interceptor for FailingPodLists {
+impl OutgoingCallInterceptor for FailingPodLists {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         if call.name != "GET pods" || !self.is_failing.load(SeqCst) {
             return InterceptDecision::Pass;

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use simulator::{
     net::KillMode,
     world::{
-        CallDestination, InterceptDecision, Interceptor, Operator, OutgoingCall, operator_options,
+        CallDestination, InterceptDecision, Operator, OutgoingCall, OutgoingCallInterceptor,
+        operator_options,
     },
 };
 use tokio::time::sleep;
@@ -54,7 +55,7 @@ struct WriteRecorder {
     log: WriteLog,
 }
 
-impl Interceptor for WriteRecorder {
+impl OutgoingCallInterceptor for WriteRecorder {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let is_for_cluster =
             call.to == CallDestination::Etcd || call.path.contains("/namespaces/team-");
@@ -77,7 +78,8 @@ fn start_operator(
         identity: format!("{lease}-pod"),
     };
     let options = Options { leadership: Some(leadership), shard, ..operator_options() };
-    let recorder: Arc<dyn Interceptor> = Arc::new(WriteRecorder { lease, log: log.clone() });
+    let recorder: Arc<dyn OutgoingCallInterceptor> =
+        Arc::new(WriteRecorder { lease, log: log.clone() });
     fleet.world.start_intercepted_operator(options, Some(recorder)).expect("a free address")
 }
 

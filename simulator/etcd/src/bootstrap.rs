@@ -14,7 +14,7 @@ use super::{
     identity,
     member::{decode_command, decode_membership_change, decode_snapshot, encode_membership_change},
     membership::{Change, Membership},
-    raft_log::{LogWrite, RaftLog},
+    raft_log::{RaftLog, RaftLogWriteBatch},
     state::ReplicatedState,
     urls::{Url, urls_to_strings},
     version::Quirks,
@@ -45,7 +45,7 @@ pub(super) fn bootstrap_data_dir(member_id: u64, members: &[PbMember]) -> DataDi
     let commit = entries.len() as u64;
     let mut log = RaftLog::default();
     let hard_state = Some(HardState { term: 1, vote: 0, commit });
-    log.write(&LogWrite { hard_state, entries, snapshot: None });
+    log.apply_write(&RaftLogWriteBatch { hard_state, entries, snapshot: None });
     let identity = Some(DataDirIdentity { member: member_id, cluster });
     DataDir { identity, log, synced_commit: commit, ..DataDir::default() }
 }
@@ -100,7 +100,7 @@ pub(super) fn force_new_cluster(data: &mut DataDir, members: &Membership) {
     let entries: Vec<Entry> = changes.iter().zip(first..).map(to_entry).collect();
     let commit = data.log.last_entry_index() + entries.len() as u64;
     let hard_state = Some(HardState { commit, ..hard_state });
-    data.log.write(&LogWrite { hard_state, entries, snapshot: None });
+    data.log.apply_write(&RaftLogWriteBatch { hard_state, entries, snapshot: None });
     data.mark_commit_index_durable();
 }
 

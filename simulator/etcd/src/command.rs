@@ -12,7 +12,7 @@ use super::auth::{AuthChange, AuthInfo, AuthStore};
 
 /// A command that is replicated as one Raft entry.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Command {
+pub(super) struct ReplicatedCommand {
     /// The ID of the originating request, unique across members.
     #[prost(uint64, tag = "1")]
     pub(super) request: u64,
@@ -59,7 +59,7 @@ pub(super) enum Op {
 
 impl Op {
     /// Returns a short description for the trace, or `None` for routine internal operations.
-    pub(super) fn describe(&self) -> Option<String> {
+    pub(super) fn describe_for_trace(&self) -> Option<String> {
         let key = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
         Some(match self {
             Self::Put(put) => format!("put {}", key(&put.key)),
@@ -82,7 +82,7 @@ impl Op {
             }
             Self::Downgrade(to) if to.is_empty() => "cancel the downgrade".to_owned(),
             Self::Downgrade(to) => format!("enable the cluster downgrade to etcd {to}"),
-            Self::Auth(change) => return change.describe(),
+            Self::Auth(change) => return change.describe_for_event_log(),
             Self::Grow(0) => "empty the database".to_owned(),
             Self::Grow(bytes) => format!("grow the database to {} MiB", bytes >> 20),
             Self::Publish(_) | Self::ClusterVersion(_) => return None,
@@ -114,7 +114,7 @@ pub(super) struct ReplicatedStateDump {
     #[prost(int64, tag = "5")]
     pub(super) compacted: i64,
     #[prost(message, repeated, tag = "6")]
-    pub(super) versions: Vec<KeyVersionDump>,
+    pub(super) versions: Vec<KeyRevisionInSnapshot>,
     #[prost(message, repeated, tag = "7")]
     pub(super) leases: Vec<LeaseDump>,
     /// The IDs of members with a NOSPACE alarm.
@@ -136,7 +136,7 @@ pub(super) struct ReplicatedStateDump {
 
 /// One revision of one key (a write or a deletion), as encoded in a Raft snapshot.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct KeyVersionDump {
+pub(super) struct KeyRevisionInSnapshot {
     #[prost(int64, tag = "1")]
     pub(super) position: i64,
     #[prost(bool, tag = "2")]

@@ -24,9 +24,9 @@ impl Disk {
         self.with_sub_path(folder)
     }
 
-    #[deprecated = "renamed to `contains_entry`"]
+    #[deprecated = "renamed to `contains_raft_entry`"]
     pub fn has(&self, mark: &LogEntryId) -> bool {
-        self.contains_entry(mark)
+        self.contains_raft_entry(mark)
     }
 }
 

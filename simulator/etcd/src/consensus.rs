@@ -11,7 +11,7 @@ use raft::{
 
 use super::{
     disk::DataDirHandle,
-    raft_log::{LogWrite, RaftLog},
+    raft_log::{RaftLog, RaftLogWriteBatch},
 };
 
 /// The maximum size of a Raft append message. Larger batches are split.
@@ -29,7 +29,7 @@ pub(super) struct RaftNode {
 struct PendingFsync {
     ready: u64,
     must_sync: bool,
-    write: LogWrite,
+    write: RaftLogWriteBatch,
     then: RaftOutput,
 }
 
@@ -89,7 +89,7 @@ impl RaftNode {
         consensus
     }
 
-    /// Records that the current commit index is on disk (see [`Self::written_commit_index`]). Call this on a member's
+    /// Records that the current commit index is on disk (see [`Self::last_persisted_commit_index`]). Call this on a member's
     /// first start, because its new data directory already contains that index.
     pub(super) fn mark_commit_index_written(&mut self) {
         self.written_commit = self.commit_index();
@@ -163,7 +163,7 @@ impl RaftNode {
     }
 
     /// Proposes a membership change. Returns `false` if Raft drops it.
-    pub(super) fn propose_change(&mut self, change: ConfChange) -> bool {
+    pub(super) fn try_propose_conf_change(&mut self, change: ConfChange) -> bool {
         self.node.propose_conf_change(Vec::new(), change).is_ok()
     }
 
@@ -202,7 +202,7 @@ impl RaftNode {
         }
         let mut ready = self.node.ready();
         let snapshot = ready.snapshot().clone();
-        let write = LogWrite {
+        let write = RaftLogWriteBatch {
             hard_state: ready.hs().cloned(),
             entries: ready.take_entries(),
             snapshot: (!snapshot.is_empty()).then_some(snapshot),
@@ -218,7 +218,7 @@ impl RaftNode {
         if let Some(hard_state) = &write.hard_state {
             self.written_commit = hard_state.commit;
         }
-        self.node.mut_store().write(&write);
+        self.node.mut_store().apply_write(&write);
         self.node.advance_append_async(ready);
         self.syncing = Some(PendingFsync { ready: number, must_sync, write, then });
         if !must_sync {
@@ -236,7 +236,7 @@ impl RaftNode {
     pub(super) fn finish_fsync(&mut self) -> RaftOutput {
         let Some(syncing) = self.syncing.take() else { return RaftOutput::default() };
         self.dir.update(|dir| {
-            dir.log.write(&syncing.write);
+            dir.log.apply_write(&syncing.write);
             if syncing.must_sync {
                 dir.mark_commit_index_durable();
             }
@@ -252,7 +252,7 @@ impl RaftNode {
     }
 
     /// Whether this member is the leader and a follower needs entries that were compacted.
-    pub(super) fn follower_needs_snapshot(&self) -> bool {
+    pub(super) fn has_follower_needing_snapshot(&self) -> bool {
         let (raft, compacted) = (&self.node.raft, self.node.store().compacted_index());
         let mut followers = raft.prs().iter().filter(|(id, _)| **id != raft.id).map(|(_, it)| it);
         compacted > 0
@@ -265,7 +265,7 @@ impl RaftNode {
     }
 
     pub(super) fn outgoing_snapshot_index(&self) -> Option<u64> {
-        let snapshot = self.node.store().outgoing_snapshot()?;
+        let snapshot = self.node.store().snapshot_for_followers()?;
         Some(snapshot.get_metadata().index)
     }
 
@@ -292,7 +292,7 @@ impl RaftNode {
 
     /// Returns the commit index that this process last wrote to the Raft log, or 0 before the first such write. It is
     /// the value of the metric `etcd_server_proposals_committed_total`.
-    pub(super) fn written_commit_index(&self) -> u64 {
+    pub(super) fn last_persisted_commit_index(&self) -> u64 {
         self.written_commit
     }
 

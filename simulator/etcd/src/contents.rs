@@ -47,7 +47,7 @@ impl Disk {
 
     /// Whether an uncorrupted Raft log on this disk has `entry`. An entry that was already compacted counts as present.
     #[must_use]
-    pub fn contains_entry(&self, entry: &LogEntryId) -> bool {
+    pub fn contains_raft_entry(&self, entry: &LogEntryId) -> bool {
         let has = |dir: &DataDir| is_usable_data_dir(dir) && has_entry(&dir.log, entry);
         self.map_data_dirs(has).contains(&true)
     }
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
     use crate::{
         disk::{DataDirHandle, DataDirIdentity},
-        raft_log::LogWrite,
+        raft_log::RaftLogWriteBatch,
     };
 
     /// Creates a disk with committed entries of these terms. Only the last entry has a payload.
@@ -107,7 +107,11 @@ mod tests {
             ..Entry::default()
         });
         let hard_state = Some(HardState { commit: terms.len() as u64, ..HardState::default() });
-        dir.log.write(&LogWrite { hard_state, entries: entries.collect(), snapshot: None });
+        dir.log.apply_write(&RaftLogWriteBatch {
+            hard_state,
+            entries: entries.collect(),
+            snapshot: None,
+        });
         let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
         DataDirHandle::locate(&disks, "/data/1").create(dir);
         disk
@@ -117,14 +121,14 @@ mod tests {
     fn longer_log_contains_the_entries_of_a_shorter_one() {
         let (short, long) = (disk_with_entries(&[1, 1], ""), disk_with_entries(&[1, 1, 2], ""));
         let mark = |disk: &Disk| disk.data_dir_summaries()[0].committed.clone();
-        assert!(long.contains_entry(&mark(&short)));
-        assert!(!short.contains_entry(&mark(&long)));
+        assert!(long.contains_raft_entry(&mark(&short)));
+        assert!(!short.contains_raft_entry(&mark(&long)));
     }
 
     #[test]
     fn logs_that_diverge_within_a_term_are_distinguished() {
         let (one, other) = (disk_with_entries(&[1, 2], "a"), disk_with_entries(&[1, 2], "b"));
-        assert!(!one.contains_entry(&other.data_dir_summaries()[0].committed));
+        assert!(!one.contains_raft_entry(&other.data_dir_summaries()[0].committed));
     }
 
     #[test]
@@ -132,7 +136,7 @@ mod tests {
         let disk = disk_with_entries(&[1], "");
         let mark = disk.data_dir_summaries()[0].committed.clone();
         disk.corrupt_wal();
-        assert_eq!((disk.data_dir_summaries(), disk.contains_entry(&mark)), (vec![], false));
+        assert_eq!((disk.data_dir_summaries(), disk.contains_raft_entry(&mark)), (vec![], false));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use prost::Message as _;
 
 use super::{
     auth::AuthStore,
-    command::{KeyVersionDump, LeaseDump, ReplicatedStateDump},
+    command::{KeyRevisionInSnapshot, LeaseDump, ReplicatedStateDump},
     state::{ALARM_CORRUPT, ALARM_NO_SPACE, ReplicatedState},
     store,
     version::Version,
@@ -32,7 +32,7 @@ const DATABASE_PADDING_BUCKET: &str = "simulated";
 
 const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 const STORAGE_VERSION_KEY: &str = "storageVersion";
-const PADDING_SIZE_KEY: &str = "madeUp";
+const DATABASE_PADDING_SIZE_KEY: &str = "madeUp";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DecodeStateError {
@@ -68,7 +68,7 @@ pub(super) fn encode_database(
     // Rows must be in byte order, which differs from numeric order for negative IDs.
     leases.sort_by(|one, other| one.key.cmp(&other.key));
     bucket(LEASE_BUCKET, &mut leases.into_iter());
-    bucket(META_BUCKET, &mut meta_rows(state, storage_version).into_iter());
+    bucket(META_BUCKET, &mut meta_bucket_rows(state, storage_version).into_iter());
     let mut alarms: Vec<Row> = state.alarms().iter().map(alarm_row).collect();
     alarms.sort_by(|one, other| one.key.cmp(&other.key));
     bucket(ALARM_BUCKET, &mut alarms.into_iter());
@@ -76,13 +76,16 @@ pub(super) fn encode_database(
     let version = version.map(|it| new_bucket_row(CLUSTER_VERSION_KEY, it.as_bytes()));
     bucket(CLUSTER_BUCKET, &mut version.into_iter());
     bucket(AUTH_BUCKET, &mut state.auth.auth_bucket_rows().into_iter());
-    bucket(USERS_BUCKET, &mut state.auth.user_rows());
+    bucket(USERS_BUCKET, &mut state.auth.database_rows_for_users());
     bucket(ROLES_BUCKET, &mut state.auth.role_rows());
     for name in EMPTY_BUCKETS {
         bucket(name, &mut std::iter::empty());
     }
-    if state.store.padding_bytes() > 0 {
-        let synthetic = new_bucket_row(PADDING_SIZE_KEY, state.store.padding_bytes().to_be_bytes());
+    if state.store.fake_database_size_padding_bytes() > 0 {
+        let synthetic = new_bucket_row(
+            DATABASE_PADDING_SIZE_KEY,
+            state.store.fake_database_size_padding_bytes().to_be_bytes(),
+        );
         bucket(DATABASE_PADDING_BUCKET, &mut std::iter::once(synthetic));
     }
     let (last, head) = writer.finish();
@@ -94,7 +97,7 @@ fn alarm_row(alarm: &PbAlarmMember) -> Row {
 }
 
 /// Returns the rows of the `meta` bucket, sorted by key.
-fn meta_rows(state: &ReplicatedState, storage_version: Option<Version>) -> Vec<Row> {
+fn meta_bucket_rows(state: &ReplicatedState, storage_version: Option<Version>) -> Vec<Row> {
     let compacted = Revision { main: state.store.compact_revision(), ..Revision::default() };
     let mut rows = Vec::new();
     if compacted.main > 0 {
@@ -133,12 +136,12 @@ async fn read_state_dump(
         ReplicatedStateDump { revision: 1, compacted: -1, ..ReplicatedStateDump::default() };
     for row in read_bucket(database, KEY_BUCKET).await? {
         let at = Revision::from_bytes(&row.key)?;
-        let (kv, is_damaged) =
-            store::decode_row(at, &row).ok_or(DecodeStateError::Row(KEY_BUCKET))?;
+        let (kv, is_damaged) = store::decode_key_value_and_corruption_flag(at, &row)
+            .ok_or(DecodeStateError::Row(KEY_BUCKET))?;
         dump.is_damaged |= is_damaged;
         dump.revision = at.main;
         let (position, deleted) = (at.sub, at.is_deletion);
-        dump.versions.push(KeyVersionDump { position, deleted, kv: Some(kv) });
+        dump.versions.push(KeyRevisionInSnapshot { position, deleted, kv: Some(kv) });
     }
     for row in read_bucket(database, LEASE_BUCKET).await? {
         let lease = Lease::decode(row.value).map_err(|_| DecodeStateError::Row(LEASE_BUCKET))?;
@@ -191,7 +194,7 @@ mod tests {
     use super::*;
     use crate::{
         auth::{AuthChange, AuthOp},
-        command::{Command, Op},
+        command::{Op, ReplicatedCommand},
     };
 
     fn put(key: &str, value: &str, lease: i64) -> Op {
@@ -219,7 +222,7 @@ mod tests {
         ];
         let mut state = ReplicatedState::default();
         for op in operations {
-            let command = Command { request: 1, op: Some(op), caller: None };
+            let command = ReplicatedCommand { request: 1, op: Some(op), caller: None };
             state.apply(&command, Version::new(3, 6, 16).quirks()).expect("a valid request");
         }
         state

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::{raft_log::RaftLog, version::Version};
 
-const DEFAULT_SYNC_DELAY: Duration = Duration::from_micros(1500);
+const DEFAULT_FSYNC_LATENCY: Duration = Duration::from_micros(1500);
 
 /// A simulated disk. Clones share the same contents.
 #[derive(Clone, Debug)]
@@ -86,7 +86,7 @@ impl Disk {
     }
 
     fn from_contents(dirs: BTreeMap<String, DataDir>, files: InMemory, folder: String) -> Self {
-        let (files, sync_time) = (Arc::new(files), DEFAULT_SYNC_DELAY);
+        let (files, sync_time) = (Arc::new(files), DEFAULT_FSYNC_LATENCY);
         let content = DiskState { dirs, files, sync_time, is_full: false, locks: BTreeMap::new() };
         Self { inner: Arc::new(Mutex::new(content)), folder }
     }
@@ -141,7 +141,7 @@ impl Disk {
     }
 
     pub fn reset_fsync_latency(&self) {
-        self.set_fsync_latency(DEFAULT_SYNC_DELAY);
+        self.set_fsync_latency(DEFAULT_FSYNC_LATENCY);
     }
 
     /// Sets whether the disk is full. A member that writes to a full disk exits.
@@ -234,7 +234,7 @@ impl DataDirHandle {
     }
 
     /// Locks the database file until the result is dropped. Returns `None` if another process holds the lock.
-    pub(super) fn try_lock(&self) -> Option<Arc<()>> {
+    pub(super) fn try_lock_database_file(&self) -> Option<Arc<()>> {
         let mut content = self.disk.inner.lock();
         let holder = content.locks.entry(self.path.clone()).or_default();
         (holder.strong_count() == 0).then(|| {
@@ -300,7 +300,7 @@ mod tests {
     #[test]
     fn data_dir_lock_is_exclusive() {
         let disks = BTreeMap::from([("/var/lib/etcd".to_owned(), Disk::new())]);
-        let lock = |path| DataDirHandle::locate(&disks, path).try_lock();
+        let lock = |path| DataDirHandle::locate(&disks, path).try_lock_database_file();
         let held = lock("/var/lib/etcd/a").expect("it is free");
         assert!(lock("/var/lib/etcd/a").is_none());
         assert!(lock("/var/lib/etcd/b").is_some());

@@ -14,7 +14,7 @@ use super::{
     disk::DataDir,
     identity::cluster_id,
     peers::send_to_url,
-    process::{LogLevel, Process},
+    process::{LogLevel, ProcessEnvironment},
     urls::{Url, parse_initial_cluster, urls_to_strings},
     version::Version,
 };
@@ -34,7 +34,7 @@ const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates the data directory of a member that has none, by bootstrapping or joining a cluster.
 pub(super) async fn create_initial_data_dir(
-    process: &Process,
+    process: &ProcessEnvironment,
     config: &Config,
     version: Version,
 ) -> Result<DataDir, String> {
@@ -62,14 +62,15 @@ pub(super) async fn create_initial_data_dir(
 
 /// Bootstraps a member of a new cluster. Fails if a peer reports that this member has started before.
 async fn bootstrap_new_cluster(
-    process: &Process,
+    process: &ProcessEnvironment,
     config: &Config,
     cluster: &InitialCluster,
 ) -> Result<DataDir, String> {
     let members = initial_members(cluster, &config.token);
     let own = members.iter().find(|member| member.name == config.name).map_or(0, |it| it.id);
     let peers = other_members_peer_urls(cluster, &config.name);
-    let remote = fetch_remote_members(process, config, &peers, BOOTSTRAP_CHECK_TIMEOUT).await;
+    let remote =
+        fetch_members_and_cluster_id(process, config, &peers, BOOTSTRAP_CHECK_TIMEOUT).await;
     let known = remote.and_then(|(members, _)| members.into_iter().find(|member| member.id == own));
     if known.is_some_and(|member| !member.client_ur_ls.is_empty()) {
         return Err(format!("member {own:x} has already been bootstrapped"));
@@ -81,13 +82,13 @@ async fn bootstrap_new_cluster(
 
 /// Joins an existing cluster, taking the member ID from that cluster's member list.
 async fn join_existing_cluster(
-    process: &Process,
+    process: &ProcessEnvironment,
     config: &Config,
     version: Version,
     cluster: &InitialCluster,
 ) -> Result<DataDir, String> {
     let peers = other_members_peer_urls(cluster, &config.name);
-    let remote = fetch_remote_members(process, config, &peers, MEMBER_LIST_TIMEOUT).await;
+    let remote = fetch_members_and_cluster_id(process, config, &peers, MEMBER_LIST_TIMEOUT).await;
     let (existing, cluster_id) = remote.ok_or(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from \
          the given URLs",
@@ -106,7 +107,7 @@ async fn join_existing_cluster(
 /// Finds the member ID for each name in `--initial-cluster`, by looking for the member in `existing` with the same peer
 /// URLs. Two URLs also match if they resolve to the same address.
 async fn member_ids_by_name(
-    process: &Process,
+    process: &ProcessEnvironment,
     existing: &[PbMember],
     cluster: &InitialCluster,
 ) -> Result<BTreeMap<String, u64>, String> {
@@ -143,7 +144,7 @@ async fn member_ids_by_name(
 /// Checks that a member running etcd `version` may join the cluster. Fails if a peer reports a newer cluster version,
 /// or if no peer reports a cluster version.
 async fn check_version_with_peers(
-    process: &Process,
+    process: &ProcessEnvironment,
     config: &Config,
     version: Version,
     members: &[PbMember],
@@ -169,7 +170,7 @@ async fn check_version_with_peers(
 }
 
 async fn query_peer(
-    process: &Process,
+    process: &ProcessEnvironment,
     config: &Config,
     url: &Url,
     operation: PeerOperation,
@@ -184,8 +185,8 @@ async fn query_peer(
 }
 
 /// Returns the member list and cluster ID from the first peer that responds.
-async fn fetch_remote_members(
-    process: &Process,
+async fn fetch_members_and_cluster_id(
+    process: &ProcessEnvironment,
     config: &Config,
     urls: &[Url],
     timeout_per_peer: Duration,
@@ -198,7 +199,7 @@ async fn fetch_remote_members(
             process.log(LogLevel::Warn, "failed to get cluster response", &[("address", &address)]);
             continue;
         };
-        let Some(PeerResponse::Members(members)) = reply.response() else { return None };
+        let Some(PeerResponse::Members(members)) = reply.decode_response() else { return None };
         return (!members.is_empty()).then_some((members, reply.cluster));
     }
     None
@@ -206,7 +207,7 @@ async fn fetch_remote_members(
 
 /// Checks that the advertised peer URLs match this member's entry in `--initial-cluster`.
 async fn check_advertised_peer_urls(
-    process: &Process,
+    process: &ProcessEnvironment,
     config: &Config,
     initial_cluster_urls: &[Url],
 ) -> Result<(), String> {

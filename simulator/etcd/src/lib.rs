@@ -61,7 +61,7 @@ pub use version::{ParseVersionError, Quirks, Version};
 
 pub use crate::compat::root::*;
 use config::Config;
-use process::Process;
+use process::ProcessEnvironment;
 use simulator_net::{HostId, Net, Resolve, clock::Clock, trace::Trace};
 
 /// The arguments, environment, files and disks that a member is started with.
@@ -100,8 +100,15 @@ pub fn launch(
     trace: Trace,
     launch: LaunchOptions,
 ) -> ProcessHandle {
-    let (process, running) =
-        Process::new(net, resolver, host, clock, trace, &launch.label, launch.files.clone());
+    let (process, running) = ProcessEnvironment::new(
+        net,
+        resolver,
+        host,
+        clock,
+        trace,
+        &launch.label,
+        launch.files.clone(),
+    );
     process.spawn(startup::run_etcd_process(Arc::clone(&process), launch));
     running
 }

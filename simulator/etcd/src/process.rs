@@ -86,7 +86,7 @@ impl ProcessHandle {
     #[must_use]
     pub fn flip_database_bit(&self) -> bool {
         self.server()
-            .map(|server| server.with_member_mut(|member, _| member.flip_database_bit()))
+            .map(|server| server.with_member_mut(|member, _| member.simulate_database_bit_flip()))
             .is_some()
     }
 
@@ -112,7 +112,7 @@ impl ProcessHandle {
             |member: &Member| member.config().listen_metrics.iter().any(|url| url.port() == port);
         let status = server
             .with_member(is_metrics)
-            .then(|| web::predict_metrics_port_status(&server, path))?;
+            .then(|| web::predict_http_status_on_metrics_port(&server, path))?;
         Some(status?.as_u16())
     }
 
@@ -156,7 +156,7 @@ impl SharedProcessState {
 }
 
 /// The environment that a simulated etcd member runs in: network, clock, files, log and exit.
-pub(super) struct Process {
+pub(super) struct ProcessEnvironment {
     net: Arc<dyn Net>,
     resolver: Arc<dyn Resolve>,
     host: HostId,
@@ -177,7 +177,7 @@ pub(super) enum LogLevel {
     Fatal,
 }
 
-impl Process {
+impl ProcessEnvironment {
     pub(super) fn new(
         net: Arc<dyn Net>,
         resolver: Arc<dyn Resolve>,
@@ -367,7 +367,7 @@ impl Process {
     }
 
     /// Resolves `name` to its first IP address.
-    pub(super) fn resolve(&self, name: &str) -> Option<String> {
+    pub(super) fn resolve_to_first_ip(&self, name: &str) -> Option<String> {
         if let Ok(ip) = name.parse::<std::net::IpAddr>() {
             return Some(ip.to_string());
         }

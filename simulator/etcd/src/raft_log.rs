@@ -22,19 +22,19 @@ pub(super) struct RaftLog {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct LogWrite {
+pub(super) struct RaftLogWriteBatch {
     pub(super) hard_state: Option<HardState>,
     pub(super) entries: Vec<Entry>,
     pub(super) snapshot: Option<Snapshot>,
 }
 
 impl RaftLog {
-    pub(super) fn write(&mut self, write: &LogWrite) {
-        if let Some(snapshot) = &write.snapshot {
+    pub(super) fn apply_write(&mut self, apply_write: &RaftLogWriteBatch) {
+        if let Some(snapshot) = &apply_write.snapshot {
             self.install_snapshot(snapshot.clone());
         }
-        self.append(&write.entries);
-        if let Some(hard_state) = &write.hard_state {
+        self.append(&apply_write.entries);
+        if let Some(hard_state) = &apply_write.hard_state {
             self.hard_state = hard_state.clone();
         }
     }
@@ -93,7 +93,7 @@ impl RaftLog {
         self.outgoing = snapshot;
     }
 
-    pub(super) fn outgoing_snapshot(&self) -> Option<&Snapshot> {
+    pub(super) fn snapshot_for_followers(&self) -> Option<&Snapshot> {
         self.outgoing.as_ref()
     }
 
@@ -183,14 +183,17 @@ mod tests {
 
     fn log_with_entries(entries: Vec<Entry>) -> RaftLog {
         let mut log = RaftLog::default();
-        log.write(&LogWrite { entries, ..LogWrite::default() });
+        log.apply_write(&RaftLogWriteBatch { entries, ..RaftLogWriteBatch::default() });
         log
     }
 
     #[test]
     fn a_later_leader_overwrites_the_tail() {
         let mut log = log_with_entries(vec![entry(1, 1), entry(2, 1), entry(3, 1)]);
-        log.write(&LogWrite { entries: vec![entry(2, 2)], ..LogWrite::default() });
+        log.apply_write(&RaftLogWriteBatch {
+            entries: vec![entry(2, 2)],
+            ..RaftLogWriteBatch::default()
+        });
         assert_eq!((log.last_entry_index(), log.term_of(2)), (2, Some(2)));
     }
 

@@ -14,14 +14,14 @@ use super::{
     identity::cluster_id,
     member::encode_snapshot,
     membership::Membership,
-    raft_log::{LogWrite, RaftLog},
+    raft_log::{RaftLog, RaftLogWriteBatch},
     state::ReplicatedState,
     urls::parse_initial_cluster,
 };
 use crate::database_file;
 
 /// Length of the SHA-256 checksum appended to the database in a snapshot.
-const CHECKSUM_BYTES: usize = 32;
+const SNAPSHOT_CHECKSUM_LENGTH: usize = 32;
 
 /// An error from restoring a snapshot. The messages imitate `etcdutl`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,7 +56,8 @@ pub fn restore(
     if dir.read().identity.is_some() {
         return Err(RestoreError::NotEmpty(data_dir));
     }
-    let (database, checksum) = snapshot.split_at(snapshot.len().saturating_sub(CHECKSUM_BYTES));
+    let (database, checksum) =
+        snapshot.split_at(snapshot.len().saturating_sub(SNAPSHOT_CHECKSUM_LENGTH));
     if Sha256::digest(database).as_slice() != checksum {
         return Err(RestoreError::Checksum);
     }
@@ -98,7 +99,7 @@ fn build_data_dir(state: &ReplicatedState, identity: DataDirIdentity) -> DataDir
     let mut log = RaftLog::default();
     let snapshot = Some(encode_snapshot(state, index, term));
     let hard_state = Some(HardState { term, vote: 0, commit: index });
-    log.write(&LogWrite { hard_state, entries: Vec::new(), snapshot });
+    log.apply_write(&RaftLogWriteBatch { hard_state, entries: Vec::new(), snapshot });
     let (identity, allocated) = (Some(identity), state.store.bytes());
     DataDir { identity, log, synced_commit: index, allocated, ..DataDir::default() }
 }

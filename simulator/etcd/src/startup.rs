@@ -19,8 +19,8 @@ use super::{
     failure::Failure,
     first_start::create_initial_data_dir,
     member::{Member, MemberStartInputs},
-    peers::{self, Peers},
-    process::{LogLevel, Process},
+    peers::{self, PeerTransport},
+    process::{LogLevel, ProcessEnvironment},
     server::Server,
     state::Applied,
     tls,
@@ -53,7 +53,7 @@ impl From<String> for StartupError {
     }
 }
 
-pub(super) async fn run_etcd_process(process: Arc<Process>, launch: LaunchOptions) {
+pub(super) async fn run_etcd_process(process: Arc<ProcessEnvironment>, launch: LaunchOptions) {
     sleep(PROCESS_START_DELAY).await;
     let LaunchOptions { argv, env, files, disks, version, seed, .. } = launch;
     let config = match Config::read(&argv, &env, &files, version) {
@@ -112,7 +112,7 @@ pub(super) async fn run_etcd_process(process: Arc<Process>, launch: LaunchOption
 /// Waits for an exclusive lock on the data dir, as etcd does when it opens its database.
 async fn lock_data_dir(dir: &DataDirHandle) -> Arc<()> {
     loop {
-        match dir.try_lock() {
+        match dir.try_lock_database_file() {
             Some(lock) => return lock,
             None => sleep(LOCK_RETRY_INTERVAL).await,
         }
@@ -120,7 +120,7 @@ async fn lock_data_dir(dir: &DataDirHandle) -> Arc<()> {
 }
 
 async fn start_server(
-    process: &Arc<Process>,
+    process: &Arc<ProcessEnvironment>,
     config: Config,
     version: Version,
     seed: u64,
@@ -128,7 +128,7 @@ async fn start_server(
 ) -> Result<Arc<Server>, StartupError> {
     let peer_ports = bind_listeners(process, &config.listen_peer).await?;
     let client_ports = bind_listeners(process, &config.listen_client).await?;
-    let (data, is_first) = open_data_dir(process, &config, version, &dir).await?;
+    let (data, is_first) = open_or_create_data_dir(process, &config, version, &dir).await?;
     let Some(identity) = data.identity else {
         return Err(
             format!("data directory {} has no member ID or cluster ID", config.data_dir).into()
@@ -147,7 +147,7 @@ async fn start_server(
     let inputs =
         MemberStartInputs { id, version, config, seed, unix_millis, dir, data, is_first, state };
     let member = Member::start(inputs, process.now());
-    let peers = Peers::new(Arc::clone(process), id, cluster, remotes, dial_timeout);
+    let peers = PeerTransport::new(Arc::clone(process), id, cluster, remotes, dial_timeout);
     let server = Server::new(Arc::clone(process), member, peers);
     server.start();
     for (url, listener) in peer_ports {
@@ -175,7 +175,7 @@ type BoundListener = (Url, Box<dyn Listener>);
 /// Opens one listener for each distinct port in `urls`. The host names in the URLs make no difference, because a
 /// simulated host has a single network interface, which also serves `localhost`.
 async fn bind_listeners(
-    process: &Process,
+    process: &ProcessEnvironment,
     urls: &[Url],
 ) -> Result<Vec<BoundListener>, StartupError> {
     let mut listeners = Vec::new();
@@ -189,8 +189,8 @@ async fn bind_listeners(
 }
 
 /// Opens the data dir, or creates it on first start. Also returns whether it was created.
-async fn open_data_dir(
-    process: &Process,
+async fn open_or_create_data_dir(
+    process: &ProcessEnvironment,
     config: &Config,
     version: Version,
     dir: &DataDirHandle,
@@ -264,8 +264,8 @@ async fn try_publish_member_attributes(
     server: &Arc<Server>,
     attributes: PbMember,
 ) -> Result<Applied, Failure> {
-    if server.with_member(|member| member.quirks().limits_own_requests) {
+    if server.with_member(|member| member.version_quirks().limits_own_requests) {
         server.check_request_size(&attributes)?;
     }
-    server.replicate(Op::Publish(attributes)).await
+    server.replicate_through_raft(Op::Publish(attributes)).await
 }

@@ -12,7 +12,7 @@ use etcd_client::proto::{
 
 use super::{
     auth::{AuthInfo, AuthResult, AuthStore},
-    command::{Command, KeyVersionDump, LeaseDump, Op, ReplicatedStateDump},
+    command::{KeyRevisionInSnapshot, LeaseDump, Op, ReplicatedCommand, ReplicatedStateDump},
     failure::Failure,
     membership::Membership,
     store::Store,
@@ -76,7 +76,11 @@ impl ReplicatedState {
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm for each command")]
-    pub(super) fn apply(&mut self, command: &Command, quirks: Quirks) -> Result<Applied, Failure> {
+    pub(super) fn apply(
+        &mut self,
+        command: &ReplicatedCommand,
+        quirks: Quirks,
+    ) -> Result<Applied, Failure> {
         let Some(op) = &command.op else { return Ok(Applied::Nothing) };
         if let Some(caller) = &command.caller {
             self.authorize(caller, op)?;
@@ -96,7 +100,7 @@ impl ReplicatedState {
                 Ok(Applied::Delete(response))
             }
             Op::Txn(txn) => {
-                let leases = self.store.write().required_leases(txn);
+                let leases = self.store.write().lease_ids_of_executed_puts(txn);
                 leases.into_iter().try_for_each(|lease| self.check_lease_exists(lease))?;
                 let mut response = self.store.write().txn(txn)?;
                 response.header = self.header_at_current_revision();
@@ -132,7 +136,7 @@ impl ReplicatedState {
                 Ok(Applied::Nothing)
             }
             Op::Grow(0) => {
-                self.store.remove_padding();
+                self.store.remove_fake_size_padding();
                 Ok(Applied::Nothing)
             }
             Op::Grow(bytes) => {
@@ -155,7 +159,7 @@ impl ReplicatedState {
     }
 
     fn authorize_put(&self, caller: &AuthInfo, put: &PbPutRequest) -> AuthResult {
-        self.auth.check_write(caller, &put.key, &[])?;
+        self.auth.check_write_permission(caller, &put.key, &[])?;
         self.authorize_lease_write(caller, put.lease)?;
         if put.prev_kv {
             self.auth.check_read(caller, &put.key, &[])?;
@@ -165,7 +169,7 @@ impl ReplicatedState {
 
     fn authorize_delete(&self, caller: &AuthInfo, delete: &PbDeleteRequest) -> AuthResult {
         let (key, end) = (&delete.key, &delete.range_end);
-        self.auth.check_write(caller, key, end)?;
+        self.auth.check_write_permission(caller, key, end)?;
         if delete.prev_kv {
             self.auth.check_read(caller, key, end)?;
         }
@@ -197,7 +201,7 @@ impl ReplicatedState {
             return Ok(());
         }
         let mut keys = self.keys_attached_to_lease(lease).into_iter();
-        keys.try_for_each(|key| self.auth.check_write(caller, &key, &[]))
+        keys.try_for_each(|key| self.auth.check_write_permission(caller, &key, &[]))
     }
 
     /// Checks that the caller can read every key attached to a lease.
@@ -283,7 +287,7 @@ impl ReplicatedState {
             let alarms = self.alarms.iter().filter(move |(alarm, _)| *alarm == kind);
             alarms.map(|(_, member)| *member).collect()
         };
-        let version = |(position, deleted, kv): (i64, bool, &_)| KeyVersionDump {
+        let version = |(position, deleted, kv): (i64, bool, &_)| KeyRevisionInSnapshot {
             position,
             deleted,
             kv: Some(Clone::clone(kv)),
@@ -296,7 +300,7 @@ impl ReplicatedState {
             downgrade: self.downgrade.clone().unwrap_or_default(),
             revision: self.store.revision(),
             compacted: self.store.compact_revision(),
-            synthetic: self.store.padding_bytes(),
+            synthetic: self.store.fake_database_size_padding_bytes(),
             is_damaged: self.store.is_corrupt(),
             versions: self.store.dump().map(version).collect(),
             leases: self.leases.iter().map(|(&id, &ttl)| LeaseDump { id, ttl }).collect(),
@@ -317,7 +321,7 @@ impl ReplicatedState {
             was_downgraded: false,
             downgrade: Some(dump.downgrade).filter(|version| !version.is_empty()),
             store: Store::load(dump.revision, dump.compacted, dump.synthetic, versions)
-                .with_corruption(dump.is_damaged),
+                .with_corrupt_flag(dump.is_damaged),
             leases: dump.leases.into_iter().map(|lease| (lease.id, lease.ttl)).collect(),
             auth: dump.auth.unwrap_or_default(),
             alarms: alarms(ALARM_NO_SPACE, dump.no_space)
@@ -334,7 +338,7 @@ mod tests {
     use super::*;
 
     fn apply(state: &mut ReplicatedState, op: Op) -> Result<Applied, Failure> {
-        let command = Command { request: 1, op: Some(op), caller: None };
+        let command = ReplicatedCommand { request: 1, op: Some(op), caller: None };
         state.apply(&command, Version::new(3, 6, 16).quirks())
     }
 

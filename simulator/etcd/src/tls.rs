@@ -19,12 +19,12 @@ use x509_parser::parse_x509_certificate;
 
 use super::{
     config::{PeerTls, ServerTls},
-    process::Process,
+    process::ProcessEnvironment,
 };
 
 /// Performs the server side of a TLS handshake. Also returns the common name of the client certificate, if any.
-pub(super) async fn accept_tls_handshake(
-    process: &Process,
+pub(super) async fn accept_tls_and_get_client_name(
+    process: &ProcessEnvironment,
     tls: Option<&ServerTls>,
     stream: Stream,
 ) -> io::Result<(Stream, Option<String>)> {
@@ -42,7 +42,7 @@ fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
 
 /// Performs the client side of a TLS handshake with a peer whose certificate must be valid for `name`.
 pub(super) async fn connect_to_peer_with_tls(
-    process: &Process,
+    process: &ProcessEnvironment,
     tls: Option<&PeerTls>,
     name: &str,
     stream: Stream,
@@ -55,7 +55,7 @@ pub(super) async fn connect_to_peer_with_tls(
 
 /// Builds the TLS server configuration. Error texts match etcd 3.5.21 and 3.7.4.
 pub(super) fn server_config(
-    process: &Process,
+    process: &ProcessEnvironment,
     tls: Option<&ServerTls>,
 ) -> Result<Arc<ServerConfig>, String> {
     let tls = tls.ok_or("KeyFile and CertFile are not presented")?;
@@ -78,7 +78,10 @@ pub(super) fn server_config(
     Ok(Arc::new(config))
 }
 
-fn peer_client_config(process: &Process, tls: Option<&PeerTls>) -> Result<ClientConfig, String> {
+fn peer_client_config(
+    process: &ProcessEnvironment,
+    tls: Option<&PeerTls>,
+) -> Result<ClientConfig, String> {
     let tls = tls.ok_or("KeyFile and CertFile are not presented")?;
     let (certificate, key) = &tls.client;
     let (chain, key) = load_key_pair(process, certificate, key)?;
@@ -95,7 +98,7 @@ fn peer_client_config(process: &Process, tls: Option<&PeerTls>) -> Result<Client
 type CertChainAndKey = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 fn load_key_pair(
-    process: &Process,
+    process: &ProcessEnvironment,
     certificate_path: &str,
     key_path: &str,
 ) -> Result<CertChainAndKey, String> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    process::{LogLevel, Process},
+    process::{LogLevel, ProcessEnvironment},
     urls::Url,
 };
 
@@ -16,7 +16,7 @@ const DNS_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Checks that two URL lists resolve to the same addresses. The error text matches etcd's.
 pub(super) async fn check_urls_equal(
-    process: &Process,
+    process: &ProcessEnvironment,
     one: &[String],
     other: &[String],
     deadline: Instant,
@@ -38,7 +38,7 @@ pub(super) async fn check_urls_equal(
 }
 
 async fn resolve_url_hosts(
-    process: &Process,
+    process: &ProcessEnvironment,
     urls: &[String],
     deadline: Instant,
 ) -> Result<Vec<String>, String> {
@@ -51,7 +51,7 @@ async fn resolve_url_hosts(
 }
 
 async fn resolve_url_host(
-    process: &Process,
+    process: &ProcessEnvironment,
     url: &Url,
     deadline: Instant,
 ) -> Result<String, String> {
@@ -61,7 +61,7 @@ async fn resolve_url_host(
     }
     let mut waits = false;
     loop {
-        if let Some(ip) = process.resolve(url.host()) {
+        if let Some(ip) = process.resolve_to_first_ip(url.host()) {
             return Ok(format!("{}://{ip}:{}", url.scheme(), url.port()));
         }
         let host = format!("{}:{}", url.host(), url.port());

@@ -60,10 +60,10 @@ impl Version {
             knows_the_version_of_its_storage: since_36,
             blanks_around_alarms: if self >= Self::new(3, 7, 0) { ("  ", "") } else { (" ", " ") },
             names_the_corrupt: match (self.major, self.minor) {
-                (3, ..=4) => CorruptionAttribution::WhoDiffersFromTheLeader,
-                (3, 5) if self.patch < 7 => CorruptionAttribution::WhoDiffersFromTheLeader,
-                (3, 5) => CorruptionAttribution::Nobody,
-                _ => CorruptionAttribution::WhoDiffersFromAMajority,
+                (3, ..=4) => CorruptAlarmTargetRule::WhoDiffersFromTheLeader,
+                (3, 5) if self.patch < 7 => CorruptAlarmTargetRule::WhoDiffersFromTheLeader,
+                (3, 5) => CorruptAlarmTargetRule::Nobody,
+                _ => CorruptAlarmTargetRule::WhoDiffersFromAMajority,
             },
             snapshot_count: if since_36 { 10_000 } else { 100_000 },
             first_compaction: if since_36 { 100 } else { u64::MAX },
@@ -92,7 +92,7 @@ impl FromStr for Version {
 /// Which members get the CORRUPT alarm when hashes differ after a compaction (`CompactHashCheck` in etcd's
 /// `server/etcdserver/corrupt.go` at v3.5.6, v3.5.21 and v3.6.14).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CorruptionAttribution {
+pub enum CorruptAlarmTargetRule {
     /// Raises an alarm for the first member whose hash differs from the leader's, even if the leader is corrupt.
     WhoDiffersFromTheLeader,
     /// The alarm names no member. It has member ID 0, which means that etcd cannot tell which member is corrupt.
@@ -155,7 +155,7 @@ pub struct Quirks {
     /// response, as `(between the two fields, at the end)`.
     pub blanks_around_alarms: (&'static str, &'static str),
     /// Which members get the CORRUPT alarm when the compact hash check fails.
-    pub names_the_corrupt: CorruptionAttribution,
+    pub names_the_corrupt: CorruptAlarmTargetRule,
     /// Default of `--snapshot-count`.
     pub snapshot_count: u64,
     /// How many entries a member applies before it first compacts its Raft log.

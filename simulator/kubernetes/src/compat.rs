@@ -5,11 +5,11 @@
 use crate::{
     api::{
         AdmissionAddOns, ApiError, ApiServer, CreateDeleteCounts, ObjectChange, Resource,
-        WriteOutage,
+        WriteOutageCause,
     },
     control_plane::ControlPlane,
     controllers::{
-        client::{ControllerClient, TraceEntry},
+        client::{ControlPlaneTraceEntry, ControllerClient},
         events::EventRecorder,
         queue::{Requeue, WorkQueue},
     },
@@ -18,7 +18,7 @@ use crate::{
     kubelet::{
         Kubelets, RecentContainerIds,
         backoff::Backoff,
-        probe::{Probe, ProbeKind, ProbeSettings, ProbedContainerState, UnsupportedSpec},
+        probe::{Probe, ProbeKind, ProbeSettings, ProbedContainerState, UnsupportedPodSpecError},
     },
     object::ObjectKey,
     proxy::Proxy,
@@ -37,13 +37,13 @@ use tokio::sync::watch::Receiver;
 
 pub mod api {
     #[deprecated]
-    pub use crate::api::WriteOutage as Outage;
+    pub use crate::api::WriteOutageCause as Outage;
     #[deprecated]
     pub use crate::api::protobuf_to_json as json_of_protobuf;
     #[deprecated]
     pub use crate::api::{
         AdmissionAddOns as Installed, ApiResponse as Answer, CreateDeleteCounts as Lives,
-        ObjectChange as Changed, StatusCause as Cause, WatchOutput as Step,
+        ObjectChange as Changed, StatusCause as Cause, WatchPollResult as Step,
     };
 }
 
@@ -65,7 +65,9 @@ pub mod control_plane {
 pub mod controllers {
     #[deprecated]
     pub mod cluster {
-        pub use crate::controllers::client::{ControllerClient as Cluster, TraceEntry as Note};
+        pub use crate::controllers::client::{
+            ControlPlaneTraceEntry as Note, ControllerClient as Cluster,
+        };
     }
 }
 
@@ -95,7 +97,9 @@ pub mod controllers_endpoints {
 
 pub mod controllers_events {
     #[deprecated]
-    pub use crate::controllers::events::{EventFieldStyle as Style, EventRecorder as Recorder};
+    pub use crate::controllers::events::{
+        EventRecorder as Recorder, EventTimeAndCountFormat as Style,
+    };
 }
 
 pub mod controllers_garbage {
@@ -168,7 +172,7 @@ pub mod kubelet_container_status {
     pub use crate::kubelet::container_status::ReportedContainerStatus as ContainerView;
     #[deprecated]
     pub use crate::kubelet::container_status::{
-        ContainerExit as Ended, ReportedState as Shown, TerminationCause as Cause,
+        ContainerExit as Ended, ReportedContainerState as Shown, TerminationCause as Cause,
     };
 }
 
@@ -189,7 +193,7 @@ pub mod kubelet_probe {
     #[deprecated]
     pub use crate::kubelet::probe::{
         ProbeKind as Purpose, ProbeSettings as Settings, ProbedContainerState as Target,
-        UnsupportedSpec as Unusable,
+        UnsupportedPodSpecError as Unusable,
     };
 }
 
@@ -230,9 +234,9 @@ pub mod selector {
 }
 
 impl ApiError {
-    #[deprecated = "renamed to `stale_resource_version`"]
+    #[deprecated = "renamed to `resource_version_conflict`"]
     pub fn modified(resource: &Resource, name: &str) -> Self {
-        Self::stale_resource_version(resource, name)
+        Self::resource_version_conflict(resource, name)
     }
 
     #[deprecated = "renamed to `to_status`"]
@@ -242,9 +246,9 @@ impl ApiError {
 }
 
 impl ApiServer {
-    #[deprecated = "renamed to `subscribe_revisions`"]
+    #[deprecated = "renamed to `subscribe_to_resource_version`"]
     pub fn changed(&self) -> Receiver<u64> {
-        self.subscribe_revisions()
+        self.subscribe_to_resource_version()
     }
 
     #[deprecated = "renamed to `objects_deleted_by_request`"]
@@ -257,9 +261,9 @@ impl ApiServer {
         self.install_crd(now, definition)
     }
 
-    #[deprecated = "renamed to `create_delete_counts`"]
+    #[deprecated = "renamed to `create_and_delete_counts_by_object`"]
     pub fn lives(&self) -> &BTreeMap<String, CreateDeleteCounts> {
-        self.create_delete_counts()
+        self.create_and_delete_counts_by_object()
     }
 
     #[deprecated = "renamed to `set_admission_add_ons`"]
@@ -274,9 +278,9 @@ impl Backoff {
         self.record_retry(failed, now)
     }
 
-    #[deprecated = "renamed to `delay_if_backing_off`"]
+    #[deprecated = "renamed to `full_delay_if_backing_off`"]
     pub fn pause(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
-        self.delay_if_backing_off(failed, now)
+        self.full_delay_if_backing_off(failed, now)
     }
 }
 
@@ -286,9 +290,9 @@ impl ControlPlane {
         self.next_due_time()
     }
 
-    #[deprecated = "renamed to `container_instances`"]
+    #[deprecated = "renamed to `recent_container_ids`"]
     pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> RecentContainerIds {
-        self.container_instances(namespace, pod, container)
+        self.recent_container_ids(namespace, pod, container)
     }
 }
 
@@ -344,7 +348,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<TraceEntry>,
+        notes: &mut Vec<ControlPlaneTraceEntry>,
         now: Timestamp,
         node: &str,
     ) {
@@ -369,7 +373,7 @@ impl ObjectChange {
     }
 }
 
-impl WriteOutage {
+impl WriteOutageCause {
     #[deprecated = "renamed to `to_api_error`"]
     pub fn refusal(self) -> ApiError {
         self.to_api_error()
@@ -382,14 +386,14 @@ impl Probe {
         self.abandon_attempt()
     }
 
-    #[deprecated = "renamed to `start_attempt`"]
+    #[deprecated = "renamed to `try_start_attempt`"]
     pub fn begin(&mut self, target: ProbedContainerState, token: u64, now: Timestamp) -> bool {
-        self.start_attempt(target, token, now)
+        self.try_start_attempt(target, token, now)
     }
 
-    #[deprecated = "renamed to `finish_attempt`"]
+    #[deprecated = "renamed to `record_result_and_get_changed_verdict`"]
     pub fn end(&mut self, token: u64, success: bool) -> Option<bool> {
-        self.finish_attempt(token, success)
+        self.record_result_and_get_changed_verdict(token, success)
     }
 
     #[deprecated = "renamed to `trigger_now`"]
@@ -422,7 +426,10 @@ impl ProbeKind {
 
 impl ProbeSettings {
     #[deprecated = "renamed to `from_container`"]
-    pub fn of(container: &Value, purpose: ProbeKind) -> Result<Option<Self>, UnsupportedSpec> {
+    pub fn of(
+        container: &Value,
+        purpose: ProbeKind,
+    ) -> Result<Option<Self>, UnsupportedPodSpecError> {
         Self::from_container(container, purpose)
     }
 }
@@ -523,9 +530,9 @@ impl<'a> ControllerClient<'a> {
 }
 
 impl<'a> ScaleFieldOwnership<'a> {
-    #[deprecated = "renamed to `copy_owners_to_scale`"]
+    #[deprecated = "renamed to `copy_field_managers_to_scale`"]
     pub fn in_scale(&self, scale: Value) -> Value {
-        self.copy_owners_to_scale(scale)
+        self.copy_field_managers_to_scale(scale)
     }
 
     #[deprecated = "renamed to `copy_owners_to_object`"]
@@ -545,24 +552,24 @@ impl crate::api::ApiServer {
         self.reconcile_due_crds(now)
     }
 
-    #[deprecated = "renamed to `subscribe_crd_due_time`"]
+    #[deprecated = "renamed to `subscribe_to_next_crd_reconcile_time`"]
     pub fn due(&self) -> tokio::sync::watch::Receiver<Option<jiff::Timestamp>> {
-        self.subscribe_crd_due_time()
+        self.subscribe_to_next_crd_reconcile_time()
     }
 
-    #[deprecated = "renamed to `request_counts`"]
+    #[deprecated = "renamed to `request_counts_by_user_agent_and_action`"]
     pub fn calls(&self) -> &std::collections::BTreeMap<(String, String), u64> {
-        self.request_counts()
+        self.request_counts_by_user_agent_and_action()
     }
 
-    #[deprecated = "renamed to `delayed_until`"]
+    #[deprecated = "renamed to `request_delayed_until`"]
     pub fn waits(
         &mut self,
         arrived: jiff::Timestamp,
         now: jiff::Timestamp,
         request: &crate::api::Request,
     ) -> Option<jiff::Timestamp> {
-        self.delayed_until(arrived, now, request)
+        self.request_delayed_until(arrived, now, request)
     }
 
     #[deprecated = "renamed to `new_at_time`"]
@@ -577,7 +584,7 @@ impl crate::api::Watch {
         &mut self,
         api: &crate::api::ApiServer,
         now: jiff::Timestamp,
-    ) -> crate::api::WatchOutput {
+    ) -> crate::api::WatchPollResult {
         self.poll_events(api, now)
     }
 }
@@ -591,7 +598,7 @@ impl crate::api::Reply {
 
 impl crate::control_plane::ControlPlane {
     #[deprecated = "renamed to `take_trace_entries`"]
-    pub fn take_notes(&mut self) -> Vec<crate::controllers::client::TraceEntry> {
+    pub fn take_notes(&mut self) -> Vec<crate::controllers::client::ControlPlaneTraceEntry> {
         self.take_trace_entries()
     }
 

@@ -22,7 +22,7 @@ use super::{
         resource::{ENDPOINT_SLICES, SERVICES},
     },
     controllers::{
-        endpoints::DelayedServiceTable,
+        endpoints::ServiceTableWithDelayedUpdates,
         object::{Meta, ObjectKey},
         timings::Timings,
     },
@@ -53,7 +53,7 @@ struct CachedAnswer {
 pub struct DnsZone {
     ttl: SignedDuration,
     negative_ttl: SignedDuration,
-    table: DelayedServiceTable<ServiceRecord, EndpointSliceRecord>,
+    table: ServiceTableWithDelayedUpdates<ServiceRecord, EndpointSliceRecord>,
     cache: BTreeMap<String, CachedAnswer>,
     rotation: usize,
 }
@@ -64,7 +64,7 @@ impl DnsZone {
         Self {
             ttl: timings.dns_cache,
             negative_ttl: timings.dns_negative_cache,
-            table: DelayedServiceTable::default(),
+            table: ServiceTableWithDelayedUpdates::default(),
             cache: BTreeMap::new(),
             rotation: 0,
         }

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::{
     api::ObjectChange,
-    controllers::endpoints::DelayedServiceTable,
+    controllers::endpoints::ServiceTableWithDelayedUpdates,
     object::{Meta, ObjectKey},
 };
 
@@ -43,7 +43,7 @@ struct EndpointSliceRoutes {
 /// The Service routing table that all nodes share.
 #[derive(Debug, Default)]
 pub struct Proxy {
-    table: DelayedServiceTable<ServiceRoutes, EndpointSliceRoutes>,
+    table: ServiceTableWithDelayedUpdates<ServiceRoutes, EndpointSliceRoutes>,
     turns: BTreeMap<SocketAddr, usize>,
 }
 

@@ -41,9 +41,9 @@ impl SimNet {
         self.is_reachable(from, to)
     }
 
-    #[deprecated = "renamed to `poll_count`"]
+    #[deprecated = "renamed to `total_task_poll_count`"]
     pub fn polls(&self) -> u64 {
-        self.poll_count()
+        self.total_task_poll_count()
     }
 
     #[deprecated = "renamed to `set_extra_latency`"]

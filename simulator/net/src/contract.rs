@@ -13,17 +13,17 @@ use tokio::{
 use super::{HostId, KillMode, LoopbackNet, Net, Stream};
 use crate::{clock::Clock, determinism::simulate, trace::Trace};
 
-type AnyNet = Arc<dyn Net>;
+type DynNetwork = Arc<dyn Net>;
 
 const PORT: u16 = 2379;
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
 const SHORT_DELAY: Duration = Duration::from_millis(150);
 
-fn run_on_simulated_network<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
+fn run_on_simulated_network<F: Future<Output = ()>>(case: impl FnOnce(DynNetwork) -> F + Send) {
     simulate(1, async |simulation| case(Arc::new(simulation.net)).await).unwrap();
 }
 
-fn run_on_loopback<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
+fn run_on_loopback<F: Future<Output = ()>>(case: impl FnOnce(DynNetwork) -> F + Send) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let trace = Trace::new(Clock::starting_at(jiff::Timestamp::UNIX_EPOCH), 100);
@@ -32,7 +32,7 @@ fn run_on_loopback<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send
 }
 
 /// Starts a TCP echo server on `host` and waits until it listens.
-async fn start_echo_server(net: &AnyNet, host: HostId) {
+async fn start_echo_server(net: &DynNetwork, host: HostId) {
     let (ready, mut is_ready) = mpsc::unbounded_channel();
     let listening = Arc::clone(net);
     let server = async move {
@@ -54,14 +54,14 @@ async fn start_echo_server(net: &AnyNet, host: HostId) {
     is_ready.recv().await.unwrap();
 }
 
-async fn connected_pair(net: &AnyNet) -> (HostId, HostId, Stream) {
+async fn connect_client_to_echo_server(net: &DynNetwork) -> (HostId, HostId, Stream) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     start_echo_server(net, server).await;
     let stream = dial(net, client, server).await.unwrap();
     (client, server, stream)
 }
 
-async fn dial(net: &AnyNet, from: HostId, to: HostId) -> std::io::Result<Stream> {
+async fn dial(net: &DynNetwork, from: HostId, to: HostId) -> std::io::Result<Stream> {
     net.connect(from, SocketAddr::new(net.ip(to), PORT)).await
 }
 
@@ -72,14 +72,14 @@ async fn echo_round_trip(stream: &mut Stream, text: &str) -> std::io::Result<Str
     Ok(String::from_utf8(reply).unwrap())
 }
 
-async fn bytes_make_a_round_trip(net: AnyNet) {
-    let (_, _, mut stream) = connected_pair(&net).await;
+async fn bytes_make_a_round_trip(net: DynNetwork) {
+    let (_, _, mut stream) = connect_client_to_echo_server(&net).await;
     assert_eq!(echo_round_trip(&mut stream, "hello").await.unwrap(), "hello");
     assert_eq!(echo_round_trip(&mut stream, "again").await.unwrap(), "again");
 }
 
-async fn a_large_transfer_arrives_intact(net: AnyNet) {
-    let (_, _, stream) = connected_pair(&net).await;
+async fn a_large_transfer_arrives_intact(net: DynNetwork) {
+    let (_, _, stream) = connect_client_to_echo_server(&net).await;
     let sent: Vec<u8> = (0..3_000_000_u32).map(|index| (index / 7).to_le_bytes()[0]).collect();
     let (mut reader, mut writer) = tokio::io::split(stream);
     let mut received = vec![0; sent.len()];
@@ -89,7 +89,7 @@ async fn a_large_transfer_arrives_intact(net: AnyNet) {
     assert!(received == sent, "the data was corrupted in transit");
 }
 
-async fn a_delayed_reader_receives_all_data(net: AnyNet) {
+async fn a_delayed_reader_receives_all_data(net: DynNetwork) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     let mut listener = net.bind(server, PORT).await.unwrap();
     let sender = async {
@@ -107,7 +107,7 @@ async fn a_delayed_reader_receives_all_data(net: AnyNet) {
     timeout(IO_TIMEOUT, async { tokio::join!(sender, reader) }).await.unwrap();
 }
 
-async fn the_listener_sees_the_client_address(net: AnyNet) {
+async fn the_listener_sees_the_client_address(net: DynNetwork) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     let mut listener = net.bind(server, PORT).await.unwrap();
     let (dialled, accepted) = tokio::join!(dial(&net, client, server), listener.accept());
@@ -115,27 +115,27 @@ async fn the_listener_sees_the_client_address(net: AnyNet) {
     assert_eq!(accepted.unwrap().1.ip(), net.ip(client));
 }
 
-async fn a_host_reaches_itself(net: AnyNet) {
+async fn a_host_reaches_itself(net: DynNetwork) {
     let host = net.add_host("alone").unwrap();
     start_echo_server(&net, host).await;
     let mut by_address = dial(&net, host, host).await.unwrap();
     assert_eq!(echo_round_trip(&mut by_address, "me").await.unwrap(), "me");
 }
 
-async fn a_closed_port_refuses_connections(net: AnyNet) {
+async fn a_closed_port_refuses_connections(net: DynNetwork) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     let refused = timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap();
     assert_eq!(refused.err().unwrap().kind(), ErrorKind::ConnectionRefused);
 }
 
-async fn binding_a_used_port_fails(net: AnyNet) {
+async fn binding_a_used_port_fails(net: DynNetwork) {
     let host = net.add_host("host").unwrap();
     let _first = net.bind(host, PORT).await.unwrap();
     let second = net.bind(host, PORT).await;
     assert_eq!(second.err().unwrap().kind(), ErrorKind::AddrInUse);
 }
 
-async fn the_end_of_a_stream_is_seen(net: AnyNet) {
+async fn the_end_of_a_stream_is_seen(net: DynNetwork) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     let mut listener = net.bind(server, PORT).await.unwrap();
     let (dialled, accepted) = tokio::join!(dial(&net, client, server), listener.accept());
@@ -144,7 +144,7 @@ async fn the_end_of_a_stream_is_seen(net: AnyNet) {
     assert_eq!(timeout(IO_TIMEOUT, dialled.unwrap().read(&mut buffer)).await.unwrap().unwrap(), 0);
 }
 
-async fn writing_to_a_closed_stream_fails_in_the_end(net: AnyNet) {
+async fn writing_to_a_closed_stream_fails_in_the_end(net: DynNetwork) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     let mut listener = net.bind(server, PORT).await.unwrap();
     let (dialled, accepted) = tokio::join!(dial(&net, client, server), listener.accept());
@@ -158,8 +158,8 @@ async fn writing_to_a_closed_stream_fails_in_the_end(net: AnyNet) {
     timeout(IO_TIMEOUT, writes).await.expect("writes to a closed connection never failed");
 }
 
-async fn a_killed_process_resets_and_refuses_connections(net: AnyNet) {
-    let (client, server, mut stream) = connected_pair(&net).await;
+async fn a_killed_process_resets_and_refuses_connections(net: DynNetwork) {
+    let (client, server, mut stream) = connect_client_to_echo_server(&net).await;
     echo_round_trip(&mut stream, "alive").await.unwrap();
     net.kill(server, KillMode::Process);
     let mut buffer = [0; 1];
@@ -169,8 +169,8 @@ async fn a_killed_process_resets_and_refuses_connections(net: AnyNet) {
     assert_eq!(refused.err().unwrap().kind(), ErrorKind::ConnectionRefused);
 }
 
-async fn a_lost_node_never_responds(net: AnyNet) {
-    let (client, server, mut stream) = connected_pair(&net).await;
+async fn a_lost_node_never_responds(net: DynNetwork) {
+    let (client, server, mut stream) = connect_client_to_echo_server(&net).await;
     net.kill(server, KillMode::Node);
     let read = timeout(SHORT_DELAY, stream.read(&mut [0; 1])).await;
     assert!(read.is_err(), "a read from the lost node returned instead of hanging");
@@ -178,9 +178,9 @@ async fn a_lost_node_never_responds(net: AnyNet) {
     assert!(dialled.is_err(), "the lost node responded to a connection attempt");
 }
 
-async fn a_killed_host_runs_again(net: AnyNet) {
+async fn a_killed_host_runs_again(net: DynNetwork) {
     for death in [KillMode::Process, KillMode::Node] {
-        let (client, server, _) = connected_pair(&net).await;
+        let (client, server, _) = connect_client_to_echo_server(&net).await;
         let address = net.ip(server);
         net.kill(server, death);
         start_echo_server(&net, server).await;
@@ -190,7 +190,7 @@ async fn a_killed_host_runs_again(net: AnyNet) {
     }
 }
 
-async fn killing_a_host_aborts_its_tasks(net: AnyNet) {
+async fn killing_a_host_aborts_its_tasks(net: DynNetwork) {
     let host = net.add_host("host").unwrap();
     let (beat, mut beats) = mpsc::unbounded_channel();
     let heart = async move {
@@ -205,8 +205,8 @@ async fn killing_a_host_aborts_its_tasks(net: AnyNet) {
     while timeout(IO_TIMEOUT, beats.recv()).await.expect(why).is_some() {}
 }
 
-async fn a_paused_host_accepts_but_does_not_answer(net: AnyNet) {
-    let (client, server, mut stream) = connected_pair(&net).await;
+async fn a_paused_host_accepts_but_does_not_answer(net: DynNetwork) {
+    let (client, server, mut stream) = connect_client_to_echo_server(&net).await;
     net.pause(server);
     let mut second = timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap().unwrap();
     assert!(timeout(SHORT_DELAY, echo_round_trip(&mut stream, "first")).await.is_err());
@@ -219,9 +219,9 @@ async fn a_paused_host_accepts_but_does_not_answer(net: AnyNet) {
     assert_eq!(&reply, b"other");
 }
 
-async fn a_partition_delays_data_until_healed(net: AnyNet) {
+async fn a_partition_delays_data_until_healed(net: DynNetwork) {
     for to_server in [true, false] {
-        let (client, server, mut stream) = connected_pair(&net).await;
+        let (client, server, mut stream) = connect_client_to_echo_server(&net).await;
         let (from, to) = if to_server { (client, server) } else { (server, client) };
         net.cut(from, to);
         assert!(timeout(SHORT_DELAY, echo_round_trip(&mut stream, "parked")).await.is_err());
@@ -232,9 +232,9 @@ async fn a_partition_delays_data_until_healed(net: AnyNet) {
     }
 }
 
-async fn a_partition_delays_connects_until_healed(net: AnyNet) {
+async fn a_partition_delays_connects_until_healed(net: DynNetwork) {
     for to_server in [true, false] {
-        let (client, server, _) = connected_pair(&net).await;
+        let (client, server, _) = connect_client_to_echo_server(&net).await;
         let (from, to) = if to_server { (client, server) } else { (server, client) };
         net.cut(from, to);
         let mut dialling = net.connect(client, SocketAddr::new(net.ip(server), PORT));
@@ -245,8 +245,8 @@ async fn a_partition_delays_connects_until_healed(net: AnyNet) {
     }
 }
 
-async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: AnyNet) {
-    let (client, server, _) = connected_pair(&net).await;
+async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: DynNetwork) {
+    let (client, server, _) = connect_client_to_echo_server(&net).await;
     // The client's RST may arrive together with its SYN, or later.
     for _ in 0..50 {
         let mut dialling = net.connect(client, SocketAddr::new(net.ip(server), PORT));
@@ -262,15 +262,15 @@ async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: AnyNet) {
     start_echo_server(&net, server).await;
 }
 
-async fn a_partition_does_not_affect_other_hosts(net: AnyNet) {
-    let (client, server, _) = connected_pair(&net).await;
+async fn a_partition_does_not_affect_other_hosts(net: DynNetwork) {
+    let (client, server, _) = connect_client_to_echo_server(&net).await;
     let bystander = net.add_host("bystander").unwrap();
     net.cut(client, server);
     let mut stream = timeout(IO_TIMEOUT, dial(&net, bystander, server)).await.unwrap().unwrap();
     assert_eq!(echo_round_trip(&mut stream, "fine").await.unwrap(), "fine");
 }
 
-async fn removing_a_host_frees_its_address(net: AnyNet) {
+async fn removing_a_host_frees_its_address(net: DynNetwork) {
     let mut seen = std::collections::BTreeSet::new();
     for _ in 0..300 {
         let host = net.add_host("short-lived").unwrap();
@@ -280,7 +280,7 @@ async fn removing_a_host_frees_its_address(net: AnyNet) {
     assert!(seen.len() > 1, "every new host got the same address");
 }
 
-async fn a_new_host_on_an_old_address_answers(net: AnyNet) {
+async fn a_host_reusing_an_address_responds(net: DynNetwork) {
     let client = net.add_host("client").unwrap();
     for round in 0..100 {
         let server = net.add_host("server").unwrap();
@@ -297,7 +297,7 @@ async fn a_new_host_on_an_old_address_answers(net: AnyNet) {
     }
 }
 
-async fn active_faults_are_reported(net: AnyNet) {
+async fn active_faults_are_reported(net: DynNetwork) {
     let (one, other) = (net.add_host("one").unwrap(), net.add_host("other").unwrap());
     assert!(net.is_whole());
     net.cut(other, one);
@@ -370,6 +370,6 @@ both!(
     a_caller_that_dies_while_it_dials_leaves_the_port_free,
     a_partition_does_not_affect_other_hosts,
     removing_a_host_frees_its_address,
-    a_new_host_on_an_old_address_answers,
+    a_host_reusing_an_address_responds,
     active_faults_are_reported,
 );

@@ -26,10 +26,10 @@ pub struct TraceLine {
 #[derive(Clone)]
 pub struct Trace {
     clock: Clock,
-    inner: Arc<Mutex<TraceState>>,
+    inner: Arc<Mutex<TraceHashAndLines>>,
 }
 
-struct TraceState {
+struct TraceHashAndLines {
     hash: u64,
     next: u64,
     lines: VecDeque<TraceLine>,
@@ -43,7 +43,7 @@ impl Trace {
     /// Creates an empty trace that keeps the last `keep` lines. The hash covers all lines.
     #[must_use]
     pub fn new(clock: Clock, keep: usize) -> Self {
-        let record = TraceState { hash: FNV_OFFSET, next: 0, lines: VecDeque::new(), keep };
+        let record = TraceHashAndLines { hash: FNV_OFFSET, next: 0, lines: VecDeque::new(), keep };
         Self { clock, inner: Arc::new(Mutex::new(record)) }
     }
 

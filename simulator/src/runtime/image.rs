@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use object_store::{ObjectStoreExt, path::Path};
 
 use super::{
-    ContainerLaunchSpec, ContainerStartRequest, OneShotExit, OneShotProcess, Process,
+    ContainerLaunchSpec, ContainerStartRequest, OneShotProcess, OneShotProcessResult, Process,
     hosts::PodHostsResolver,
 };
 use crate::{
@@ -77,8 +77,8 @@ impl EtcdImages {
         let work = async move {
             tokio::time::sleep(SNAPSHOT_RESTORE_DURATION).await;
             match run_etcdutl(&launch_spec).await {
-                Ok(()) => OneShotExit { code: 0, words: String::new() },
-                Err(why) => OneShotExit { code: 1, words: format!("Error: {why}") },
+                Ok(()) => OneShotProcessResult { code: 0, words: String::new() },
+                Err(why) => OneShotProcessResult { code: 1, words: format!("Error: {why}") },
             }
         };
         Box::new(OneShotProcess::start(self.net.as_ref(), host, Box::pin(work)))

@@ -26,11 +26,11 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 pub use image::{EtcdImages, Images};
-pub use one_shot::{OneShotExit, OneShotProcess};
+pub use one_shot::{OneShotProcess, OneShotProcessResult};
 pub use program::{ContainerLaunchSpec, ContainerStartRequest, Process};
-pub use stand_in::ImageSubstitute;
+pub use stand_in::UnsimulatedImageBehavior;
 
-use self::{stand_in::image_repository, volumes::Volumes};
+use self::{stand_in::image_repository, volumes::PodVolumeDisks};
 pub use crate::compat::runtime::*;
 use crate::{
     clock::Clock,
@@ -60,13 +60,13 @@ pub struct SimRuntime {
     clock: Clock,
     /// Wakes the kubelets when a container exits or a probe completes.
     wake: Arc<Notify>,
-    inner: Arc<Mutex<RuntimeState>>,
+    inner: Arc<Mutex<SimContainerRuntimeState>>,
 }
 
-struct RuntimeState {
+struct SimContainerRuntimeState {
     images: Box<dyn Images>,
     /// The substitutes for images that are not simulated, keyed by image repository.
-    stand_ins: BTreeMap<String, ImageSubstitute>,
+    stand_ins: BTreeMap<String, UnsimulatedImageBehavior>,
     registry_down: bool,
     pods: BTreeMap<String, PodSandbox>,
     containers: BTreeMap<ContainerId, ContainerState>,
@@ -74,11 +74,11 @@ struct RuntimeState {
     /// The network host of each node, from which its kubelet sends probes.
     nodes: BTreeMap<String, HostId>,
     firewall: Arc<Mutex<Firewall>>,
-    volumes: Volumes,
+    volumes: PodVolumeDisks,
     observations: Vec<RuntimeEvent>,
 }
 
-impl RuntimeState {
+impl SimContainerRuntimeState {
     fn find_pod(&self, namespace: &str, name: &str) -> Option<&PodSandbox> {
         self.pods.values().find(|it| it.sandbox.namespace == namespace && it.sandbox.name == name)
     }
@@ -114,16 +114,16 @@ impl SimRuntime {
         wake: Arc<Notify>,
     ) -> Self {
         let mesh = image_repository(MESH_IMAGE).to_owned();
-        let inner = RuntimeState {
+        let inner = SimContainerRuntimeState {
             images: Box::new(images),
-            stand_ins: BTreeMap::from([(mesh, ImageSubstitute::Idles)]),
+            stand_ins: BTreeMap::from([(mesh, UnsimulatedImageBehavior::Idles)]),
             registry_down: false,
             pods: BTreeMap::new(),
             containers: BTreeMap::new(),
             last_id: 0,
             nodes: BTreeMap::new(),
             firewall: Arc::default(),
-            volumes: Volumes::default(),
+            volumes: PodVolumeDisks::default(),
             observations: Vec::new(),
         };
         Self { net, clock, wake, inner: Arc::new(Mutex::new(inner)) }
@@ -138,7 +138,7 @@ impl SimRuntime {
     }
 
     /// Runs `substitute` in place of `image`, whatever the tag. Use this for images that the simulator lacks.
-    pub fn register_image_substitute(&self, image: &str, substitute: ImageSubstitute) {
+    pub fn register_image_substitute(&self, image: &str, substitute: UnsimulatedImageBehavior) {
         self.inner.lock().stand_ins.insert(image_repository(image).to_owned(), substitute);
     }
 
@@ -186,14 +186,14 @@ impl SimRuntime {
     /// Kills the pod's main process with SIGKILL.
     pub fn kill_pod_process(&self, namespace: &str, pod: &str) {
         if let Some(container) = self.running_main_container_id(namespace, pod) {
-            self.kill(container, false);
+            self.kill_container(container, false);
         }
     }
 
     /// OOM-kills the pod's main process. Returns whether one was running.
-    pub fn oom_kill(&self, namespace: &str, pod: &str) -> bool {
+    pub fn oom_kill_if_running(&self, namespace: &str, pod: &str) -> bool {
         let Some(container) = self.running_main_container_id(namespace, pod) else { return false };
-        self.kill(container, true);
+        self.kill_container(container, true);
         true
     }
 
@@ -203,23 +203,23 @@ impl SimRuntime {
     /// Returns `false` if no member is serving in `pod`, or if the cluster has no leader.
     #[must_use]
     pub fn grow_database(&self, namespace: &str, pod: &str, bytes: u64) -> bool {
-        self.with_main_process(namespace, pod, |process| process.grow_database(bytes))
+        self.try_on_main_container_process(namespace, pod, |process| process.grow_database(bytes))
     }
 
     /// Flips a bit in the database of the pod's etcd member, in data that no client reads. Returns `false` if no member
     /// is serving in the pod.
     #[must_use]
     pub fn corrupt_database(&self, namespace: &str, pod: &str) -> bool {
-        self.with_main_process(namespace, pod, |process| process.damage_database())
+        self.try_on_main_container_process(namespace, pod, |process| process.damage_database())
     }
 
     /// Whether the pod's etcd member reports a CORRUPT alarm.
     #[must_use]
     pub fn has_corrupt_alarm(&self, namespace: &str, pod: &str) -> bool {
-        self.with_main_process(namespace, pod, |process| process.has_corrupt_alarm())
+        self.try_on_main_container_process(namespace, pod, |process| process.has_corrupt_alarm())
     }
 
-    fn with_main_process(
+    fn try_on_main_container_process(
         &self,
         namespace: &str,
         pod: &str,
@@ -237,7 +237,7 @@ impl SimRuntime {
     }
 
     /// Kills a container's process and reports exit code 137.
-    fn kill(&self, container: ContainerId, out_of_memory: bool) {
+    fn kill_container(&self, container: ContainerId, out_of_memory: bool) {
         let host = {
             let inner = self.inner.lock();
             let Some(running) = inner.containers.get(&container).filter(|it| !it.ended) else {
@@ -267,7 +267,7 @@ impl SimRuntime {
     /// probe, because a network fault is active or the process cannot predict the status.
     fn predict_probe_status(
         &self,
-        runtime_state: &RuntimeState,
+        runtime_state: &SimContainerRuntimeState,
         container: ContainerId,
         probe: &HttpProbe,
     ) -> Option<u16> {
@@ -313,7 +313,8 @@ impl SimRuntime {
 
 impl ContainerRuntime for SimRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
-        let error = |why: io::Error| start_failed_error("FailedCreatePodSandBox", &why.to_string());
+        let error =
+            |why: io::Error| container_start_error("FailedCreatePodSandBox", &why.to_string());
         let mut inner = self.inner.lock();
         if !inner.nodes.contains_key(&sandbox.node) {
             let node = self.net.add_host(&sandbox.node).map_err(error)?;
@@ -354,7 +355,7 @@ impl ContainerRuntime for SimRuntime {
 
     fn signal(&mut self, container: ContainerId, signal: Signal) {
         match signal {
-            Signal::Kill => self.kill(container, false),
+            Signal::Kill => self.kill_container(container, false),
             Signal::Terminate => {
                 if let Some(running) = self.inner.lock().containers.get(&container) {
                     running.process.terminate();
@@ -400,6 +401,6 @@ impl ContainerRuntime for SimRuntime {
     }
 }
 
-fn start_failed_error(reason: &str, message: &str) -> StartFailed {
+fn container_start_error(reason: &str, message: &str) -> StartFailed {
     StartFailed { reason: reason.to_owned(), message: message.to_owned() }
 }

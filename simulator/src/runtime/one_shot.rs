@@ -13,7 +13,7 @@ use crate::net::{BoxFuture, HostId, Net};
 const SIGTERM_EXIT_CODE: i32 = 143;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OneShotExit {
+pub struct OneShotProcessResult {
     pub code: i32,
     /// The process's output, used as both its log and its termination message.
     pub words: String,
@@ -21,20 +21,20 @@ pub struct OneShotExit {
 
 /// A simulated process that runs one task and exits.
 pub struct OneShotProcess {
-    ended: watch::Receiver<Option<OneShotExit>>,
+    ended: watch::Receiver<Option<OneShotProcessResult>>,
     terminate: Arc<Notify>,
 }
 
 impl OneShotProcess {
     /// Spawns `work` on `host` as a process.
-    pub fn start(net: &dyn Net, host: HostId, work: BoxFuture<OneShotExit>) -> Self {
+    pub fn start(net: &dyn Net, host: HostId, work: BoxFuture<OneShotProcessResult>) -> Self {
         let (sender, ended) = watch::channel(None);
         let terminate = Arc::new(Notify::new());
         let terminated = Arc::clone(&terminate);
         let task = async move {
             let end = tokio::select! {
                 biased;
-                () = terminated.notified() => OneShotExit { code: SIGTERM_EXIT_CODE, words: String::new() },
+                () = terminated.notified() => OneShotProcessResult { code: SIGTERM_EXIT_CODE, words: String::new() },
                 end = work => end,
             };
             sender.send_replace(Some(end));

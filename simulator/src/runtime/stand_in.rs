@@ -4,7 +4,7 @@
 use super::Images;
 
 /// The behavior of containers whose image is not simulated.
-pub enum ImageSubstitute {
+pub enum UnsimulatedImageBehavior {
     /// The container idles until it is terminated.
     Idles,
     /// The container runs a replacement program, for example to act as an init container. The program can leave files

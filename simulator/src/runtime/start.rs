@@ -5,16 +5,16 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ContainerLaunchSpec, ContainerStartRequest, ContainerState, ImageSubstitute, Process,
-    RuntimeState, idle_sidecar::IdleSidecar, stand_in::image_repository, start_failed_error,
-    volumes,
+    ContainerLaunchSpec, ContainerStartRequest, ContainerState, Process, SimContainerRuntimeState,
+    UnsimulatedImageBehavior, container_start_error, idle_sidecar::IdleSidecar,
+    stand_in::image_repository, volumes,
 };
 use crate::{
     kubernetes::runtime::{Container, ContainerId, StartFailed, Volume},
     net::HostId,
 };
 
-impl RuntimeState {
+impl SimContainerRuntimeState {
     pub(super) fn start_container_in_pod(
         &mut self,
         pod_uid: &str,
@@ -23,9 +23,9 @@ impl RuntimeState {
         let image = &container.image;
         if self.registry_down {
             let why = format!("failed to pull image \"{image}\": dial tcp: i/o timeout");
-            return Err(start_failed_error("ErrImagePull", &why));
+            return Err(container_start_error("ErrImagePull", &why));
         }
-        let failed = |why| start_failed_error("CreateContainerError", why);
+        let failed = |why| container_start_error("CreateContainerError", why);
         let pod = self.pods.get(pod_uid).ok_or_else(|| failed("no sandbox"))?;
         let program = ContainerLaunchSpec {
             image: image.clone(),
@@ -46,21 +46,21 @@ impl RuntimeState {
             .any(|it| it.pod_uid == pod_uid && it.is_running_main_container());
         let has_data = container.mounts.values().any(|it| matches!(it, Volume::Persistent { .. }));
         let stand_in = self.stand_ins.get_mut(image_repository(image));
-        let is_sidecar = matches!(stand_in, Some(ImageSubstitute::Idles));
+        let is_sidecar = matches!(stand_in, Some(UnsimulatedImageBehavior::Idles));
         let process: Box<dyn Process> = match stand_in {
-            Some(ImageSubstitute::Idles) => Box::new(IdleSidecar::default()),
+            Some(UnsimulatedImageBehavior::Idles) => Box::new(IdleSidecar::default()),
             _ if is_busy => {
                 return Err(failed(
                     "not modelled: several containers running at the same time in one pod",
                 ));
             }
-            Some(ImageSubstitute::Prepares(_)) if has_data => {
+            Some(UnsimulatedImageBehavior::Prepares(_)) if has_data => {
                 return Err(failed(
                     "not modelled: mounting a PersistentVolume in this container. The simulator \
                      only imitates the container's image",
                 ));
             }
-            Some(ImageSubstitute::Prepares(images)) => images.start(start)?,
+            Some(UnsimulatedImageBehavior::Prepares(images)) => images.start(start)?,
             None => self.images.start(start)?,
         };
         self.last_id += 1;

@@ -10,13 +10,13 @@ use crate::{
 };
 
 #[derive(Default)]
-pub(super) struct Volumes {
+pub(super) struct PodVolumeDisks {
     persistent: BTreeMap<String, Disk>,
     /// The `emptyDir` volumes, keyed by pod UID and mount path.
     scratch: BTreeMap<(String, String), Disk>,
 }
 
-impl Volumes {
+impl PodVolumeDisks {
     /// Returns the container's disks by mount path, creating them on first use.
     pub(super) fn mount(&mut self, pod_uid: &str, container: &Container) -> BTreeMap<String, Disk> {
         let mut disks = BTreeMap::new();

@@ -24,7 +24,7 @@ struct StoredObject {
 
 /// A requirement that uploads carry a checksum or ask for encryption. Tests enable one to simulate a stricter bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UploadRule {
+pub enum UploadRequirement {
     /// Object Lock is enabled, so every upload and part must have a checksum.
     Retention,
     /// The bucket policy denies uploads without an `x-amz-server-side-encryption` header.
@@ -34,7 +34,7 @@ pub enum UploadRule {
 #[derive(Clone, Debug, Default)]
 pub struct Bucket {
     name: String,
-    rules: Vec<UploadRule>,
+    rules: Vec<UploadRequirement>,
     objects: BTreeMap<String, StoredObject>,
     /// The parts of each incomplete multipart upload, by upload ID and part number.
     uploads: BTreeMap<String, BTreeMap<u32, Bytes>>,
@@ -82,7 +82,7 @@ impl Bucket {
     }
 
     /// Sets the rules that later uploads must satisfy.
-    pub fn set_upload_rules(&mut self, rules: &[UploadRule]) {
+    pub fn set_upload_rules(&mut self, rules: &[UploadRequirement]) {
         self.rules = rules.to_vec();
     }
 
@@ -136,7 +136,7 @@ impl Bucket {
             return S3Response::from_error(StatusCode::NOT_FOUND, "NoSuchBucket", message);
         }
         let query = parse_query(uri);
-        if let Some(rejection) = self.check_upload_rules(method, &query, headers) {
+        if let Some(rejection) = self.response_if_upload_breaks_rules(method, &query, headers) {
             return rejection;
         }
         match (method, key) {
@@ -160,9 +160,9 @@ impl Bucket {
         }
     }
 
-    /// Returns an error response if an upload lacks a checksum or encryption header that an [`UploadRule`] requires.
+    /// Returns an error response if an upload lacks a checksum or encryption header that an [`UploadRequirement`] requires.
     /// See "Object Lock considerations" and "Using server-side encryption" in the Amazon S3 documentation.
-    fn check_upload_rules(
+    fn response_if_upload_breaks_rules(
         &self,
         method: &Method,
         query: &QueryParams,
@@ -177,12 +177,15 @@ impl Bucket {
             _ => false,
         };
         let denied = starts_upload && !headers.contains_key("x-amz-server-side-encryption");
-        if self.rules.contains(&UploadRule::Retention) && method == Method::PUT && !has_checksum {
+        if self.rules.contains(&UploadRequirement::Retention)
+            && method == Method::PUT
+            && !has_checksum
+        {
             let message = "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters";
             let status = StatusCode::BAD_REQUEST;
             return Some(S3Response::from_error(status, "InvalidRequest", message));
         }
-        (self.rules.contains(&UploadRule::Encryption) && denied).then(|| {
+        (self.rules.contains(&UploadRequirement::Encryption) && denied).then(|| {
             let message = "User is not authorized to perform: s3:PutObject with an explicit deny in a resource-based policy";
             S3Response::from_error(StatusCode::FORBIDDEN, "AccessDenied", message)
         })

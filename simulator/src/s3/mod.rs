@@ -15,7 +15,7 @@ use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use parking_lot::{Mutex, MutexGuard};
 
-pub use bucket::{Bucket, S3Response, UploadRule};
+pub use bucket::{Bucket, S3Response, UploadRequirement};
 
 pub use crate::compat::s3::*;
 use crate::{clock::Clock, net::Listener};

@@ -62,13 +62,13 @@ pub(super) struct ExitedMember {
     pub(super) exit: ProcessExit,
 }
 
-pub(super) struct StandaloneClusters {
+pub(super) struct StandaloneEtcdClusters {
     /// The spec and client URLs of each cluster.
     pub(super) endpoints: Vec<(StandaloneEtcdSpec, Vec<String>)>,
     exits: FuturesUnordered<BoxFuture<ExitedMember>>,
 }
 
-impl StandaloneClusters {
+impl StandaloneEtcdClusters {
     /// Starts all clusters, with one host per member.
     ///
     /// # Errors

@@ -20,13 +20,13 @@ use std::{
 use jiff::Timestamp;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::{etcd::StandaloneClusters, hosts::HostsFile};
+use self::{etcd::StandaloneEtcdClusters, hosts::HostsFile};
 pub use self::{
     etcd::{ParseClusterSpecError, StandaloneEtcdSpec},
     hosts::HostsFileError,
     kubeconfig::KubeconfigError,
     member::{MemberStartError, run_member},
-    playground::{PlaygroundOptions, playground},
+    playground::{PlaygroundOptions, run_playground_until_stopped},
 };
 pub use crate::compat::serve::*;
 use crate::{
@@ -122,7 +122,7 @@ pub async fn serve_with_hosts_file(
             }
             () = tokio::time::sleep(OUTPUT_REFRESH_INTERVAL), if options.verbose || hosts.is_some() => {
                 if options.verbose {
-                    next_line = print_trace(out, sim.world.trace(), next_line);
+                    next_line = print_trace_lines_since(out, sim.world.trace(), next_line);
                 }
                 if let Some(hosts) = &mut hosts {
                     hosts.update(sim.world.dns_records())?;
@@ -136,7 +136,7 @@ pub async fn serve_with_hosts_file(
     Ok(())
 }
 
-async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, StandaloneClusters)> {
+async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, StandaloneEtcdClusters)> {
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, MAX_TRACE_LINES);
@@ -146,7 +146,7 @@ async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, Standalone
     let sim = SimWorld::start_on_platform(platform.clone(), world, Vec::new()).await?;
     let resolver: Arc<dyn Resolve> = Arc::new(sim.world.resolver().clone());
     let seed = Seed(options.seed).derive("etcd clusters");
-    let clusters = StandaloneClusters::start(&platform, &resolver, seed, &options.etcd)?;
+    let clusters = StandaloneEtcdClusters::start(&platform, &resolver, seed, &options.etcd)?;
     Ok((sim, clusters))
 }
 
@@ -154,7 +154,7 @@ fn print_banner(
     out: &mut dyn Write,
     address: SocketAddr,
     options: &ServeOptions,
-    clusters: &StandaloneClusters,
+    clusters: &StandaloneEtcdClusters,
 ) -> io::Result<()> {
     let (path, nodes) = (options.kubeconfig.display(), options.nodes);
     writeln!(
@@ -180,7 +180,7 @@ To connect and start the operator, run in another terminal:
     out.flush()
 }
 
-fn print_trace(out: &mut dyn Write, trace: &Trace, first_index: u64) -> u64 {
+fn print_trace_lines_since(out: &mut dyn Write, trace: &Trace, first_index: u64) -> u64 {
     let lines = trace.lines_since(first_index);
     for line in &lines {
         let _ = writeln!(out, "{:>10.3} {:24} {}", line.at.as_secs_f64(), line.who, line.what);

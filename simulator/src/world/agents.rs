@@ -27,36 +27,39 @@ use super::{
     clients,
     connector::Connector,
     intercept_layer::InterceptorWithKillHook,
-    interceptor::Interceptor,
-    log_archiver::{self, HttpHandlerSlot, LogArchiverProcess},
-    operator::OperatorClockAdapter,
-    resolver::WorldResolver,
+    interceptor::OutgoingCallInterceptor,
+    log_archiver::{self, ArchiverHttpHandlerCell, LogArchiverProcess},
+    operator::SimulatedOperatorClock,
+    resolver::SimulatedNameResolver,
 };
 use crate::{
     etcd::Disk,
     kubernetes::runtime::StartFailed,
     net::Net,
-    runtime::{ContainerStartRequest, EtcdImages, Images, OneShotExit, OneShotProcess, Process},
+    runtime::{
+        ContainerStartRequest, EtcdImages, Images, OneShotProcess, OneShotProcessResult, Process,
+    },
 };
 
 /// The name of the operator's container image in the simulator.
 pub const OPERATOR_IMAGE: &str = "etcd-operator:dev";
 
-/// A set-once cell for the [`Interceptor`] that injects faults into the API calls of all backup and restore pods.
-pub(super) type AgentInterceptorSlot = Arc<OnceLock<Arc<dyn Interceptor>>>;
+/// A set-once cell for the [`OutgoingCallInterceptor`] that injects faults into the API calls of all backup and restore pods.
+pub(super) type AgentInterceptorCell = Arc<OnceLock<Arc<dyn OutgoingCallInterceptor>>>;
 
 /// A function that wraps or replaces a volume of a backup or restore pod. It takes the mount path and the original
 /// volume, and returns the volume to use.
-pub type VolumeWrapper = dyn Fn(&str, Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> + Send + Sync;
+pub type AgentVolumeWrapperFn =
+    dyn Fn(&str, Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> + Send + Sync;
 
-pub(super) type VolumeWrapperSlot = Arc<OnceLock<Arc<VolumeWrapper>>>;
+pub(super) type VolumeWrapperCell = Arc<OnceLock<Arc<AgentVolumeWrapperFn>>>;
 
 pub(super) struct EtcdAndAgentImages {
     pub(super) etcd: EtcdImages,
     pub(super) net: Arc<dyn Net>,
-    pub(super) names: WorldResolver,
-    pub(super) interceptor: AgentInterceptorSlot,
-    pub(super) volume_wrapper: VolumeWrapperSlot,
+    pub(super) names: SimulatedNameResolver,
+    pub(super) interceptor: AgentInterceptorCell,
+    pub(super) volume_wrapper: VolumeWrapperCell,
 }
 
 /// The command line of a backup or restore pod, which is a subset of the operator's command line.
@@ -83,7 +86,7 @@ impl Images for EtcdAndAgentImages {
         let OperatorSubcommand::Agent(agent) = parsed.command;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), start.host);
         let is_log_archiver = matches!(agent, AgentCommand::Follow(_));
-        let handler = HttpHandlerSlot::default();
+        let handler = ArchiverHttpHandlerCell::default();
         let (stop_sender, stop) = log_archiver::shutdown_channel();
         let (disks, interceptor) = (start.program.disks, self.interceptor.get().cloned());
         let files = start.program.files;
@@ -108,13 +111,13 @@ impl Images for EtcdAndAgentImages {
                 })
             }),
             variables: start.program.env,
-            clock: Arc::new(OperatorClockAdapter(self.etcd.clock)),
-            serve: handler.http_server_starter(&self.net, start.host),
+            clock: Arc::new(SimulatedOperatorClock(self.etcd.clock)),
+            serve: handler.callback_to_start_http_server(&self.net, start.host),
             stop,
         };
         let work = async move {
             let (code, output) = agent.run_to_exit_status(&context).await;
-            OneShotExit { code: code.into(), words: output }
+            OneShotProcessResult { code: code.into(), words: output }
         };
         let running = OneShotProcess::start(self.net.as_ref(), start.host, work.boxed());
         if is_log_archiver {
@@ -128,7 +131,7 @@ type DialFuture<'a> = BoxFuture<'a, Result<Client, Error>>;
 
 struct AgentEtcdDialer {
     connector: Connector,
-    interceptor: Option<Arc<dyn Interceptor>>,
+    interceptor: Option<Arc<dyn OutgoingCallInterceptor>>,
 }
 
 impl AgentEtcdDialer {

@@ -12,7 +12,7 @@ use http::{Method, Request, Response, Uri};
 use parking_lot::Mutex;
 use tower::{Layer, Service};
 
-use super::RbacAccess;
+use super::RbacRequestAttributes;
 
 /// The gRPC methods of etcd that count as reads. All `Alarm` calls count as reads, because the method name does not
 /// show whether a call lists, raises or disarms alarms.
@@ -27,7 +27,7 @@ pub struct ClientCallCounts {
     /// The number of calls to etcd members, keyed by gRPC method, such as `MemberAdd`.
     pub etcd: BTreeMap<String, u64>,
     /// Every RBAC permission that the client has needed so far.
-    pub accesses: BTreeSet<RbacAccess>,
+    pub accesses: BTreeSet<RbacRequestAttributes>,
 }
 
 /// Counts the calls of one client. Clones share the same counts.
@@ -44,13 +44,13 @@ impl CallCounter {
         CallCountingLayer { counter: self.clone(), count: count_kubernetes_call }
     }
 
-    pub(super) fn etcd_counting_layer(&self) -> CallCountingLayer {
+    pub(super) fn layer_for_counting_etcd_calls(&self) -> CallCountingLayer {
         CallCountingLayer { counter: self.clone(), count: count_etcd_call }
     }
 }
 
 fn count_kubernetes_call(calls: &mut ClientCallCounts, method: &Method, uri: &Uri) {
-    calls.accesses.extend(RbacAccess::from_request(method, uri));
+    calls.accesses.extend(RbacRequestAttributes::from_request(method, uri));
     *calls.kubernetes.entry(kubernetes_call_name(method, uri)).or_default() += 1;
 }
 
@@ -123,10 +123,14 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let counter = self.layer.counter.clone();
         (self.layer.count)(&mut counter.0.lock(), request.method(), request.uri());
-        let access = RbacAccess::from_request(request.method(), request.uri());
+        let access = RbacRequestAttributes::from_request(request.method(), request.uri());
         let record_implied = move |response: &Result<Response<B>, S::Error>| {
             let (Some(access), Ok(response)) = (access, response) else { return };
-            counter.0.lock().accesses.extend(access.implied_create_access(response.status()));
+            counter
+                .0
+                .lock()
+                .accesses
+                .extend(access.create_access_implied_by_patch(response.status()));
         };
         self.inner.call(request).inspect(record_implied).boxed()
     }

@@ -17,7 +17,7 @@ use operator::tls::TlsClient;
 use tokio::time::timeout;
 use tower::Service;
 
-use super::resolver::WorldResolver;
+use super::resolver::SimulatedNameResolver;
 use crate::net::{HostId, Net, Stream};
 
 /// The default connect timeout. Without a timeout, connecting to a lost node would hang forever.
@@ -27,7 +27,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct Connector {
     net: Arc<dyn Net>,
-    names: WorldResolver,
+    names: SimulatedNameResolver,
     from: HostId,
     limit: Duration,
     tls: Option<TlsClient>,
@@ -35,7 +35,7 @@ pub struct Connector {
 
 impl Connector {
     #[must_use]
-    pub fn new(net: Arc<dyn Net>, names: WorldResolver, from: HostId) -> Self {
+    pub fn new(net: Arc<dyn Net>, names: SimulatedNameResolver, from: HostId) -> Self {
         Self { net, names, from, limit: CONNECT_TIMEOUT, tls: None }
     }
 

@@ -21,7 +21,7 @@ use tokio::{
 use tower::{BoxError, ServiceBuilder, ServiceExt};
 
 use super::{
-    API_PORT, CallDestination, ClientInstrumentation, Connector,
+    API_PORT, CallCounterAndInterceptor, CallDestination, Connector,
     intercept_layer::{BoxedResponseBody, InterceptLayer},
 };
 use crate::{kubernetes::api::protobuf_to_json, net::Stream};
@@ -41,7 +41,7 @@ pub struct Gateway {
     /// Opens connections inside the simulation on behalf of the external program that uses this gateway.
     pub connector: Connector,
     /// If set, counts and intercepts the Kubernetes and etcd calls that pass through this gateway.
-    pub tap: Option<ClientInstrumentation>,
+    pub tap: Option<CallCounterAndInterceptor>,
 }
 
 impl Gateway {
@@ -57,7 +57,7 @@ impl Gateway {
         let to = caller.local_addr()?;
         caller.set_nodelay(true)?;
         if let Some(tap) = self.tap.as_ref().filter(|_| to.port() == API_PORT) {
-            return proxy_kubernetes(caller, self.connector, to, tap).await;
+            return proxy_connection_to_api_server(caller, self.connector, to, tap).await;
         }
         let mut target = self.connector.connect(&to.ip().to_string(), to.port()).await?;
         let mut first = [0; 3];
@@ -70,11 +70,11 @@ impl Gateway {
     }
 }
 
-async fn proxy_kubernetes(
+async fn proxy_connection_to_api_server(
     caller: TcpStream,
     connector: Connector,
     api_server: SocketAddr,
-    instrumentation: &ClientInstrumentation,
+    instrumentation: &CallCounterAndInterceptor,
 ) -> Result<(), BoxError> {
     let upstream = ServiceBuilder::new()
         .layer(instrumentation.counter.kubernetes_counting_layer())
@@ -114,7 +114,7 @@ async fn protobuf_body_to_json(
 async fn proxy_grpc(
     caller: TcpStream,
     target: Stream,
-    instrumentation: &ClientInstrumentation,
+    instrumentation: &CallCounterAndInterceptor,
 ) -> Result<(), BoxError> {
     // A Go client considers a member ready once it receives data from it, and skips a silent one. So wait for the
     // member's first byte before serving.
@@ -142,7 +142,7 @@ async fn proxy_grpc(
         ServiceBuilder::new()
             .map_err(std::io::Error::other::<BoxError>)
             .map_result(adapt_for_grpc_go)
-            .layer(instrumentation.counter.etcd_counting_layer())
+            .layer(instrumentation.counter.layer_for_counting_etcd_calls())
             .layer(InterceptLayer { hook, to: CallDestination::Etcd })
             .service(send.clone())
             .boxed()

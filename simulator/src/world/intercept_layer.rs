@@ -1,4 +1,4 @@
-//! The tower layer that applies an [`Interceptor`]'s decisions: it delays, drops, rejects or rewrites calls, or kills
+//! The tower layer that applies an [`OutgoingCallInterceptor`]'s decisions: it delays, drops, rejects or rewrites calls, or kills
 //! the caller.
 //!
 //! Without an interceptor, calls pass through unchanged.
@@ -14,15 +14,16 @@ use tokio::sync::watch;
 use tower::{BoxError, Layer, Service};
 
 use super::interceptor::{
-    CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
+    CallDestination, InjectedError, InterceptDecision, OutgoingCall, OutgoingCallInterceptor,
+    WatchRewriter,
 };
 
 pub(super) type KillProcessCallback = Arc<dyn Fn() + Send + Sync>;
 
-/// An [`Interceptor`] for a process's API calls, and the callback that kills the process if the interceptor says so.
+/// An [`OutgoingCallInterceptor`] for a process's API calls, and the callback that kills the process if the interceptor says so.
 #[derive(Clone)]
 pub(super) struct InterceptorWithKillHook {
-    pub(super) interceptor: Arc<dyn Interceptor>,
+    pub(super) interceptor: Arc<dyn OutgoingCallInterceptor>,
     pub(super) die: KillProcessCallback,
 }
 
@@ -94,7 +95,7 @@ where
         Box::pin(async move {
             match hook {
                 None => call_without_interceptor(inner, request).await,
-                Some(hook) => call_intercepted(inner, request, hook, to).await,
+                Some(hook) => call_through_interceptor(inner, request, hook, to).await,
             }
         })
     }
@@ -111,7 +112,7 @@ where
     Ok(response.map(|body| body.map_err(Into::into).boxed_unsync()))
 }
 
-async fn call_intercepted<S, B, R>(
+async fn call_through_interceptor<S, B, R>(
     inner: S,
     mut request: Request<B>,
     hook: InterceptorWithKillHook,
@@ -130,7 +131,7 @@ where
     match &decision {
         InterceptDecision::Late(time) => tokio::time::sleep(*time).await,
         InterceptDecision::Refuse(error) => return Ok(error_response(destination, error)),
-        InterceptDecision::DieBefore => return kill_caller(&hook.die).await,
+        InterceptDecision::DieBefore => return kill_calling_process(&hook.die).await,
         InterceptDecision::Pretend => return fake_success(destination, request).await,
         InterceptDecision::Pass | InterceptDecision::LoseAnswer | InterceptDecision::DieAfter => {}
     }
@@ -149,7 +150,7 @@ where
         }
         InterceptDecision::DieAfter => {
             drop(rewrite_response(response, &hook, &call).await);
-            kill_caller(&hook.die).await
+            kill_calling_process(&hook.die).await
         }
         _ if call.watches && destination == CallDestination::Etcd => Ok(response),
         _ if call.watches => {
@@ -183,7 +184,7 @@ where
 }
 
 /// Kills the simulated process that made the intercepted call. Never returns.
-async fn kill_caller<T>(kill_process: &KillProcessCallback) -> T {
+async fn kill_calling_process<T>(kill_process: &KillProcessCallback) -> T {
     kill_process();
     std::future::pending().await
 }

@@ -1,4 +1,4 @@
-//! The [`Interceptor`] trait, which injects faults into a process's Kubernetes and etcd calls.
+//! The [`OutgoingCallInterceptor`] trait, which injects faults into a process's Kubernetes and etcd calls.
 //!
 //! Calls are classified by method and path, never by their body.
 
@@ -63,7 +63,7 @@ pub struct InjectedError {
 pub type WatchRewriter = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send>;
 
 /// Observes the Kubernetes and etcd calls of one process, and can delay, fail or modify them.
-pub trait Interceptor: Send + Sync {
+pub trait OutgoingCallInterceptor: Send + Sync {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision;
 
     /// Returns the `host:port` of another server to send this call to, or `None` to keep its destination.
@@ -112,7 +112,7 @@ pub trait Interceptor: Send + Sync {
 }
 
 impl OutgoingCall {
-    /// Whether an [`Interceptor`] may rewrite this call's request body. True for all writes. Also true for etcd's
+    /// Whether an [`OutgoingCallInterceptor`] may rewrite this call's request body. True for all writes. Also true for etcd's
     /// `Range`, so that an interceptor can switch a read between linearizable and serializable.
     pub(super) fn has_replaceable_body(&self) -> bool {
         self.writes || (self.to == CallDestination::Etcd && self.name == "Range")

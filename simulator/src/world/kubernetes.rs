@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use super::{API_PORT, ServiceRouter, World, WorldResolver};
+use super::{API_PORT, ServiceRouter, SimulatedNameResolver, World};
 use crate::{
     clock::Clock,
     determinism::run_with_fixed_entropy,
@@ -42,9 +42,9 @@ pub(super) fn sign_certificate(
 }
 
 /// Creates the resolver for the control plane's DNS records and Services.
-pub(super) fn cluster_resolver(plane: &ControlPlane, clock: Clock) -> WorldResolver {
+pub(super) fn cluster_resolver(plane: &ControlPlane, clock: Clock) -> SimulatedNameResolver {
     let dns = ClusterDns::new(plane.dns_zone(), clock);
-    WorldResolver::new(Arc::new(dns), Arc::new(KubeProxy { proxy: plane.proxy(), clock }))
+    SimulatedNameResolver::new(Arc::new(dns), Arc::new(KubeProxy { proxy: plane.proxy(), clock }))
 }
 
 pub(super) fn network_policy_filter(plane: &ControlPlane) -> ConnectionFilter {

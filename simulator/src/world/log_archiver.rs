@@ -21,12 +21,12 @@ use crate::{
 
 /// Holds the log archiver's HTTP request handler. Empty until the archiver has started its HTTP server.
 #[derive(Clone, Default)]
-pub(super) struct HttpHandlerSlot(Arc<OnceLock<RequestHandler>>);
+pub(super) struct ArchiverHttpHandlerCell(Arc<OnceLock<RequestHandler>>);
 
-impl HttpHandlerSlot {
+impl ArchiverHttpHandlerCell {
     /// Returns a callback that starts the log archiver's HTTP server on the simulated `host`. The callback also stores
     /// the request handler in this slot.
-    pub(super) fn http_server_starter(
+    pub(super) fn callback_to_start_http_server(
         &self,
         net: &Arc<dyn Net>,
         host: HostId,
@@ -67,7 +67,7 @@ pub(super) fn shutdown_channel() -> (watch::Sender<bool>, ShutdownSignal) {
 pub(super) struct LogArchiverProcess {
     pub(super) running: OneShotProcess,
     pub(super) stop: watch::Sender<bool>,
-    pub(super) handler: HttpHandlerSlot,
+    pub(super) handler: ArchiverHttpHandlerCell,
 }
 
 impl Process for LogArchiverProcess {

@@ -38,14 +38,14 @@ use tokio::{
 
 use self::clients::KubeClientParams;
 pub use self::{
-    agents::{OPERATOR_IMAGE, VolumeWrapper},
+    agents::{AgentVolumeWrapperFn, OPERATOR_IMAGE},
     calls::{CallCounter, ClientCallCounts, ETCD_READ_METHODS},
     connector::Connector,
     gateway::Gateway,
     operator::{Operator, OperatorExit, operator_options},
     operator_roles::MissingServiceAccount,
     simulated::SimWorld,
-    tap::ClientInstrumentation,
+    tap::CallCounterAndInterceptor,
 };
 pub use crate::compat::world::*;
 use crate::{
@@ -53,7 +53,7 @@ use crate::{
     determinism::Seed,
     kubernetes::{
         api::ApiServer,
-        control_plane::{self, ClusterTopology, ControlPlane, WorkerOptions},
+        control_plane::{self, ClusterTopology, ControlPlane, WorkerNodeOptions},
         controllers::timings::Timings,
         firewall::Firewall,
         runtime::ContainerRuntime,
@@ -63,10 +63,11 @@ use crate::{
     trace::Trace,
 };
 pub use interceptor::{
-    CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
+    CallDestination, InjectedError, InterceptDecision, OutgoingCall, OutgoingCallInterceptor,
+    WatchRewriter,
 };
-pub use rbac_access::RbacAccess;
-pub use resolver::{ServiceRouter, WorldResolver};
+pub use rbac_access::RbacRequestAttributes;
+pub use resolver::{ServiceRouter, SimulatedNameResolver};
 
 /// The DNS name of the API server.
 pub const API_SERVER_DNS_NAME: &str = "kubernetes.default.svc";
@@ -82,7 +83,7 @@ pub struct WorldOptions {
     /// The cluster's layout: which nodes can attach each volume, and whether the control plane has its own node.
     pub places: ClusterTopology,
     /// The taint and clock skew settings of the worker nodes.
-    pub workers: WorkerOptions,
+    pub workers: WorkerNodeOptions,
 }
 
 impl WorldOptions {
@@ -112,7 +113,7 @@ pub struct Platform {
 pub struct RuntimeContext {
     pub resolver: Arc<dyn Resolve>,
     /// The name resolver for containers. It also translates a Service's cluster IP to one of its endpoints.
-    pub names: WorldResolver,
+    pub names: SimulatedNameResolver,
     /// Wakes the kubelets. The container runtime notifies it when it has new container events.
     pub wake: Arc<Notify>,
     /// The firewall that enforces NetworkPolicies. The container runtime registers each node's address with it, so that
@@ -129,7 +130,7 @@ pub struct World {
 
 struct WorldState {
     platform: Platform,
-    names: WorldResolver,
+    names: SimulatedNameResolver,
     api: Arc<Mutex<ApiServer>>,
     api_host: HostId,
     plane: Arc<Mutex<ControlPlane>>,
@@ -255,7 +256,7 @@ impl World {
 
     /// Returns the name resolver shared by all hosts.
     #[must_use]
-    pub fn resolver(&self) -> &WorldResolver {
+    pub fn resolver(&self) -> &SimulatedNameResolver {
         &self.inner.names
     }
 
@@ -273,7 +274,7 @@ impl World {
         counter: &CallCounter,
     ) -> kube::Client {
         let server = format!("{API_SERVER_DNS_NAME}:{API_PORT}");
-        clients::kube_client(self.client_params(from, &server, user_agent, counter))
+        clients::kube_client(self.kube_client_params(from, &server, user_agent, counter))
     }
 
     /// Starts an extra API server on `host`, and returns a Kubernetes client for it. The extra server serves the same
@@ -281,7 +282,7 @@ impl World {
     ///
     /// # Errors
     /// If the API port on `host` is in use.
-    pub async fn client_with_own_api_server(
+    pub async fn start_extra_api_server_and_connect(
         &self,
         host: HostId,
         user_agent: &'static str,
@@ -290,10 +291,10 @@ impl World {
         let listener = self.net().bind(host, API_PORT).await?;
         self.spawn_api_server_on_host(host, listener, Arc::clone(&self.inner.api));
         let server = SocketAddr::new(self.net().ip(host), API_PORT).to_string();
-        Ok(clients::kube_client(self.client_params(host, &server, user_agent, counter)))
+        Ok(clients::kube_client(self.kube_client_params(host, &server, user_agent, counter)))
     }
 
-    fn client_params<'a>(
+    fn kube_client_params<'a>(
         &self,
         from: HostId,
         server: &'a str,

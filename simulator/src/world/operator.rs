@@ -17,7 +17,7 @@ use tokio::sync::{Notify, watch};
 use super::{
     API_PORT, API_SERVER_DNS_NAME, OPERATOR_IMAGE, World, calls::CallCounter,
     clients::build_operator_kube_client, clients::dial_etcd,
-    intercept_layer::InterceptorWithKillHook, interceptor::Interceptor,
+    intercept_layer::InterceptorWithKillHook, interceptor::OutgoingCallInterceptor,
 };
 use crate::{
     clock::Clock,
@@ -43,7 +43,7 @@ pub struct Operator {
     stop: Arc<watch::Sender<bool>>,
     ended: Arc<Mutex<Option<OperatorExit>>>,
     killed: Arc<Notify>,
-    interceptor: Option<Arc<dyn Interceptor>>,
+    interceptor: Option<Arc<dyn OutgoingCallInterceptor>>,
 }
 
 /// Returns the default options for an operator in the simulator. They set [`OPERATOR_IMAGE`] as the image of backup and
@@ -70,7 +70,7 @@ impl World {
     pub fn start_intercepted_operator(
         &self,
         options: Options,
-        interceptor: Option<Arc<dyn Interceptor>>,
+        interceptor: Option<Arc<dyn OutgoingCallInterceptor>>,
     ) -> std::io::Result<Operator> {
         let host = self.add_operator_host("operator")?;
         let (stop, _) = watch::channel(false);
@@ -209,11 +209,11 @@ fn build_operator_clients(
     metrics: &Metrics,
 ) -> Backend {
     let server = format!("{API_SERVER_DNS_NAME}:{API_PORT}");
-    let params = world.client_params(host, &server, OPERATOR_USER_AGENT, &counter);
+    let params = world.kube_client_params(host, &server, OPERATOR_USER_AGENT, &counter);
     Backend {
         kube: build_operator_kube_client(params, hook.clone(), metrics),
         etcd: Arc::new(OperatorEtcdDialer { world: world.clone(), host, counter, hook }),
-        clock: Arc::new(OperatorClockAdapter(*world.clock())),
+        clock: Arc::new(SimulatedOperatorClock(*world.clock())),
     }
 }
 
@@ -254,7 +254,7 @@ impl Dial for OperatorEtcdDialer {
         })
     }
 
-    fn page_over_tls(
+    fn http_get_over_tls(
         &self,
         host: &str,
         port: u16,
@@ -272,9 +272,9 @@ impl Dial for OperatorEtcdDialer {
 }
 
 /// Adapts the simulator's clock to the operator's `Clock` trait.
-pub(super) struct OperatorClockAdapter(pub(super) Clock);
+pub(super) struct SimulatedOperatorClock(pub(super) Clock);
 
-impl operator::Clock for OperatorClockAdapter {
+impl operator::Clock for SimulatedOperatorClock {
     fn now(&self) -> Timestamp {
         self.0.now()
     }

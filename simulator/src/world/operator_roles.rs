@@ -37,7 +37,7 @@ impl World {
                 if !object.namespace().is_empty() {
                     object["metadata"]["namespace"] = lease_namespace.into();
                 }
-                api.add_unstored_rbac_object(object);
+                api.add_hidden_rbac_object(object);
             }
         });
         Ok(())

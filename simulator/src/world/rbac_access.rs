@@ -8,7 +8,7 @@ use super::calls::is_watch;
 
 /// The RBAC attributes of an API request: verb, group, resource and namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RbacAccess {
+pub struct RbacRequestAttributes {
     /// The RBAC verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
     pub verb: &'static str,
     /// API group; empty for the core group.
@@ -19,7 +19,7 @@ pub struct RbacAccess {
     pub namespace: Option<String>,
 }
 
-impl RbacAccess {
+impl RbacRequestAttributes {
     /// Returns the access that a request needs, or `None` for a non-resource request.
     pub(super) fn from_request(method: &Method, uri: &Uri) -> Option<Self> {
         let path = ResourcePath::parse(uri.path())?;
@@ -39,7 +39,10 @@ impl RbacAccess {
 
     /// Returns the additional `create` permission that a patch needs when it creates its object. Returns `None` unless
     /// this request is a `patch` that was answered with 201 Created.
-    pub(super) fn implied_create_access(&self, response_status: StatusCode) -> Option<Self> {
+    pub(super) fn create_access_implied_by_patch(
+        &self,
+        response_status: StatusCode,
+    ) -> Option<Self> {
         (self.verb == "patch" && response_status == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })
     }
@@ -79,7 +82,7 @@ mod tests {
     use super::*;
 
     fn describe_access(method: Method, uri: &'static str) -> String {
-        let access = RbacAccess::from_request(&method, &Uri::from_static(uri)).unwrap();
+        let access = RbacRequestAttributes::from_request(&method, &Uri::from_static(uri)).unwrap();
         format!("{} {}.{}", access.verb, access.resource, access.group)
     }
 
@@ -103,8 +106,11 @@ mod tests {
     #[test]
     fn an_apply_that_creates_needs_create() {
         let uri = Uri::from_static("/api/v1/namespaces/a/configmaps/b");
-        let patch = RbacAccess::from_request(&Method::PATCH, &uri).unwrap();
-        assert_eq!(patch.implied_create_access(StatusCode::OK), None);
-        assert_eq!(patch.implied_create_access(StatusCode::CREATED).unwrap().verb, "create");
+        let patch = RbacRequestAttributes::from_request(&Method::PATCH, &uri).unwrap();
+        assert_eq!(patch.create_access_implied_by_patch(StatusCode::OK), None);
+        assert_eq!(
+            patch.create_access_implied_by_patch(StatusCode::CREATED).unwrap().verb,
+            "create"
+        );
     }
 }

@@ -28,14 +28,14 @@ pub trait ServiceRouter: Send + Sync {
 
 /// Resolves host names and Service addresses for the simulated hosts. Clones share the same state.
 #[derive(Clone)]
-pub struct WorldResolver {
+pub struct SimulatedNameResolver {
     own: Arc<Mutex<BTreeMap<String, IpAddr>>>,
     dns: Arc<dyn Resolve>,
     services: Arc<dyn ServiceRouter>,
     dns_fails: Arc<AtomicBool>,
 }
 
-impl WorldResolver {
+impl SimulatedNameResolver {
     /// Creates a resolver that looks names up in `dns` and routes Service addresses with `services`.
     pub fn new(dns: Arc<dyn Resolve>, services: Arc<dyn ServiceRouter>) -> Self {
         Self { own: Arc::default(), dns, services, dns_fails: Arc::default() }
@@ -63,7 +63,7 @@ impl WorldResolver {
     }
 }
 
-impl Resolve for WorldResolver {
+impl Resolve for SimulatedNameResolver {
     fn resolve(&self, name: &str) -> Vec<IpAddr> {
         let own = self.own.lock().get(name).copied();
         match own {

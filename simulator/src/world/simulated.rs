@@ -3,8 +3,8 @@
 use std::{io, sync::Arc};
 
 use super::{
-    Interceptor, Platform, RuntimeContext, World, WorldOptions,
-    agents::{AgentInterceptorSlot, EtcdAndAgentImages, VolumeWrapper, VolumeWrapperSlot},
+    OutgoingCallInterceptor, Platform, RuntimeContext, World, WorldOptions,
+    agents::{AgentInterceptorCell, AgentVolumeWrapperFn, EtcdAndAgentImages, VolumeWrapperCell},
 };
 use crate::{
     determinism::Simulation,
@@ -20,20 +20,20 @@ pub struct SimWorld {
     pub world: World,
     /// The container runtime, which gives access to each pod's host and disks.
     pub pods: SimRuntime,
-    agents: AgentInterceptorSlot,
-    volume_wrapper: VolumeWrapperSlot,
+    agents: AgentInterceptorCell,
+    volume_wrapper: VolumeWrapperCell,
 }
 
 impl SimWorld {
     /// Sets the interceptor that injects faults into the API calls of backup and restore pods. Does nothing if an
     /// interceptor is already set.
-    pub fn set_agent_interceptor(&self, interceptor: Arc<dyn Interceptor>) {
+    pub fn set_agent_interceptor(&self, interceptor: Arc<dyn OutgoingCallInterceptor>) {
         let _ = self.agents.set(interceptor);
     }
 
     /// Sets a function that can wrap or replace each volume of a backup or restore pod. Does nothing if a wrapper is
     /// already set.
-    pub fn set_volume_wrapper(&self, volume_wrapper: Arc<VolumeWrapper>) {
+    pub fn set_wrapper_for_agent_volumes(&self, volume_wrapper: Arc<AgentVolumeWrapperFn>) {
         let _ = self.volume_wrapper.set(volume_wrapper);
     }
 
@@ -62,8 +62,8 @@ impl SimWorld {
         versions: Vec<Version>,
     ) -> io::Result<Self> {
         let seed = options.seed.derive("etcd");
-        let (mut pods, agents) = (None, AgentInterceptorSlot::default());
-        let volume_wrapper = VolumeWrapperSlot::default();
+        let (mut pods, agents) = (None, AgentInterceptorCell::default());
+        let volume_wrapper = VolumeWrapperCell::default();
         let runtime = |context: RuntimeContext| {
             let etcd = EtcdImages {
                 net: Arc::clone(&platform.net),

@@ -11,22 +11,22 @@ use super::{
     calls::CallCounter,
     clients::build_etcd_client,
     intercept_layer::{InterceptLayer, InterceptorWithKillHook},
-    interceptor::{CallDestination, Interceptor},
+    interceptor::{CallDestination, OutgoingCallInterceptor},
 };
 
 /// Counts and intercepts the Kubernetes and etcd calls of one process.
 #[derive(Clone)]
-pub struct ClientInstrumentation {
+pub struct CallCounterAndInterceptor {
     pub(super) counter: CallCounter,
     pub(super) hook: InterceptorWithKillHook,
 }
 
-impl ClientInstrumentation {
+impl CallCounterAndInterceptor {
     /// Creates the instrumentation for one process. `counter` counts its API calls, and `interceptor` injects faults
     /// into them. `kill_process` is called when `interceptor` decides to crash the process.
     pub fn new(
         counter: CallCounter,
-        interceptor: Arc<dyn Interceptor>,
+        interceptor: Arc<dyn OutgoingCallInterceptor>,
         kill_process: impl Fn() + Send + Sync + 'static,
     ) -> Self {
         Self { counter, hook: InterceptorWithKillHook { interceptor, die: Arc::new(kill_process) } }

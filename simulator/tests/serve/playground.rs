@@ -16,7 +16,7 @@ use operator::{
     tls::{CertKeyPair, TlsClient},
 };
 use serde_json::{Value, json};
-use simulator::serve::{PlaygroundOptions, playground};
+use simulator::serve::{PlaygroundOptions, run_playground_until_stopped};
 use tokio::time::{sleep, timeout};
 
 /// Generous, because the cluster runs in real time and the machine may be busy.
@@ -41,7 +41,8 @@ async fn with_playground(test: impl AsyncFnOnce(Client)) -> String {
         test(Client::try_from(config.expect("a context")).expect("a client")).await;
     };
     let mut out = Vec::new();
-    let ended = timeout(TEST_TIMEOUT, playground(&options, &mut out, session)).await;
+    let ended =
+        timeout(TEST_TIMEOUT, run_playground_until_stopped(&options, &mut out, session)).await;
     ended.expect("the test ends in time").expect("the playground runs");
     assert_eq!(fs::read_dir(folder.path()).expect("a folder").count(), 0);
     String::from_utf8(out).expect("text")
@@ -156,7 +157,9 @@ async fn another_kubeconfig_is_not_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let options = options_in(folder.path());
     fs::write(&options.kubeconfig, "apiVersion: v1").unwrap();
-    let error = playground(&options, &mut io::sink(), std::future::pending()).await.unwrap_err();
+    let error = run_playground_until_stopped(&options, &mut io::sink(), std::future::pending())
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains("--kubeconfig"), "{error}");
     assert_eq!(fs::read_to_string(&options.kubeconfig).unwrap(), "apiVersion: v1");
 }

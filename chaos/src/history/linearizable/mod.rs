@@ -16,7 +16,7 @@ mod shared_key_tests;
 use std::collections::BTreeMap;
 
 use self::search::SearchOutcome;
-use super::{CheckResults, History, Operation, Request, UndecidedCheck};
+use super::{History, HistoryCheckFindings, InconclusiveHistoryCheck, Operation, Request};
 use crate::Violation;
 
 const RULE_NAME: &str = "each key behaves like one register";
@@ -35,10 +35,10 @@ impl Default for SearchBudget {
 }
 
 impl SearchBudget {
-    const MIN_BUDGETED_OPERATIONS: usize = 5_000;
+    const MIN_OPERATIONS_TO_BUDGET_FOR: usize = 5_000;
 
     fn max_steps(self, operations: usize) -> usize {
-        self.steps_per_operation.saturating_mul(operations.max(Self::MIN_BUDGETED_OPERATIONS))
+        self.steps_per_operation.saturating_mul(operations.max(Self::MIN_OPERATIONS_TO_BUDGET_FOR))
     }
 }
 
@@ -55,17 +55,20 @@ pub fn check(history: &History) -> Vec<Violation> {
 pub fn check_operations_with_budget(
     operations: &[Operation],
     budget: SearchBudget,
-) -> CheckResults {
+) -> HistoryCheckFindings {
     let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for operation in operations {
         keys.entry(&operation.key).or_default().push(operation);
     }
-    let mut findings = CheckResults::default();
+    let mut findings = HistoryCheckFindings::default();
     for (key, operations) in keys {
         let reads = operations.iter().filter(|it| it.request == Request::Get).count();
         let all = format!("the {} writes and {reads} reads of key {key}", operations.len() - reads);
         let steps = budget.max_steps(operations.len());
-        match search::find_linearization(&prepare::build_search_problem(&operations), steps) {
+        match search::find_linearization(
+            &prepare::build_linearizability_problem(&operations),
+            steps,
+        ) {
             SearchOutcome::Linearizable => {}
             SearchOutcome::StuckAt(operation) => findings.violations.push(Violation {
                 invariant: RULE_NAME,
@@ -76,7 +79,7 @@ pub fn check_operations_with_budget(
                     operation.describe()
                 ),
             }),
-            SearchOutcome::OutOfBudget => findings.undecided.push(UndecidedCheck {
+            SearchOutcome::OutOfBudget => findings.undecided.push(InconclusiveHistoryCheck {
                 invariant: RULE_NAME,
                 at: operations.iter().map(|it| it.ended).max().unwrap_or_default(),
                 why: format!(
@@ -167,8 +170,8 @@ mod tests {
             let operations = history_from_puts_and_reads(puts.clone(), reads).operations();
             check_operations_with_budget(&operations, SearchBudget { steps_per_operation: 1 })
         };
-        assert_eq!(verify("2"), CheckResults::default());
-        assert_eq!(verify("u77"), CheckResults::default());
+        assert_eq!(verify("2"), HistoryCheckFindings::default());
+        assert_eq!(verify("u77"), HistoryCheckFindings::default());
         let stale = verify("1");
         assert_eq!((stale.violations.len(), stale.undecided), (1, vec![]));
     }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::history::{Request, Response};
+use crate::history::{OperationOutcome, Request};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct KeyState<'a> {
+pub(super) struct KeyAndLeaseState<'a> {
     value: Option<&'a str>,
     /// The ID of the lease that the key is attached to.
     attached: Option<i64>,
@@ -13,18 +13,20 @@ pub(super) struct KeyState<'a> {
     leases: BTreeSet<i64>,
 }
 
-impl<'a> KeyState<'a> {
-    pub(super) fn allows_response(&self, request: &Request, response: &Response) -> bool {
+impl<'a> KeyAndLeaseState<'a> {
+    pub(super) fn allows_response(&self, request: &Request, response: &OperationOutcome) -> bool {
         use Request::{CompareAndSwap, Grant, Put, Revoke, Swap};
         let returns_current = response.returned_value() == self.value;
         let succeeds = self.would_request_succeed(request);
         match (request, response) {
-            (_, Response::Unknown) => true,
-            (Put { .. } | Grant { .. } | Revoke { .. }, Response::Ok { .. }) => succeeds,
-            (_, Response::Ok { .. }) => succeeds && returns_current,
-            (CompareAndSwap { .. }, Response::CompareFailed { .. }) => !succeeds && returns_current,
-            (Swap { .. } | Revoke { .. }, Response::LeaseNotFound) => !succeeds,
-            (_, Response::CompareFailed { .. } | Response::LeaseNotFound) => false,
+            (_, OperationOutcome::Unknown) => true,
+            (Put { .. } | Grant { .. } | Revoke { .. }, OperationOutcome::Ok { .. }) => succeeds,
+            (_, OperationOutcome::Ok { .. }) => succeeds && returns_current,
+            (CompareAndSwap { .. }, OperationOutcome::CompareFailed { .. }) => {
+                !succeeds && returns_current
+            }
+            (Swap { .. } | Revoke { .. }, OperationOutcome::LeaseNotFound) => !succeeds,
+            (_, OperationOutcome::CompareFailed { .. } | OperationOutcome::LeaseNotFound) => false,
         }
     }
 

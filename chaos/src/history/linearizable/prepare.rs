@@ -12,53 +12,58 @@ use std::{
     time::Duration,
 };
 
-use crate::history::{Operation, Request, Response};
+use crate::history::{Operation, OperationOutcome, Request};
 
 /// The input of the linearizability search: the operations on one key.
-pub(super) struct SearchProblem<'a> {
+pub(super) struct LinearizabilitySearchInput<'a> {
     /// The operations that must have taken effect, sorted by call time.
-    pub(super) required: Vec<AppliedOperation<'a>>,
-    pub(super) optional: Vec<UnansweredRequestGroup<'a>>,
+    pub(super) required: Vec<OperationKnownToBeApplied<'a>>,
+    pub(super) optional: Vec<IdenticalUnansweredRequests<'a>>,
 }
 
 /// An operation that is known to have taken effect, so every linearization must contain it.
-pub(super) struct AppliedOperation<'a> {
+pub(super) struct OperationKnownToBeApplied<'a> {
     pub(super) operation: &'a Operation,
     /// The latest time at which the operation can have taken effect.
     pub(super) deadline: Duration,
 }
 
 /// Identical requests that never got a response. Any number of them, including none, may have taken effect.
-pub(super) struct UnansweredRequestGroup<'a> {
+pub(super) struct IdenticalUnansweredRequests<'a> {
     pub(super) request: &'a Request,
     /// When each of the requests was sent, in ascending order.
     pub(super) calls: Vec<Duration>,
 }
 
-pub(super) fn build_search_problem<'a>(operations: &[&'a Operation]) -> SearchProblem<'a> {
+pub(super) fn build_linearizability_problem<'a>(
+    operations: &[&'a Operation],
+) -> LinearizabilitySearchInput<'a> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.began);
-    let uses = UsedValuesAndLeases::from_operations(&operations);
+    let uses = ReferencedValuesAndLeases::from_operations(&operations);
     let mut required = Vec::new();
     let mut optional: BTreeMap<&Request, Vec<Duration>> = BTreeMap::new();
     for operation in operations {
         let request = &operation.request;
-        if operation.response != Response::Unknown {
-            required.push(AppliedOperation { operation, deadline: operation.ended });
+        if operation.response != OperationOutcome::Unknown {
+            required.push(OperationKnownToBeApplied { operation, deadline: operation.ended });
         } else if let Some(returned) = request.written_value().and_then(|it| uses.returned.get(it))
         {
-            required.push(AppliedOperation { operation, deadline: operation.began.max(*returned) });
+            required.push(OperationKnownToBeApplied {
+                operation,
+                deadline: operation.began.max(*returned),
+            });
         } else if uses.may_have_affected_a_response(request) {
             optional.entry(request).or_default().push(operation.began);
         }
     }
     let optional =
-        optional.into_iter().map(|(request, calls)| UnansweredRequestGroup { request, calls });
-    SearchProblem { required, optional: optional.collect() }
+        optional.into_iter().map(|(request, calls)| IdenticalUnansweredRequests { request, calls });
+    LinearizabilitySearchInput { required, optional: optional.collect() }
 }
 
 #[derive(Default)]
-struct UsedValuesAndLeases<'a> {
+struct ReferencedValuesAndLeases<'a> {
     /// Maps each value that clients read to the time of the first response that contained the value.
     returned: BTreeMap<&'a str, Duration>,
     /// The values that a compare-and-swap expected.
@@ -67,7 +72,7 @@ struct UsedValuesAndLeases<'a> {
     leases: BTreeSet<i64>,
 }
 
-impl<'a> UsedValuesAndLeases<'a> {
+impl<'a> ReferencedValuesAndLeases<'a> {
     fn from_operations(operations: &[&'a Operation]) -> Self {
         use Request::*;
         let mut uses = Self::default();

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use super::{model::KeyState, prepare::SearchProblem};
+use super::{model::KeyAndLeaseState, prepare::LinearizabilitySearchInput};
 use crate::history::Operation;
 
 pub(super) enum SearchOutcome<'a> {
@@ -25,18 +25,18 @@ pub(super) enum SearchOutcome<'a> {
 /// The state of the search after some of the operations have been linearized.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SearchNode<'a> {
-    /// The next operation to add to `ready`, as an index into `SearchProblem::required`.
+    /// The next operation to add to `ready`, as an index into `LinearizabilitySearchInput::required`.
     next_to_admit: usize,
-    /// The operations that may be linearized next, as indexes into `SearchProblem::required`.
+    /// The operations that may be linearized next, as indexes into `LinearizabilitySearchInput::required`.
     ready: Vec<usize>,
-    state: KeyState<'a>,
+    state: KeyAndLeaseState<'a>,
 }
 
 /// For each group of identical unanswered requests (by index): how many of them the search assumes took effect.
 type AppliedRequestCounts = BTreeMap<usize, usize>;
 
 pub(super) fn find_linearization<'a>(
-    problem: &SearchProblem<'a>,
+    problem: &LinearizabilitySearchInput<'a>,
     budget: usize,
 ) -> SearchOutcome<'a> {
     let start = SearchNode::default().add_linearization_candidates(problem);
@@ -73,13 +73,16 @@ fn is_multiset_subset(fewer: &AppliedRequestCounts, more: &AppliedRequestCounts)
 }
 
 impl<'a> SearchNode<'a> {
-    fn operation_with_earliest_deadline(&self, problem: &SearchProblem<'a>) -> Option<usize> {
+    fn operation_with_earliest_deadline(
+        &self,
+        problem: &LinearizabilitySearchInput<'a>,
+    ) -> Option<usize> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
     /// Extends `self.ready` with the operations that can come next in the linearization. This preserves real-time
     /// order: if operation A must have taken effect before B was sent, B is added only after A has been linearized.
-    fn add_linearization_candidates(mut self, problem: &SearchProblem<'a>) -> Self {
+    fn add_linearization_candidates(mut self, problem: &LinearizabilitySearchInput<'a>) -> Self {
         while let Some(next) = problem.required.get(self.next_to_admit) {
             let deadline = self
                 .operation_with_earliest_deadline(problem)
@@ -95,7 +98,11 @@ impl<'a> SearchNode<'a> {
 
     /// Appends `problem.required[index]` to the linearization and returns the resulting search state. Returns `None` if
     /// etcd could not have sent the operation's recorded response at this point.
-    fn try_linearize_operation(&self, problem: &SearchProblem<'a>, index: usize) -> Option<Self> {
+    fn try_linearize_operation(
+        &self,
+        problem: &LinearizabilitySearchInput<'a>,
+        index: usize,
+    ) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
             let ready = self.ready.iter().copied().filter(|it| *it != index).collect();
@@ -112,7 +119,7 @@ impl<'a> SearchNode<'a> {
     /// sent after `now`, and those that would not change the key's state.
     fn successors_after_unanswered_request(
         &self,
-        problem: &SearchProblem<'a>,
+        problem: &LinearizabilitySearchInput<'a>,
         used: &AppliedRequestCounts,
         now: Duration,
     ) -> Vec<(Self, AppliedRequestCounts)> {

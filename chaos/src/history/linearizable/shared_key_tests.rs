@@ -1,11 +1,11 @@
 //! Tests of the checker on transactions, deletes and leases.
 
-use super::{SearchBudget, check_operations_with_budget, model::KeyState};
+use super::{SearchBudget, check_operations_with_budget, model::KeyAndLeaseState};
 use crate::{
     history::{
         Operation,
+        OperationOutcome::{self, CompareFailed, LeaseNotFound, Unknown},
         Request::{self, Delete, Get, Grant, Revoke},
-        Response::{self, CompareFailed, LeaseNotFound, Unknown},
         example::{compare_and_swap_request, shared_operation},
     },
     traffic::SplitMix64,
@@ -15,11 +15,11 @@ fn swap_request(value: &str, lease: Option<i64>) -> Request {
     Request::Swap { value: value.to_owned(), lease }
 }
 
-fn ok_response(found: Option<&str>) -> Response {
-    Response::Ok { revision: 1, found: found.map(str::to_owned) }
+fn ok_response(found: Option<&str>) -> OperationOutcome {
+    OperationOutcome::Ok { revision: 1, found: found.map(str::to_owned) }
 }
 
-fn compare_failed_response(found: Option<&str>) -> Response {
+fn compare_failed_response(found: Option<&str>) -> OperationOutcome {
     CompareFailed { revision: 1, found: found.map(str::to_owned) }
 }
 
@@ -31,7 +31,9 @@ fn is_linearizable(operations: &[Operation]) -> bool {
 }
 
 /// Whether these requests and responses are linearizable when they run one after another, without overlap.
-fn is_linearizable_in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bool {
+fn is_linearizable_in_sequence(
+    steps: impl IntoIterator<Item = (Request, OperationOutcome)>,
+) -> bool {
     let timed = (0..).step_by(10).zip(steps);
     let operations =
         timed.map(|(at, (request, response))| shared_operation((at, at + 5), request, response));
@@ -128,7 +130,7 @@ fn a_stale_read_is_found_after_many_unknown_operations_on_leases() {
 }
 
 /// Whether the operations `open` are linearizable from `state`. Tries every order, as a reference for the checker.
-fn has_linearization<'a>(state: &KeyState<'a>, open: &[&'a Operation]) -> bool {
+fn has_linearization<'a>(state: &KeyAndLeaseState<'a>, open: &[&'a Operation]) -> bool {
     let answered = open.iter().filter(|it| it.response != Unknown);
     let Some(deadline) = answered.map(|it| it.ended).min() else { return true };
     open.iter().enumerate().any(|(index, next)| {
@@ -166,7 +168,7 @@ fn the_reductions_do_not_change_the_verdict() {
     for _ in 0..5_000 {
         let operations: Vec<_> = (0..7).map(|index| random_operation(&mut rng, index)).collect();
         let expected =
-            has_linearization(&KeyState::default(), &operations.iter().collect::<Vec<_>>());
+            has_linearization(&KeyAndLeaseState::default(), &operations.iter().collect::<Vec<_>>());
         assert_eq!(is_linearizable(&operations), expected, "{operations:#?}");
         linearizable += usize::from(expected);
     }

@@ -32,7 +32,7 @@ pub(super) fn proxy_from_env(
     let no_proxy = read("NO_PROXY").unwrap_or_default().to_lowercase();
     let port = port.unwrap_or(default_port);
     let is_excluded =
-        no_proxy.split(',').any(|entry| matches_no_proxy_entry(entry.trim(), &host, port));
+        no_proxy.split(',').any(|entry| is_host_excluded_from_proxy_by(entry.trim(), &host, port));
     (!is_loopback && !is_excluded).then_some(proxy)
 }
 
@@ -59,7 +59,7 @@ pub(super) fn normalize_proxy_url(proxy: &str) -> Result<String, InvalidProxy> {
     Ok(format!("{scheme}://{credentials}{host}:{port}"))
 }
 
-fn matches_no_proxy_entry(entry: &str, host: &str, port: u16) -> bool {
+fn is_host_excluded_from_proxy_by(entry: &str, host: &str, port: u16) -> bool {
     if entry == "*" {
         return true;
     }

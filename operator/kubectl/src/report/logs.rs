@@ -15,7 +15,7 @@ const MAX_LOG_LINES: i64 = 2000;
 /// The maximum bytes fetched from each container's log: enough for `MAX_LOG_LINES` lines of about 2 KiB.
 const MAX_LOG_BYTES: i64 = 4 << 20;
 
-pub(super) async fn collect_logs(
+pub(super) async fn collect_cluster_and_operator_logs(
     session: &Session,
     uid: &str,
     name: &str,

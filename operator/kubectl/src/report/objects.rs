@@ -17,28 +17,28 @@ use operator::{
 use serde_json::Value;
 
 use super::format_read_error;
-use crate::{Session, status::is_cluster_object_name};
+use crate::{Session, status::names_cluster_or_its_pod_or_pvc};
 
-enum ClusterObjectMatchRule {
+enum ObjectToClusterRelation {
     Label,
     Reference,
     Event,
 }
 
-pub(super) async fn collect_objects(
+pub(super) async fn collect_cluster_objects_as_yaml(
     session: &Session,
     cluster: &EtcdCluster,
 ) -> Vec<(String, String)> {
     let kinds = [
-        (api_resource::<EtcdBackup>(), ClusterObjectMatchRule::Reference),
-        (api_resource::<EtcdUser>(), ClusterObjectMatchRule::Reference),
-        (api_resource::<StatefulSet>(), ClusterObjectMatchRule::Label),
-        (api_resource::<Pod>(), ClusterObjectMatchRule::Label),
-        (api_resource::<PersistentVolumeClaim>(), ClusterObjectMatchRule::Label),
-        (api_resource::<Service>(), ClusterObjectMatchRule::Label),
-        (api_resource::<ConfigMap>(), ClusterObjectMatchRule::Label),
-        (api_resource::<PodDisruptionBudget>(), ClusterObjectMatchRule::Label),
-        (api_resource::<Event>(), ClusterObjectMatchRule::Event),
+        (api_resource::<EtcdBackup>(), ObjectToClusterRelation::Reference),
+        (api_resource::<EtcdUser>(), ObjectToClusterRelation::Reference),
+        (api_resource::<StatefulSet>(), ObjectToClusterRelation::Label),
+        (api_resource::<Pod>(), ObjectToClusterRelation::Label),
+        (api_resource::<PersistentVolumeClaim>(), ObjectToClusterRelation::Label),
+        (api_resource::<Service>(), ObjectToClusterRelation::Label),
+        (api_resource::<ConfigMap>(), ObjectToClusterRelation::Label),
+        (api_resource::<PodDisruptionBudget>(), ObjectToClusterRelation::Label),
+        (api_resource::<Event>(), ObjectToClusterRelation::Event),
     ];
     let own = serde_json::to_value(cluster).unwrap_or_default();
     let mut parts = vec![("EtcdCluster".to_owned(), to_redacted_yaml(own))];
@@ -57,14 +57,16 @@ async fn list_cluster_objects_as_yaml(
     session: &Session,
     cluster: &EtcdCluster,
     kind: &ApiResource,
-    match_rule: &ClusterObjectMatchRule,
+    match_rule: &ObjectToClusterRelation,
 ) -> String {
     let api: Api<DynamicObject> =
         Api::namespaced_with(session.backend.kube.clone(), &session.namespace, kind);
     let label = format!("{CLUSTER_UID_LABEL}={}", cluster.uid().unwrap_or_default());
     let params = match match_rule {
-        ClusterObjectMatchRule::Label => ListParams::default().labels(&label),
-        ClusterObjectMatchRule::Reference | ClusterObjectMatchRule::Event => ListParams::default(),
+        ObjectToClusterRelation::Label => ListParams::default().labels(&label),
+        ObjectToClusterRelation::Reference | ObjectToClusterRelation::Event => {
+            ListParams::default()
+        }
     };
     let list = match api.list(&params).await {
         Ok(list) => list.items,
@@ -72,11 +74,13 @@ async fn list_cluster_objects_as_yaml(
     };
     let name = cluster.name_any();
     let belongs = |it: &DynamicObject| match match_rule {
-        ClusterObjectMatchRule::Label => true,
-        ClusterObjectMatchRule::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
-        ClusterObjectMatchRule::Event => it.data["involvedObject"]["name"]
+        ObjectToClusterRelation::Label => true,
+        ObjectToClusterRelation::Reference => {
+            it.data["spec"]["clusterRef"]["name"] == name.as_str()
+        }
+        ObjectToClusterRelation::Event => it.data["involvedObject"]["name"]
             .as_str()
-            .is_some_and(|it| is_cluster_object_name(it, &name)),
+            .is_some_and(|it| names_cluster_or_its_pod_or_pvc(it, &name)),
     };
     let found = list.into_iter().filter(belongs);
     let found: Vec<String> =

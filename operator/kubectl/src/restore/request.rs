@@ -16,7 +16,7 @@ use kube::{
 use operator::{EtcdCluster, cluster::identity::RESTORE_ANNOTATION, error::error_chain_to_string};
 use tokio::time::{Instant, timeout_at};
 
-use super::verdict::{RestoreVerdict, is_restoring, restore_verdict};
+use super::verdict::{RestoreRequestState, is_restoring, verdict_on_restore_request};
 use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_watch_error};
 use ClusterAccessError::{Annotate, TimedOut, Watch};
 
@@ -84,7 +84,7 @@ enum ClusterAccessError {
 ///
 /// `cluster` is the EtcdCluster that the user confirmed. Makes no request if it has since been recreated (new UID) or
 /// restored (new etcd cluster ID).
-pub(crate) async fn submit_and_wait(
+pub(crate) async fn request_restore_and_await_acceptance(
     session: &Session,
     cluster: &EtcdCluster,
     value: &str,
@@ -128,7 +128,7 @@ impl RestoreRequest<'_> {
     async fn submit(&mut self) -> Result<(), RestoreRequestError> {
         let mut awaits_cleanup = false;
         loop {
-            let cluster = match self.next_cluster_update().await {
+            let cluster = match self.wait_for_next_cluster_state().await {
                 Err(TimedOut) if awaits_cleanup => Err(RestoreRequestError::StaleVerdict),
                 state => state.map_err(RestoreRequestError::NotSubmitted),
             };
@@ -142,13 +142,14 @@ impl RestoreRequest<'_> {
             }
             let has_request = cluster.annotations().contains_key(RESTORE_ANNOTATION);
             awaits_cleanup = !has_request
-                && restore_verdict(&status, &self.cluster_id) != RestoreVerdict::Absent;
+                && verdict_on_restore_request(&status, &self.cluster_id)
+                    != RestoreRequestState::Absent;
             if has_request {
-                let withdrawn = self.set_restore_annotation(&cluster, None).await;
+                let withdrawn = self.try_set_restore_annotation(&cluster, None).await;
                 withdrawn.map_err(RestoreRequestError::NotSubmitted)?;
             } else if !awaits_cleanup {
-                let written = self.set_restore_annotation(&cluster, Some(self.value)).await;
-                if written.map_err(|cause| self.classify_submit_error(cause))? {
+                let written = self.try_set_restore_annotation(&cluster, Some(self.value)).await;
+                if written.map_err(|cause| self.explain_failed_annotation_write(cause))? {
                     return Ok(());
                 }
             }
@@ -161,18 +162,18 @@ impl RestoreRequest<'_> {
     ) -> Result<(), RestoreRequestError> {
         let mut last_message = String::new();
         loop {
-            let update = self.next_cluster_update().await;
-            let cluster = update.map_err(|cause| self.request_still_in_place_error(cause))?;
+            let update = self.wait_for_next_cluster_state().await;
+            let cluster = update.map_err(|cause| self.request_not_withdrawn_error(cause))?;
             let cluster = cluster.ok_or(RestoreRequestError::Deleted)?;
             let status = cluster.status.clone().unwrap_or_default();
             let annotation = cluster.annotations().get(RESTORE_ANNOTATION);
             if annotation.is_some_and(|value| value != self.value) {
                 return Err(RestoreRequestError::Superseded);
             }
-            match restore_verdict(&status, &self.cluster_id) {
-                RestoreVerdict::Accepted => return Ok(()),
-                RestoreVerdict::Rejected(message) => {
-                    match self.set_restore_annotation(&cluster, None).await {
+            match verdict_on_restore_request(&status, &self.cluster_id) {
+                RestoreRequestState::Accepted => return Ok(()),
+                RestoreRequestState::Rejected(message) => {
+                    match self.try_set_restore_annotation(&cluster, None).await {
                         Ok(true) => return Err(RestoreRequestError::Rejected(message.to_owned())),
                         Ok(false) => {}
                         Err(cause) => {
@@ -180,22 +181,24 @@ impl RestoreRequest<'_> {
                                 "the operator did not start the restore, and this command failed \
                                  to withdraw the request. The operator's message: {message}"
                             ));
-                            return Err(self.request_still_in_place_error(cause));
+                            return Err(self.request_not_withdrawn_error(cause));
                         }
                     }
                 }
                 _ if annotation.is_none() => return Err(RestoreRequestError::Superseded),
-                RestoreVerdict::Pending(message) if message != last_message => {
+                RestoreRequestState::Pending(message) if message != last_message => {
                     progress(message);
                     message.clone_into(&mut last_message);
                 }
-                RestoreVerdict::Pending(_) | RestoreVerdict::Absent => {}
+                RestoreRequestState::Pending(_) | RestoreRequestState::Absent => {}
             }
         }
     }
 
     /// Returns the next state of the cluster, or `None` if it was deleted.
-    async fn next_cluster_update(&mut self) -> Result<Option<EtcdCluster>, ClusterAccessError> {
+    async fn wait_for_next_cluster_state(
+        &mut self,
+    ) -> Result<Option<EtcdCluster>, ClusterAccessError> {
         loop {
             let next = self.changes.next();
             let change = match self.deadline {
@@ -214,7 +217,7 @@ impl RestoreRequest<'_> {
 
     /// Sets the restore annotation to `value`, or removes it for `None`. Returns `false` without writing if the
     /// `resourceVersion` of `cluster` is outdated.
-    async fn set_restore_annotation(
+    async fn try_set_restore_annotation(
         &mut self,
         cluster: &EtcdCluster,
         value: Option<&str>,
@@ -225,7 +228,7 @@ impl RestoreRequest<'_> {
 
     /// Converts a failed write of the restore annotation into an error for the user. A 4xx response proves that the
     /// write was not applied. After any other failure, the error warns that the restore request may be in place anyway.
-    fn classify_submit_error(&self, cause: ClusterAccessError) -> RestoreRequestError {
+    fn explain_failed_annotation_write(&self, cause: ClusterAccessError) -> RestoreRequestError {
         if let Annotate(error) = &cause
             && matches!(&**error, kube::Error::Api(status) if status.code < 500)
         {
@@ -234,7 +237,7 @@ impl RestoreRequest<'_> {
         RestoreRequestError::MaybeInPlace { cause, withdraw: self.withdraw.clone() }
     }
 
-    fn request_still_in_place_error(&self, cause: ClusterAccessError) -> RestoreRequestError {
+    fn request_not_withdrawn_error(&self, cause: ClusterAccessError) -> RestoreRequestError {
         RestoreRequestError::StillInPlace { cause, withdraw: self.withdraw.clone() }
     }
 }

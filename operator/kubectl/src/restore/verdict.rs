@@ -10,7 +10,7 @@ const REASON_PENDING: &str = "RestorePending";
 const REASON_REJECTED: &str = "RestoreRejected";
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum RestoreVerdict<'a> {
+pub(super) enum RestoreRequestState<'a> {
     /// The status does not mention a restore request.
     Absent,
     /// The operator is checking the request, or backing up the current data.
@@ -23,11 +23,11 @@ pub(super) enum RestoreVerdict<'a> {
 
 /// Returns the state of a restore request. `cluster_id` is the etcd cluster ID at the time of the request. A restore
 /// changes that ID, so a different ID in `status` means that the request was accepted.
-pub(super) fn restore_verdict<'a>(
+pub(super) fn verdict_on_restore_request<'a>(
     status: &'a EtcdClusterStatus,
     cluster_id: &str,
-) -> RestoreVerdict<'a> {
-    use RestoreVerdict::*;
+) -> RestoreRequestState<'a> {
+    use RestoreRequestState::*;
     let is_replaced = status.cluster_id.as_ref().is_some_and(|id| id != cluster_id);
     if is_replaced || find_condition(status, PROGRESSING, &[REASON_RESTORING]).is_some() {
         return Accepted;
@@ -73,7 +73,7 @@ mod tests {
     use jiff::Timestamp;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-    use super::{RestoreVerdict::*, *};
+    use super::{RestoreRequestState::*, *};
 
     fn status_with(
         id: Option<&str>,
@@ -108,7 +108,7 @@ mod tests {
             (Some("a"), "UpToDate", ("True", REASON_REJECTED), Rejected(DEGRADED)),
         ] {
             let status = status_with(id, progressing, degraded);
-            let verdict = restore_verdict(&status, "a");
+            let verdict = verdict_on_restore_request(&status, "a");
             assert_eq!(verdict, expected, "{id:?} {progressing} {degraded:?}");
         }
     }
@@ -125,6 +125,6 @@ mod tests {
         let (phase, message) = (RestorePhase::Rejected, Some("too late".to_owned()));
         status.restore =
             Some(operator::api::RestoreStatus { phase, message, ..Default::default() });
-        assert_eq!(restore_verdict(&status, "a"), Rejected("too late"));
+        assert_eq!(verdict_on_restore_request(&status, "a"), Rejected("too late"));
     }
 }

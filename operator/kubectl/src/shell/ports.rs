@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How long to wait for a healthy member's pod to leave the Pending phase. The kubelet can report the phase late.
-const POD_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
+const POD_PENDING_TIMEOUT: Duration = Duration::from_secs(10);
 const POD_STATUS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts forwarding a local port to each running member, or only to `member`, and returns the ports.
@@ -50,7 +50,7 @@ pub(super) async fn forward_local_ports_to_members(
     Ok(ports)
 }
 
-/// Lists the member pods, after waiting up to [`POD_STATUS_TIMEOUT`] until no healthy member's pod is Pending.
+/// Lists the member pods, after waiting up to [`POD_PENDING_TIMEOUT`] until no healthy member's pod is Pending.
 ///
 /// The operator gets a member's health directly from etcd. It can therefore report the member as healthy before the
 /// kubelet reports the pod as Running.
@@ -58,10 +58,10 @@ async fn wait_for_member_pods(
     session: &Session,
     cluster: &EtcdCluster,
 ) -> Result<Vec<Pod>, PluginError> {
-    let deadline = Instant::now() + POD_STATUS_TIMEOUT;
+    let deadline = Instant::now() + POD_PENDING_TIMEOUT;
     loop {
         let pods = session.member_pods(cluster).await?;
-        if !pods.iter().any(|pod| is_healthy_member_pod_pending(cluster, pod))
+        if !pods.iter().any(|pod| is_pod_pending_but_member_healthy(cluster, pod))
             || Instant::now() >= deadline
         {
             return Ok(pods);
@@ -70,7 +70,7 @@ async fn wait_for_member_pods(
     }
 }
 
-fn is_healthy_member_pod_pending(cluster: &EtcdCluster, pod: &Pod) -> bool {
+fn is_pod_pending_but_member_healthy(cluster: &EtcdCluster, pod: &Pod) -> bool {
     let mut members = cluster.status.iter().flat_map(|it| &it.members);
     phase(pod) == Some("Pending") && members.any(|it| it.healthy && it.name == pod.name_any())
 }
@@ -104,7 +104,10 @@ mod tests {
             let member = json!({"name": "demo-0", "id": "1", "role": "Leader", "healthy": healthy});
             let cluster = json!({"metadata": {}, "spec": {}, "status": {"members": [member]}});
             let pod = json!({"metadata": {"name": "demo-0"}, "status": {"phase": phase}});
-            is_healthy_member_pod_pending(&from_value(cluster).unwrap(), &from_value(pod).unwrap())
+            is_pod_pending_but_member_healthy(
+                &from_value(cluster).unwrap(),
+                &from_value(pod).unwrap(),
+            )
         };
         assert!(is_awaited(true, "Pending"));
         assert!(!is_awaited(true, "Running") && !is_awaited(false, "Pending"));

@@ -4,7 +4,7 @@
 //! cluster, that revision may be compacted or far behind by the time the backup is uploaded. The archiver then:
 //!
 //! 1. Starts a detached log at the current revision, by uploading an empty log file.
-//! 2. Exits with `EXIT_NEEDS_BACKUP`, which asks the operator for another backup.
+//! 2. Exits with `EXIT_CODE_NEEDS_FULL_BACKUP`, which asks the operator for another backup.
 //! 3. Restarts, sees from the empty file that it has already asked, and continues the log.
 //!
 //! The log starts before the new snapshot is taken, so even a slow upload leaves no gap.
@@ -17,38 +17,38 @@ use tracing::info;
 
 use super::{
     ArchiverError,
-    log_writer::LogWriter,
-    position::{ResumeSource, newest_backup_revision},
+    log_writer::ChangeLogWriter,
+    position::{ArchiverResumeMode, newest_backup_revision},
 };
 
 /// How long the log archiver waits for a full backup before it asks the operator again.
 ///
 /// The archiver asks by exiting with a special code, which the operator can miss if the pod is deleted. The interval
 /// exceeds ten minutes, so that the kubelet resets its restart backoff between exits.
-const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
+const FULL_BACKUP_REQUEST_RETRY_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
 #[derive(Clone, Copy)]
-pub(super) struct LogAwaitingBackup {
+pub(super) struct ChangeLogAwaitingFullBackup {
     /// The revision after which the change log starts. The log needs a full backup at this revision or later.
     from: i64,
     since: Instant,
 }
 
-impl LogAwaitingBackup {
+impl ChangeLogAwaitingFullBackup {
     /// Returns `Some` if the resumed change log has a gap. Writes after a gap cannot be restored until the next full
     /// backup.
     ///
     /// # Errors
     /// Fails if there is a gap and no full backup has been requested yet. The archiver then exits with a code that asks
     /// the operator to take one.
-    pub(super) async fn from_resume_source(
-        source: ResumeSource,
-        writer: &mut LogWriter,
+    pub(super) async fn from_resume_source_if_log_has_gap(
+        source: ArchiverResumeMode,
+        writer: &mut ChangeLogWriter,
     ) -> Result<Option<Self>, ArchiverError> {
-        let ResumeSource::Detached { from, is_requested } = source else { return Ok(None) };
+        let ArchiverResumeMode::Detached { from, is_requested } = source else { return Ok(None) };
         let detached = Self { from, since: Instant::now() };
         if !is_requested {
-            return Err(detached.fail_and_request_full_backup(writer).await);
+            return Err(detached.upload_log_and_return_no_backup_error(writer).await);
         }
         info!(
             from_revision = from,
@@ -61,24 +61,27 @@ impl LogAwaitingBackup {
     /// Whether the store now has a full backup that this log can be replayed onto. Flush `writer` before calling this.
     ///
     /// # Errors
-    /// Fails if the backup is still missing after [`BACKUP_REQUEST_INTERVAL`]. The archiver then exits with a code that
+    /// Fails if the backup is still missing after [`FULL_BACKUP_REQUEST_RETRY_INTERVAL`]. The archiver then exits with a code that
     /// requests the backup again.
-    pub(super) async fn has_base_backup(
+    pub(super) async fn has_full_backup_to_replay_onto(
         self,
         store: &Arc<dyn ObjectStore>,
         folder: &Path,
-        writer: &mut LogWriter,
+        writer: &mut ChangeLogWriter,
     ) -> Result<bool, ArchiverError> {
         if newest_backup_revision(store, folder, writer.history_id()).await? >= Some(self.from) {
             return Ok(true);
         }
-        if self.since.elapsed() >= BACKUP_REQUEST_INTERVAL {
-            return Err(self.fail_and_request_full_backup(writer).await);
+        if self.since.elapsed() >= FULL_BACKUP_REQUEST_RETRY_INTERVAL {
+            return Err(self.upload_log_and_return_no_backup_error(writer).await);
         }
         Ok(false)
     }
 
-    async fn fail_and_request_full_backup(self, writer: &mut LogWriter) -> ArchiverError {
+    async fn upload_log_and_return_no_backup_error(
+        self,
+        writer: &mut ChangeLogWriter,
+    ) -> ArchiverError {
         let why = format!(
             "the change log of archived writes has a gap before revision {}",
             self.from + 1

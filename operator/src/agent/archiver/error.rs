@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use tonic::Code;
 
 use crate::{
-    agent::{StoreError, catalog::CatalogError, log::LogReadError},
+    agent::{StoreError, catalog::CatalogError, log::ChangeLogReadError},
     api::InvalidRecipients,
     error::error_chain_to_string,
     etcd::EtcdCallError,
@@ -36,7 +36,7 @@ pub enum ArchiverError {
         "the last change log file cannot be read: {}. {FULL_BACKUP_NEEDED_MESSAGE}. The file is {}",
         error_chain_to_string(.1), .0
     )]
-    Damaged(String, #[source] LogReadError),
+    Damaged(String, #[source] ChangeLogReadError),
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
     #[error(
         "the cluster does not match the change log in the backup store, because {0}. This can \

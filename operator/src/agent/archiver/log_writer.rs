@@ -13,12 +13,12 @@ use tracing::debug;
 use super::{
     error::{ArchiverError, ConnectionOrFatalError},
     position::ResumePosition,
-    watch::RevisionWrites,
+    watch::WriteEventsInRevision,
 };
 use crate::{
     agent::{
-        log::{LogFileBuilder, RevisionFingerprint, RevisionHistoryId},
-        packing::Recipients,
+        log::{LogFileBuilder, RevisionHistoryId, RevisionPutsFingerprint},
+        packing::EncryptionRecipients,
     },
     api::version::EtcdVersion,
     backend::Clock,
@@ -28,7 +28,7 @@ use crate::{
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;
 
-pub(super) struct LogWriter {
+pub(super) struct ChangeLogWriter {
     store: Arc<dyn ObjectStore>,
     folder: Path,
     history: RevisionHistoryId,
@@ -43,11 +43,11 @@ pub(super) struct LogWriter {
     stored: Timestamp,
     /// The writes of the last archived revision, or empty if unknown. After a reconnect, the archiver fetches that
     /// revision again and compares the writes, to detect a cluster that has diverged from the log.
-    writes: RevisionWrites,
+    writes: WriteEventsInRevision,
     /// A hash of the last archived revision's writes. Set when the archiver resumes an encrypted log, from which it
     /// cannot read the writes themselves.
-    fingerprint: Option<RevisionFingerprint>,
-    recipients: Option<Recipients>,
+    fingerprint: Option<RevisionPutsFingerprint>,
+    recipients: Option<EncryptionRecipients>,
     bytes: u64,
     /// The TTLs already recorded in the current file, by lease ID.
     leases: BTreeMap<i64, i64>,
@@ -56,13 +56,13 @@ pub(super) struct LogWriter {
     base: Option<String>,
 }
 
-impl LogWriter {
+impl ChangeLogWriter {
     pub(super) fn new(
         store: Arc<dyn ObjectStore>,
         folder: Path,
         history: RevisionHistoryId,
         position: ResumePosition,
-        recipients: Option<Recipients>,
+        recipients: Option<EncryptionRecipients>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, ArchiverError> {
         let ResumePosition { last, until, .. } = position;
@@ -88,7 +88,7 @@ impl LogWriter {
         self.file.last_revision()
     }
 
-    pub(super) fn writes_uploaded_until(&self) -> Timestamp {
+    pub(super) fn time_covered_by_uploads(&self) -> Timestamp {
         self.stored
     }
 
@@ -118,7 +118,7 @@ impl LogWriter {
 
     /// Checks that the connected cluster is the one that this log was written for. Its cluster ID and number of quorum
     /// recoveries must match the log's. Its current `revision` must not be lower than the log's last revision.
-    pub(super) fn check_same_cluster(
+    pub(super) fn check_log_matches_cluster(
         &self,
         cluster_history: RevisionHistoryId,
         revision: i64,
@@ -140,7 +140,7 @@ impl LogWriter {
     }
 
     /// Fails if etcd has been downgraded to a `version` that cannot read the latest full backup.
-    pub(super) fn check_backup_readable_by(&self, version: &str) -> Result<(), ArchiverError> {
+    pub(super) fn check_version_can_read_backup(&self, version: &str) -> Result<(), ArchiverError> {
         let Some(base) = &self.base else { return Ok(()) };
         let Ok(reader) = version.parse::<EtcdVersion>() else { return Ok(()) };
         let readable = reader.check_can_restore(base);
@@ -152,7 +152,7 @@ impl LogWriter {
     pub(super) async fn append_revisions(
         &mut self,
         member: &MemberClient,
-        revisions: Vec<RevisionWrites>,
+        revisions: Vec<WriteEventsInRevision>,
     ) -> Result<(), ConnectionOrFatalError> {
         let ttls = self.look_up_lease_ttls(member, &revisions).await?;
         Ok(self.append_revisions_and_lease_ttls(revisions, &ttls).await?)
@@ -162,13 +162,13 @@ impl LogWriter {
     /// that it needs, because a restore may start at any file.
     async fn append_revisions_and_lease_ttls(
         &mut self,
-        revisions: Vec<RevisionWrites>,
+        revisions: Vec<WriteEventsInRevision>,
         ttls: &BTreeMap<i64, i64>,
     ) -> Result<(), ArchiverError> {
         for writes in revisions {
             let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else { continue };
             let last = self.last_revision();
-            if revision == last && !self.matches_last_revision(&writes) {
+            if revision == last && !self.matches_last_archived_revision(&writes) {
                 let what =
                     format!("the cluster's writes at revision {last} differ from those in the log");
                 return Err(ArchiverError::OtherHistory(what));
@@ -185,7 +185,7 @@ impl LogWriter {
             }
             for (&id, &ttl) in writes.iter().filter_map(|it| ttls.get_key_value(&it.kv.lease)) {
                 if self.leases.insert(id, ttl).is_none() {
-                    self.file.append_lease(id, ttl)?;
+                    self.file.append_lease_entry(id, ttl)?;
                 }
             }
             self.writes.clone_from(&writes);
@@ -200,9 +200,9 @@ impl LogWriter {
 
     /// Whether `writes`, which etcd has resent for the last archived revision, match what was archived. Compaction may
     /// have dropped some of the writes, which does not count as a mismatch.
-    fn matches_last_revision(&self, writes: &RevisionWrites) -> bool {
+    fn matches_last_archived_revision(&self, writes: &WriteEventsInRevision) -> bool {
         if let Some(fingerprint) = self.fingerprint {
-            return fingerprint == RevisionFingerprint::from_writes(writes);
+            return fingerprint == RevisionPutsFingerprint::from_writes(writes);
         }
         let known: BTreeMap<_, _> = self.writes.iter().map(|it| (&it.kv.key, it)).collect();
         known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
@@ -213,7 +213,7 @@ impl LogWriter {
     async fn look_up_lease_ttls(
         &mut self,
         member: &MemberClient,
-        revisions: &[RevisionWrites],
+        revisions: &[WriteEventsInRevision],
     ) -> Result<BTreeMap<i64, i64>, EtcdCallError> {
         if self.leases.len() > MAX_CACHED_LEASES {
             self.leases.clear();
@@ -236,7 +236,7 @@ impl LogWriter {
         let mut file = span.file_path(&self.folder, self.history);
         if let Some(recipients) = &self.recipients {
             bytes = recipients.encrypt(&bytes)?;
-            let compute = || RevisionFingerprint::from_writes(&self.writes);
+            let compute = || RevisionPutsFingerprint::from_writes(&self.writes);
             file = self.fingerprint.unwrap_or_else(compute).encrypted_log_file_path(&file);
         }
         let size = bytes.len();
@@ -254,27 +254,28 @@ impl LogWriter {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::position::ResumeSource, *};
+    use super::{super::position::ArchiverResumeMode, *};
     use crate::{
         backend::SystemClock,
-        database::{KeyValue, WriteEvent},
+        database::{KeyValue, PutOrDeleteEvent},
     };
 
     #[tokio::test]
     async fn a_file_that_begins_within_a_batch_has_the_ttls_of_its_leases() {
         let store = Arc::new(object_store::memory::InMemory::new());
         let until = Timestamp::UNIX_EPOCH;
-        let position = ResumePosition::new(1, until, ResumeSource::Log);
+        let position = ResumePosition::new(1, until, ArchiverResumeMode::Log);
         let (history, clock) =
             (RevisionHistoryId { cluster: 1, recoveries: 0 }, Arc::new(SystemClock));
-        let writer = LogWriter::new(store.clone(), "log".into(), history, position, None, clock);
+        let writer =
+            ChangeLogWriter::new(store.clone(), "log".into(), history, position, None, clock);
         let mut writer = writer.expect("a writer");
         let revisions = [(2, 18 << 20), (3, 1)].map(|(mod_revision, size)| {
             let mut value = vec![0; size];
             fastrand::Rng::with_seed(1).fill(&mut value);
             let kv =
                 KeyValue { mod_revision, lease: 7, value: value.into(), ..KeyValue::default() };
-            vec![WriteEvent { is_deletion: false, kv }]
+            vec![PutOrDeleteEvent { is_deletion: false, kv }]
         });
         writer
             .append_revisions_and_lease_ttls(revisions.into(), &[(7, 3600)].into())

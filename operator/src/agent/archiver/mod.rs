@@ -21,48 +21,53 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
 use self::{
-    detached::LogAwaitingBackup,
-    position::{ResumePosition, ResumeSource, find_resume_position},
-    watch::RevisionWatch,
+    detached::ChangeLogAwaitingFullBackup,
+    position::{ArchiverResumeMode, ResumePosition, find_resume_position},
+    watch::WatchGroupedByRevision,
 };
 use super::{
     AgentContext, ArchiveChangeLogJob, latest::highest_restorable_revision, log::RevisionHistoryId,
-    packing::Recipients, store::open_with_retry_timeout,
+    packing::EncryptionRecipients, store::open_store_with_retry_timeout,
 };
 use crate::{etcd::MemberClient, tls::TlsClient};
 pub use error::{ArchiverError, ConnectionError};
 use error::{ConnectionOrFatalError, WATCH_DELIVERY_TIMEOUT};
 use health::ArchiverHealth;
-use log_writer::LogWriter;
+use log_writer::ChangeLogWriter;
 
 /// How long the log archiver retries after continuous failures before it exits. Exiting reports the cause to the
 /// operator, through the container's termination message.
-const PERSISTENT_FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
+const EXIT_ON_PERSISTENT_FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// How often an empty log file is uploaded while the cluster is idle, to record that no writes happened.
 const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the archiver waits at startup for expired log files to be deleted. If the backup volume is full, uploads
 /// fail until the deletion has freed some space.
-const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
+const STARTUP_LOG_PRUNING_TIMEOUT: Duration = Duration::from_secs(5);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 /// The archiver resumes a change log only if the log is at most this many revisions behind the cluster. The limit
 /// exists because the etcd member that sends the missed revisions loads them all into memory, and blocks writes
 /// meanwhile. For example, 45,000 revisions of 1 KB took 400 MB.
-const MAX_CATCH_UP_REVISIONS: i64 = 20_000;
+const MAX_REVISIONS_BEHIND_TO_RESUME: i64 = 20_000;
 
 /// The number of consecutive failed connections after which the archiver assumes that the whole cluster is down.
 /// Restarting a single member causes fewer failures than this.
-const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
+const FAILED_CONNECTIONS_TO_ASSUME_OUTAGE: u32 = 2;
 
 /// Archives every write until `context.stop` completes.
 pub(super) async fn run_archiver(
     job: &ArchiveChangeLogJob,
     context: &AgentContext,
 ) -> Result<(), ArchiverError> {
-    let recipients = Recipients::parse(&job.recipients)?;
-    let folder = job.cluster.store_directory(job.store.prefix());
-    let store =
-        open_with_retry_timeout(&job.store, &folder, context, PERSISTENT_FAILURE_TIMEOUT).await?;
+    let recipients = EncryptionRecipients::parse(&job.recipients)?;
+    let folder = job.cluster.directory_in_backup_store(job.store.prefix());
+    let store = open_store_with_retry_timeout(
+        &job.store,
+        &folder,
+        context,
+        EXIT_ON_PERSISTENT_FAILURE_TIMEOUT,
+    )
+    .await?;
     let tls = context.tls_client()?;
     let health = ArchiverHealth::new(Duration::from_secs(job.interval));
     if let Some(address) = job.http_address {
@@ -88,7 +93,7 @@ pub(super) async fn run_archiver(
         health,
     };
     loop {
-        let lost = match archiver.archive_from_member().await {
+        let lost = match archiver.archive_writes_from_member().await {
             Ok(()) => return Ok(()),
             Err(ConnectionOrFatalError::Fatal(failed)) => return Err(failed),
             Err(ConnectionOrFatalError::Connection(lost)) => lost,
@@ -98,11 +103,11 @@ pub(super) async fn run_archiver(
         archiver.record_connection_failure();
         // The linearizable read happens only once per interval.
         if archiver.confirmed.elapsed()
-            > PERSISTENT_FAILURE_TIMEOUT + Duration::from_secs(job.interval)
+            > EXIT_ON_PERSISTENT_FAILURE_TIMEOUT + Duration::from_secs(job.interval)
         {
             return Err(match archiver.writer {
                 Some(writer) => {
-                    ArchiverError::Lost { until: writer.writes_uploaded_until(), why: lost }
+                    ArchiverError::Lost { until: writer.time_covered_by_uploads(), why: lost }
                 }
                 None => ArchiverError::Unreached(lost),
             });
@@ -123,16 +128,16 @@ struct LogArchiver<'a> {
     /// The cluster's directory in the store.
     folder: Path,
     tls: Option<TlsClient>,
-    recipients: Option<Recipients>,
+    recipients: Option<EncryptionRecipients>,
     /// Buffers and uploads the change log. `None` until the archiver has reached a member and found where to resume.
-    writer: Option<LogWriter>,
+    writer: Option<ChangeLogWriter>,
     /// Whether an attempt to continue the log has failed because the next revisions were compacted or too large to
     /// send.
     is_log_stuck: bool,
     /// The revision of the full backup at which the archiver started a new change log. `None` if it resumed a log.
     starting_backup: Option<i64>,
     /// Set while the current log cannot be restored, because the store has no full backup to replay it onto.
-    detached: Option<LogAwaitingBackup>,
+    detached: Option<ChangeLogAwaitingFullBackup>,
     /// Whether the next watch must ask etcd to split its responses, because an unsplit response was too large.
     needs_fragments: bool,
     /// The number of consecutive failed connections. Reset whenever the archiver has caught up with the cluster.
@@ -145,8 +150,8 @@ struct LogArchiver<'a> {
 
 impl LogArchiver<'_> {
     /// Connects to a member and archives its writes until the connection fails or the agent is stopped.
-    async fn archive_from_member(&mut self) -> Result<(), ConnectionOrFatalError> {
-        let client = self.dial().await?;
+    async fn archive_writes_from_member(&mut self) -> Result<(), ConnectionOrFatalError> {
+        let client = self.dial_etcd_member().await?;
         let member = MemberClient::new(client.clone());
         let revision = member.linearizable_revision().await?;
         let report = member.fetch_member_status().await?;
@@ -157,12 +162,13 @@ impl LogArchiver<'_> {
             None => self.resume_log_writer(&member, history, revision).await?,
         };
         let result = async {
-            writer.check_same_cluster(history, revision)?;
-            writer.check_backup_readable_by(&report.version)?;
+            writer.check_log_matches_cluster(history, revision)?;
+            writer.check_version_can_read_backup(&report.version)?;
             // Start at the last archived revision, to verify that the cluster has the same writes for it.
             let from = writer.last_revision().max(1);
-            let mut watch = RevisionWatch::open(&client, from, self.needs_fragments).await?;
-            while !self.archive_one_interval(&member, &mut watch, &mut writer).await? {}
+            let mut watch =
+                WatchGroupedByRevision::open(&client, from, self.needs_fragments).await?;
+            while !self.archive_writes_for_one_interval(&member, &mut watch, &mut writer).await? {}
             Ok(())
         };
         let result = result.await;
@@ -186,7 +192,7 @@ impl LogArchiver<'_> {
         let Some(obstacle) = obstacle else { return result };
         if self.starting_backup == Some(last) {
             // The next backup is likely to be outrun in the same way.
-            self.start_log_at_current_revision(&member, history).await?;
+            self.start_change_log_at_current_revision(&member, history).await?;
         }
         let why = format!(
             "the change log ends at revision {last} and cannot continue, because \
@@ -205,13 +211,13 @@ impl LogArchiver<'_> {
         Ok(())
     }
 
-    /// Counts a failed connection to etcd. After [`OUTAGE_FAILURE_THRESHOLD`] failures in a row, publishes
+    /// Counts a failed connection to etcd. After [`FAILED_CONNECTIONS_TO_ASSUME_OUTAGE`] failures in a row, publishes
     /// the highest backed-up revision as a metric.
     ///
     /// If quorum is lost, the metric tells the operator whether the backups or a surviving member have newer data.
     fn record_connection_failure(&mut self) {
         self.failures += 1;
-        if self.failures == OUTAGE_FAILURE_THRESHOLD {
+        if self.failures == FAILED_CONNECTIONS_TO_ASSUME_OUTAGE {
             let (store, job, health) =
                 (Arc::clone(&self.store), self.job.clone(), self.health.clone());
             tokio::spawn(async move {
@@ -221,7 +227,7 @@ impl LogArchiver<'_> {
         }
     }
 
-    async fn dial(&self) -> Result<Client, ConnectionError> {
+    async fn dial_etcd_member(&self) -> Result<Client, ConnectionError> {
         let ArchiveChangeLogJob { member, port, .. } = self.job;
         Ok(self.context.dial_etcd_member(member, *port, self.tls.as_ref()).await?)
     }
@@ -231,9 +237,10 @@ impl LogArchiver<'_> {
         member: &MemberClient,
         history: RevisionHistoryId,
         revision: i64,
-    ) -> Result<LogWriter, ConnectionOrFatalError> {
+    ) -> Result<ChangeLogWriter, ConnectionOrFatalError> {
         let needed = |why| Err(ArchiverError::NoBackup(why).into());
-        let is_near = |last| revision - last <= MAX_CATCH_UP_REVISIONS && !self.is_log_stuck;
+        let is_near =
+            |last| revision - last <= MAX_REVISIONS_BEHIND_TO_RESUME && !self.is_log_stuck;
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
             return needed(format!(
@@ -244,30 +251,35 @@ impl LogArchiver<'_> {
             ));
         };
         let (last, origin) = (position.last, position.origin);
-        if revision - last > MAX_CATCH_UP_REVISIONS {
-            self.start_log_at_current_revision(member, history).await?;
+        if revision - last > MAX_REVISIONS_BEHIND_TO_RESUME {
+            self.start_change_log_at_current_revision(member, history).await?;
             return needed(format!(
                 "the change log ends at revision {last}, which is too far behind the cluster's \
                  revision {revision} to catch up"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;
-        self.starting_backup = (origin == ResumeSource::Backup).then_some(last);
-        self.detached = LogAwaitingBackup::from_resume_source(origin, &mut writer).await?;
+        self.starting_backup = (origin == ArchiverResumeMode::Backup).then_some(last);
+        self.detached =
+            ChangeLogAwaitingFullBackup::from_resume_source_if_log_has_gap(origin, &mut writer)
+                .await?;
         info!(%history, log_revision = last, cluster_revision = revision, "archiving new writes");
         Ok(writer)
     }
 
     /// Abandons the old change log and starts a new one at the cluster's current revision. The writes in between are
     /// not archived, so the new log cannot be restored until the operator has taken another full backup.
-    async fn start_log_at_current_revision(
+    async fn start_change_log_at_current_revision(
         &self,
         member: &MemberClient,
         history: RevisionHistoryId,
     ) -> Result<(), ConnectionOrFatalError> {
         let now = self.context.clock.now();
-        let position =
-            ResumePosition::new(member.linearizable_revision().await?, now, ResumeSource::Log);
+        let position = ResumePosition::new(
+            member.linearizable_revision().await?,
+            now,
+            ArchiverResumeMode::Log,
+        );
         Ok(self.new_log_writer(history, position)?.upload_log_file().await?)
     }
 
@@ -275,25 +287,25 @@ impl LogArchiver<'_> {
         &self,
         history: RevisionHistoryId,
         position: ResumePosition,
-    ) -> Result<LogWriter, ArchiverError> {
+    ) -> Result<ChangeLogWriter, ArchiverError> {
         let (store, folder) = (Arc::clone(&self.store), self.folder.clone());
         let (recipients, clock) = (self.recipients.clone(), Arc::clone(&self.context.clock));
-        LogWriter::new(store, folder, history, position, recipients, clock)
+        ChangeLogWriter::new(store, folder, history, position, recipients, clock)
     }
 
     /// Receives writes for one interval and uploads them. Returns whether the agent was asked to stop.
-    async fn archive_one_interval(
+    async fn archive_writes_for_one_interval(
         &mut self,
         member: &MemberClient,
-        watch: &mut RevisionWatch,
-        writer: &mut LogWriter,
+        watch: &mut WatchGroupedByRevision,
+        writer: &mut ChangeLogWriter,
     ) -> Result<bool, ConnectionOrFatalError> {
         let due = Instant::now() + Duration::from_secs(self.job.interval);
         let mut is_last = false;
         while !is_last && Instant::now() < due {
             tokio::select! {
                 () = self.context.stop.clone() => is_last = true,
-                received = timeout_at(due, watch.next_revisions()) => if let Ok(received) = received {
+                received = timeout_at(due, watch.next_complete_revisions()) => if let Ok(received) = received {
                     writer.append_revisions(member, received?).await?;
                 },
             }
@@ -302,7 +314,7 @@ impl LogArchiver<'_> {
         let now = self.context.clock.now();
         let revision = member.linearizable_revision().await?;
         while writer.last_revision() < revision {
-            let received = timeout(WATCH_DELIVERY_TIMEOUT, watch.next_revisions()).await;
+            let received = timeout(WATCH_DELIVERY_TIMEOUT, watch.next_complete_revisions()).await;
             let received = received.map_err(|_| ConnectionError::Silent(revision))??;
             writer.append_revisions(member, received).await?;
         }
@@ -317,14 +329,14 @@ impl LogArchiver<'_> {
             });
             // Uploads wait for pruning only at startup, when the volume may be full.
             if is_first {
-                let _ = timeout(INITIAL_PRUNE_TIMEOUT, &mut prune).await;
+                let _ = timeout(STARTUP_LOG_PRUNING_TIMEOUT, &mut prune).await;
             }
         }
         if !writer.is_empty() || writer.time_since_upload() >= IDLE_UPLOAD_INTERVAL {
             writer.upload_log_file().await?;
         }
         if let Some(detached) = self.detached.filter(|_| !is_last)
-            && detached.has_base_backup(&self.store, &self.folder, writer).await?
+            && detached.has_full_backup_to_replay_onto(&self.store, &self.folder, writer).await?
         {
             self.detached = None;
         }

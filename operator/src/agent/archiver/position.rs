@@ -7,11 +7,11 @@ use futures::TryStreamExt;
 use jiff::Timestamp;
 use object_store::{ObjectStore, path::Path};
 
-use super::{ArchiverError, watch::RevisionWrites};
+use super::{ArchiverError, watch::WriteEventsInRevision};
 use crate::agent::{
     ArchiveChangeLogJob,
     catalog::{CatalogError, list_cluster_files, read_manifest_if_valid},
-    log::{LogEntry, LogFileRange, RevisionFingerprint, RevisionHistoryId, read_entries},
+    log::{BackupLogEntry, LogFileRange, RevisionHistoryId, RevisionPutsFingerprint, read_entries},
     manifest::MANIFEST_SUFFIX,
     packing::stream_raw_file,
 };
@@ -23,18 +23,18 @@ pub(super) struct ResumePosition {
     /// The time up to which the backup store has every write that etcd acknowledged.
     pub(super) until: Timestamp,
     /// The writes of revision `last`, or empty if unknown. Used to check that the cluster still matches the log.
-    pub(super) writes: RevisionWrites,
+    pub(super) writes: WriteEventsInRevision,
     /// A hash of the writes of revision `last`, set instead of `writes` if the log is encrypted. The archiver cannot
     /// decrypt a log file, so it reads this hash from the file's name to check that the cluster still matches the log.
-    pub(super) fingerprint: Option<RevisionFingerprint>,
+    pub(super) fingerprint: Option<RevisionPutsFingerprint>,
     /// The etcd version that took the newest full backup. Used to detect a downgrade that makes the backup unreadable.
     pub(super) made_by: Option<String>,
-    pub(super) origin: ResumeSource,
+    pub(super) origin: ArchiverResumeMode,
 }
 
 /// Whether the log archiver resumes after a full backup or at the end of an existing change log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ResumeSource {
+pub(super) enum ArchiverResumeMode {
     /// The archiver resumes from the revision of a full backup.
     Backup,
     /// The archiver appends to an existing change log, which follows on from a full backup without a gap.
@@ -52,7 +52,7 @@ pub(super) enum ResumeSource {
 impl ResumePosition {
     /// Creates a position that resumes after revision `last`. The store has every acknowledged write up to the time
     /// `until`. Leaves `writes`, `fingerprint` and `made_by` empty.
-    pub(super) fn new(last: i64, until: Timestamp, origin: ResumeSource) -> Self {
+    pub(super) fn new(last: i64, until: Timestamp, origin: ArchiverResumeMode) -> Self {
         Self { last, until, writes: Vec::new(), fingerprint: None, made_by: None, origin }
     }
 }
@@ -71,7 +71,9 @@ pub(super) async fn find_resume_position(
 ) -> Result<Option<ResumePosition>, ArchiverError> {
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
-    let logs = files.iter().filter_map(|file| Some((LogFileRange::parse_path(file)?, file)));
+    let logs = files
+        .iter()
+        .filter_map(|file| Some((LogFileRange::parse_history_and_range_from_path(file)?, file)));
     let own = logs.filter_map(|((of, span), file)| (of == history).then_some((span, file)));
     let mut spans: Vec<(LogFileRange, &Path)> = own.collect();
     spans.sort_by_key(|(span, _)| (span.last, span.until, span.first));
@@ -79,10 +81,10 @@ pub(super) async fn find_resume_position(
     let Some((span, _)) = spans.last() else { return Ok(backup) };
     let (last, until) = (span.last, span.until);
     let made_by = backup.as_ref().and_then(|it| it.made_by.clone());
-    let from = last_missing_revision(spans.iter().map(|(span, _)| *span).collect());
+    let from = last_revision_missing_from_change_log(spans.iter().map(|(span, _)| *span).collect());
     let origin = match backup.as_ref().is_some_and(|it| it.last >= from) {
-        true => ResumeSource::Log,
-        false => ResumeSource::Detached { from, is_requested: span.first > last },
+        true => ArchiverResumeMode::Log,
+        false => ArchiverResumeMode::Detached { from, is_requested: span.first > last },
     };
     let later_backup = backup.filter(|it| it.last >= last);
     if later_backup.is_some() && !can_continue(last) {
@@ -90,10 +92,10 @@ pub(super) async fn find_resume_position(
     }
     // The newest file may be empty, so find the one that contains revision `last`.
     let written = spans.iter().rev().find(|(span, _)| span.last == last && span.first <= last);
-    let fingerprint = written.and_then(|(_, file)| RevisionFingerprint::from_path(file));
+    let fingerprint = written.and_then(|(_, file)| RevisionPutsFingerprint::from_path(file));
     let writes = match written.filter(|_| fingerprint.is_none()) {
-        Some((_, file)) => read_revision_writes(store, file, last).await,
-        None => Ok(RevisionWrites::new()),
+        Some((_, file)) => read_writes_at_revision(store, file, last).await,
+        None => Ok(WriteEventsInRevision::new()),
     };
     let position = |writes| ResumePosition { last, until, writes, fingerprint, made_by, origin };
     match writes {
@@ -104,7 +106,7 @@ pub(super) async fn find_resume_position(
 
 /// Returns the last revision of the last gap in the change log, or 0 if the log is complete from revision 1. For
 /// example, files with revisions 1-10 and 21-30 give 20.
-fn last_missing_revision(mut file_ranges: Vec<LogFileRange>) -> i64 {
+fn last_revision_missing_from_change_log(mut file_ranges: Vec<LogFileRange>) -> i64 {
     file_ranges.sort_unstable();
     let (mut start, mut end) = (0, 0);
     for span in file_ranges {
@@ -142,22 +144,23 @@ async fn position_of_newest_backup(
         let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
         let backup = stored.manifest;
         if backup.history == Some(history.to_string()) {
-            let position = ResumePosition::new(backup.revision, backup.time, ResumeSource::Backup);
+            let position =
+                ResumePosition::new(backup.revision, backup.time, ArchiverResumeMode::Backup);
             return Ok(Some(ResumePosition { made_by: Some(backup.etcd_version), ..position }));
         }
     }
     Ok(None)
 }
 
-async fn read_revision_writes(
+async fn read_writes_at_revision(
     store: &Arc<dyn ObjectStore>,
     file: &Path,
     revision: i64,
-) -> Result<RevisionWrites, ArchiverError> {
+) -> Result<WriteEventsInRevision, ArchiverError> {
     let unreadable = |failed| ArchiverError::Damaged(file.to_string(), failed);
     let (mut lines, mut found) = (read_entries(stream_raw_file(store, file)), Vec::new());
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
-        if let LogEntry::Write(write) = line
+        if let BackupLogEntry::Write(write) = line
             && write.kv.mod_revision == revision
         {
             found.push(write);
@@ -170,20 +173,26 @@ async fn read_revision_writes(
 mod tests {
     use super::*;
     use crate::agent::fixtures::{
-        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
+        TEST_HISTORY_ID, manifest_json, memory_store, parse_job, put_text_file,
+        test_cluster_backup_dir,
     };
 
     /// The position in a store with one backup and these log files, none of which can be read.
     async fn position_in_store(
         backup: i64,
         log: &[(i64, i64)],
-    ) -> Result<(i64, ResumeSource), ArchiverError> {
+    ) -> Result<(i64, ArchiverResumeMode), ArchiverError> {
         let (store, until) = (memory_store(), Timestamp::UNIX_EPOCH);
-        let file = cluster_dir().join("19700101T000000Z-1-b.json");
+        let file = test_cluster_backup_dir().join("19700101T000000Z-1-b.json");
         put_text_file(&store, &file, manifest_json("b", until, backup, TEST_HISTORY_ID)).await;
         for &(first, last) in log {
             let span = LogFileRange { first, last, until };
-            put_text_file(&store, &span.file_path(&cluster_dir(), TEST_HISTORY_ID), "x").await;
+            put_text_file(
+                &store,
+                &span.file_path(&test_cluster_backup_dir(), TEST_HISTORY_ID),
+                "x",
+            )
+            .await;
         }
         let job: ArchiveChangeLogJob = parse_job("");
         let found = find_resume_position(&store, &job, TEST_HISTORY_ID, |_| true).await?;
@@ -194,15 +203,21 @@ mod tests {
     #[tokio::test]
     async fn a_log_after_a_gap_is_detached_until_a_backup_reaches_it() {
         let log = [(11, 20), (51, 50)];
-        let detached = ResumeSource::Detached { from: 50, is_requested: true };
+        let detached = ArchiverResumeMode::Detached { from: 50, is_requested: true };
         assert_eq!(position_in_store(49, &log).await.expect("found"), (50, detached));
-        assert_eq!(position_in_store(50, &log).await.expect("found"), (50, ResumeSource::Log));
+        assert_eq!(
+            position_in_store(50, &log).await.expect("found"),
+            (50, ArchiverResumeMode::Log)
+        );
     }
 
     #[tokio::test]
     async fn a_later_backup_replaces_an_unreadable_end_of_the_log() {
         let log = [(11, 20)];
         assert!(position_in_store(10, &log).await.expect_err("unreadable").needs_full_backup());
-        assert_eq!(position_in_store(25, &log).await.expect("found"), (25, ResumeSource::Backup));
+        assert_eq!(
+            position_in_store(25, &log).await.expect("found"),
+            (25, ArchiverResumeMode::Backup)
+        );
     }
 }

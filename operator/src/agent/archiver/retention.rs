@@ -85,16 +85,19 @@ async fn expired_log_files(
             histories.entry(history).or_default().backups.push((backup.time, backup.revision));
         }
     }
-    for (history, span) in files.iter().filter_map(LogFileRange::parse_path) {
+    for (history, span) in files.iter().filter_map(LogFileRange::parse_history_and_range_from_path)
+    {
         let coverage = histories.entry(history).or_default();
         coverage.until = coverage.until.max(span.until);
     }
     let is_expired = |file: &Path| {
-        let Some((history, span)) = LogFileRange::parse_path(file) else { return false };
+        let Some((history, span)) = LogFileRange::parse_history_and_range_from_path(file) else {
+            return false;
+        };
         let Some(coverage) = histories.get(&history) else { return false };
         // The current history has not ended, however long the archiver was down.
         let is_over = history != current_history && coverage.until < oldest;
-        let base = coverage.base_backup_revision_at(oldest);
+        let base = coverage.revision_of_base_backup_for_time(oldest);
         // A restore to a time needs the files that show how long the cluster stayed at the base revision.
         is_over || span.last < base || (span.last == base && span.until < oldest)
     };
@@ -112,7 +115,7 @@ struct LogRetentionInputs {
 impl LogRetentionInputs {
     /// Returns the revision of the newest backup taken at or before `restore_time`. If all backups are newer, returns
     /// the oldest one's revision. Returns 0 if there are no backups.
-    fn base_backup_revision_at(&self, restore_time: Timestamp) -> i64 {
+    fn revision_of_base_backup_for_time(&self, restore_time: Timestamp) -> i64 {
         let below = self.backups.iter().filter(|(time, _)| *time <= restore_time).max();
         below.or(self.backups.iter().min()).map_or(0, |(_, revision)| *revision)
     }
@@ -124,7 +127,8 @@ mod tests {
 
     use super::*;
     use crate::agent::fixtures::{
-        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
+        TEST_HISTORY_ID, manifest_json, memory_store, parse_job, put_text_file,
+        test_cluster_backup_dir,
     };
 
     fn on_day(day: u32) -> Timestamp {
@@ -133,7 +137,7 @@ mod tests {
 
     #[tokio::test]
     async fn log_files_outside_the_recovery_window_are_deleted() {
-        let (store, folder) = (memory_store(), cluster_dir());
+        let (store, folder) = (memory_store(), test_cluster_backup_dir());
         let (history, earlier) =
             (RevisionHistoryId { recoveries: 1, ..TEST_HISTORY_ID }, TEST_HISTORY_ID);
         let backups = [(8, 15, true), (12, 20, true), (13, 26, false), (14, 28, true)];
@@ -161,7 +165,12 @@ mod tests {
         prune_change_log(&store, &parse_job("--log-hours 168"), history, on_day(20)).await;
         let left: Vec<_> = store.list(None).try_collect().await.expect("a list");
         let left: Vec<Path> = left.into_iter().map(|it| it.location).collect();
-        assert_eq!(left.iter().filter(|it| LogFileRange::parse_path(it).is_none()).count(), 7);
+        assert_eq!(
+            left.iter()
+                .filter(|it| LogFileRange::parse_history_and_range_from_path(it).is_none())
+                .count(),
+            7
+        );
         for (history, first, last, day, is_expired) in files {
             let file = LogFileRange { first, last, until: on_day(day) }.file_path(&folder, history);
             assert_eq!(left.contains(&file), !is_expired, "{file}");

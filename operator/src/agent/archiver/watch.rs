@@ -8,7 +8,7 @@ use std::mem;
 use etcd_client::{Client, WatchOptions, WatchStream, proto::PbWatchResponse};
 
 use super::ConnectionError;
-use crate::database::{KeyValue, WriteEvent};
+use crate::database::{KeyValue, PutOrDeleteEvent};
 
 /// The size limit for an unfragmented watch response. It is enough for a delete of about a million keys.
 const MAX_UNFRAGMENTED_RESPONSE_BYTES: usize = 32 << 20;
@@ -17,15 +17,15 @@ const MAX_UNFRAGMENTED_RESPONSE_BYTES: usize = 32 << 20;
 /// splits responses at about its request size limit, which is 1.5 MiB by default.
 const MAX_FRAGMENT_BYTES: usize = 256 << 20;
 
-pub(super) type RevisionWrites = Vec<WriteEvent>;
+pub(super) type WriteEventsInRevision = Vec<PutOrDeleteEvent>;
 
-pub(super) struct RevisionWatch {
+pub(super) struct WatchGroupedByRevision {
     responses: WatchStream,
     /// The writes of an incomplete revision, held until the next fragment of the watch response arrives.
-    partial: RevisionWrites,
+    partial: WriteEventsInRevision,
 }
 
-impl RevisionWatch {
+impl WatchGroupedByRevision {
     /// Watches all keys, starting at revision `start_revision`. If `in_fragments` is true, etcd splits large responses.
     ///
     /// Set `in_fragments` only as a last resort. The time that etcd needs to split a response is quadratic in the
@@ -45,7 +45,9 @@ impl RevisionWatch {
     }
 
     /// Waits for the next watch response, and returns the revisions whose writes have now all arrived. Cancel safe.
-    pub(super) async fn next_revisions(&mut self) -> Result<Vec<RevisionWrites>, ConnectionError> {
+    pub(super) async fn next_complete_revisions(
+        &mut self,
+    ) -> Result<Vec<WriteEventsInRevision>, ConnectionError> {
         let response = self.responses.message().await?.ok_or(ConnectionError::Ended)?.0;
         if response.compact_revision > 0 {
             return Err(ConnectionError::Compacted(response.compact_revision));
@@ -53,10 +55,13 @@ impl RevisionWatch {
         if response.canceled {
             return Err(ConnectionError::Refused(response.cancel_reason));
         }
-        Ok(self.collect_complete_revisions(response))
+        Ok(self.collect_writes_of_complete_revisions(response))
     }
 
-    fn collect_complete_revisions(&mut self, response: PbWatchResponse) -> Vec<RevisionWrites> {
+    fn collect_writes_of_complete_revisions(
+        &mut self,
+        response: PbWatchResponse,
+    ) -> Vec<WriteEventsInRevision> {
         let mut complete = Vec::new();
         for event in response.events {
             let is_deletion = event.r#type != 0;
@@ -72,7 +77,7 @@ impl RevisionWatch {
             if self.partial.last().is_some_and(|it| it.kv.mod_revision != kv.mod_revision) {
                 complete.push(mem::take(&mut self.partial));
             }
-            self.partial.push(WriteEvent { is_deletion, kv });
+            self.partial.push(PutOrDeleteEvent { is_deletion, kv });
         }
         if !response.fragment && !self.partial.is_empty() {
             complete.push(mem::take(&mut self.partial));

@@ -8,7 +8,7 @@ pub(in super::super) type LogFileRangeAndPath = (LogFileRange, Path);
 
 /// A sequence of log files without missing revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in super::super) struct LogChain {
+pub(in super::super) struct ContiguousLogFiles {
     pub(in super::super) files: Vec<LogFileRangeAndPath>,
     /// The last revision that the files reach.
     pub(in super::super) last: i64,
@@ -16,34 +16,34 @@ pub(in super::super) struct LogChain {
 
 /// Selects the log files that replay revisions `after + 1` through `to`. If a revision is missing from `files`, the
 /// returned chain ends just before that revision. `files` must be sorted by their first revision.
-pub(in super::super) fn build_log_chain(
+pub(in super::super) fn select_contiguous_log_files(
     files: &[LogFileRangeAndPath],
     after: i64,
     to: i64,
-) -> LogChain {
+) -> ContiguousLogFiles {
     let (mut found, mut last): (Vec<LogFileRangeAndPath>, i64) = (Vec::new(), after);
     let mut best: Option<&LogFileRangeAndPath> = None;
     for file in files {
         let (span, _) = file;
         if span.first > last + 1 {
             // Of the files that continue from `last`, take the one that reaches furthest.
-            last = push_file_to_chain(&mut found, best.take(), last);
+            last = push_file_and_get_last_revision(&mut found, best.take(), last);
         }
         if last >= to {
-            return LogChain { files: found, last: to };
+            return ContiguousLogFiles { files: found, last: to };
         }
         if span.first > last + 1 {
-            return LogChain { files: found, last };
+            return ContiguousLogFiles { files: found, last };
         }
         if span.last > best.map_or(last, |(it, _)| it.last) {
             best = Some(file);
         }
     }
-    last = push_file_to_chain(&mut found, best, last);
-    LogChain { files: found, last: last.min(to) }
+    last = push_file_and_get_last_revision(&mut found, best, last);
+    ContiguousLogFiles { files: found, last: last.min(to) }
 }
 
-fn push_file_to_chain(
+fn push_file_and_get_last_revision(
     chain: &mut Vec<LogFileRangeAndPath>,
     file: Option<&LogFileRangeAndPath>,
     last_revision: i64,
@@ -64,7 +64,7 @@ mod tests {
         let file =
             |&(first, last): &(i64, i64)| (LogFileRange { first, last, until }, Path::from("x"));
         let files: Vec<LogFileRangeAndPath> = files.iter().map(file).collect();
-        let LogChain { files, last } = build_log_chain(&files, after, to);
+        let ContiguousLogFiles { files, last } = select_contiguous_log_files(&files, after, to);
         (files.iter().map(|(it, _)| (it.first, it.last)).collect(), last)
     }
 

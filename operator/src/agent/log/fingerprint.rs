@@ -11,19 +11,19 @@ use object_store::path::Path;
 use sha2::{Digest, Sha256};
 
 use super::LOG_FILE_SUFFIX;
-use crate::{agent::manifest::replace_suffix, api::ENCRYPTED_SUFFIX, database::WriteEvent};
+use crate::{agent::manifest::replace_suffix, api::ENCRYPTED_SUFFIX, database::PutOrDeleteEvent};
 
 /// A hash of the puts in one etcd revision. It covers their metadata and the lengths of their keys and values, but not
 /// the contents, which may be secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super) struct RevisionFingerprint(u32);
+pub(in super::super) struct RevisionPutsFingerprint(u32);
 
-impl RevisionFingerprint {
+impl RevisionPutsFingerprint {
     /// Hashes the puts in `writes`. Deletions are skipped so that the hash stays reproducible: once etcd has compacted
     /// at a revision, a watch may no longer return that revision's deletions.
-    pub(in super::super) fn from_writes(writes: &[WriteEvent]) -> Self {
+    pub(in super::super) fn from_writes(writes: &[PutOrDeleteEvent]) -> Self {
         let mut hash = Sha256::new();
-        for WriteEvent { kv, .. } in writes.iter().filter(|it| !it.is_deletion) {
+        for PutOrDeleteEvent { kv, .. } in writes.iter().filter(|it| !it.is_deletion) {
             for number in [kv.mod_revision, kv.create_revision, kv.version, kv.lease] {
                 hash.update(number.to_be_bytes());
             }
@@ -60,30 +60,31 @@ mod tests {
     use super::{super::LogFileRange, *};
     use crate::database::KeyValue;
 
-    fn put(version: i64, value: &'static str) -> WriteEvent {
+    fn put(version: i64, value: &'static str) -> PutOrDeleteEvent {
         let kv =
             KeyValue { key: "pin".into(), version, value: value.into(), ..KeyValue::default() };
-        WriteEvent { is_deletion: false, kv }
+        PutOrDeleteEvent { is_deletion: false, kv }
     }
 
     #[test]
     fn fingerprint_depends_on_metadata_but_not_on_content() {
-        let original = RevisionFingerprint::from_writes(&[put(1, "1234")]);
-        assert_ne!(original, RevisionFingerprint::from_writes(&[put(2, "1234")]));
-        assert_ne!(original, RevisionFingerprint::from_writes(&[put(1, "12345")]));
-        assert_eq!(original, RevisionFingerprint::from_writes(&[put(1, "9876")]));
-        let deletion = WriteEvent { is_deletion: true, ..put(0, "") };
-        assert_eq!(original, RevisionFingerprint::from_writes(&[deletion, put(1, "1234")]));
+        let original = RevisionPutsFingerprint::from_writes(&[put(1, "1234")]);
+        assert_ne!(original, RevisionPutsFingerprint::from_writes(&[put(2, "1234")]));
+        assert_ne!(original, RevisionPutsFingerprint::from_writes(&[put(1, "12345")]));
+        assert_eq!(original, RevisionPutsFingerprint::from_writes(&[put(1, "9876")]));
+        let deletion = PutOrDeleteEvent { is_deletion: true, ..put(0, "") };
+        assert_eq!(original, RevisionPutsFingerprint::from_writes(&[deletion, put(1, "1234")]));
     }
 
     #[test]
     fn encrypted_file_name_encodes_the_same_span() {
         let plain = Path::from("u/log/c1-0/7-9-20261220T100300Z.jsonl.zst");
-        let file = RevisionFingerprint(0xab).encrypted_log_file_path(&plain);
+        let file = RevisionPutsFingerprint(0xab).encrypted_log_file_path(&plain);
         assert_eq!(file.filename(), Some("7-9-20261220T100300Z-000000ab.jsonl.zst.age"));
-        let span = |file: &Path| LogFileRange::parse_path(file).expect("a span");
+        let span =
+            |file: &Path| LogFileRange::parse_history_and_range_from_path(file).expect("a span");
         assert_eq!(span(&file), span(&plain));
-        assert_eq!(RevisionFingerprint::from_path(&file), Some(RevisionFingerprint(0xab)));
-        assert_eq!(RevisionFingerprint::from_path(&plain), None);
+        assert_eq!(RevisionPutsFingerprint::from_path(&file), Some(RevisionPutsFingerprint(0xab)));
+        assert_eq!(RevisionPutsFingerprint::from_path(&plain), None);
     }
 }

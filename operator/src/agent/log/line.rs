@@ -12,12 +12,12 @@ use serde::{
     de::{Error, Visitor},
 };
 
-use crate::database::{KeyValue, WriteEvent};
+use crate::database::{KeyValue, PutOrDeleteEvent};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in super::super) enum LogEntry {
+pub(in super::super) enum BackupLogEntry {
     /// A key was written or deleted.
-    Write(WriteEvent),
+    Write(PutOrDeleteEvent),
     /// A lease's ID and granted TTL in seconds. This entry precedes the writes that use the lease.
     Lease { id: i64, granted: i64 },
     /// A timestamp line. All writes earlier in the log happened at or before this time.
@@ -27,7 +27,7 @@ pub(in super::super) enum LogEntry {
 /// The JSON form of any log line. The fields that are present determine its type.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-struct JsonLine {
+struct ChangeLogJsonLine {
     #[serde(rename = "type", skip_serializing_if = "is_zero")]
     kind: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -42,15 +42,15 @@ struct JsonLine {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct JsonKeyValue {
-    key: Base64,
+    key: Base64Bytes,
     #[serde(skip_serializing_if = "is_zero")]
     create_revision: i64,
     #[serde(skip_serializing_if = "is_zero")]
     mod_revision: i64,
     #[serde(skip_serializing_if = "is_zero")]
     version: i64,
-    #[serde(skip_serializing_if = "Base64::is_empty")]
-    value: Base64,
+    #[serde(skip_serializing_if = "Base64Bytes::is_empty")]
+    value: Base64Bytes,
     #[serde(skip_serializing_if = "is_zero")]
     lease: i64,
 }
@@ -68,27 +68,29 @@ fn is_zero(number: &i64) -> bool {
     *number == 0
 }
 
-impl LogEntry {
+impl BackupLogEntry {
     /// Appends this entry to `text` as one line of JSON, followed by a newline.
     pub(super) fn write_json(&self, text: &mut Vec<u8>) {
         let line = match self {
-            Self::Write(WriteEvent { is_deletion, kv }) => JsonLine {
+            Self::Write(PutOrDeleteEvent { is_deletion, kv }) => ChangeLogJsonLine {
                 kind: if *is_deletion { DELETE_EVENT_TYPE } else { 0 },
                 kv: Some(JsonKeyValue {
-                    key: Base64(kv.key.clone()),
+                    key: Base64Bytes(kv.key.clone()),
                     create_revision: kv.create_revision,
                     mod_revision: kv.mod_revision,
                     version: kv.version,
-                    value: Base64(kv.value.clone()),
+                    value: Base64Bytes(kv.value.clone()),
                     lease: kv.lease,
                 }),
-                ..JsonLine::default()
+                ..ChangeLogJsonLine::default()
             },
             Self::Lease { id, granted } => {
                 let lease = Some(JsonLease { id: *id, granted: *granted });
-                JsonLine { lease, ..JsonLine::default() }
+                ChangeLogJsonLine { lease, ..ChangeLogJsonLine::default() }
             }
-            Self::Time(time) => JsonLine { time: Some(*time), ..JsonLine::default() },
+            Self::Time(time) => {
+                ChangeLogJsonLine { time: Some(*time), ..ChangeLogJsonLine::default() }
+            }
         };
         serde_json::to_writer(&mut *text, &line).expect("serializing to a Vec cannot fail");
         text.push(b'\n');
@@ -96,12 +98,12 @@ impl LogEntry {
 
     /// Parses a line. Returns `None` for a line type that this release does not know.
     pub(super) fn parse_json(text: &[u8]) -> serde_json::Result<Option<Self>> {
-        let JsonLine { kind, kv, lease, time } = serde_json::from_slice(text)?;
+        let ChangeLogJsonLine { kind, kv, lease, time } = serde_json::from_slice(text)?;
         let write = kv.map(|kv| {
             let (key, value) = (kv.key.0, kv.value.0);
             let JsonKeyValue { create_revision, mod_revision, version, lease, .. } = kv;
             let kv = KeyValue { key, create_revision, mod_revision, version, value, lease };
-            Self::Write(WriteEvent { is_deletion: kind == DELETE_EVENT_TYPE, kv })
+            Self::Write(PutOrDeleteEvent { is_deletion: kind == DELETE_EVENT_TYPE, kv })
         });
         let lease = lease.map(|JsonLease { id, granted }| Self::Lease { id, granted });
         Ok(write.or(lease).or(time.map(Self::Time)))
@@ -109,32 +111,32 @@ impl LogEntry {
 }
 
 #[derive(Default)]
-struct Base64(Bytes);
+struct Base64Bytes(Bytes);
 
-impl Base64 {
+impl Base64Bytes {
     fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-impl Serialize for Base64 {
+impl Serialize for Base64Bytes {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.collect_str(&Base64Display::new(&self.0, &STANDARD))
     }
 }
 
-impl<'de> Deserialize<'de> for Base64 {
+impl<'de> Deserialize<'de> for Base64Bytes {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Base64Visitor;
         impl Visitor<'_> for Base64Visitor {
-            type Value = Base64;
+            type Value = Base64Bytes;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("bytes in base64")
             }
 
-            fn visit_str<E: Error>(self, text: &str) -> Result<Base64, E> {
-                STANDARD.decode(text).map(|it| Base64(it.into())).map_err(E::custom)
+            fn visit_str<E: Error>(self, text: &str) -> Result<Base64Bytes, E> {
+                STANDARD.decode(text).map(|it| Base64Bytes(it.into())).map_err(E::custom)
             }
         }
         from.deserialize_str(Base64Visitor)
@@ -145,10 +147,10 @@ impl<'de> Deserialize<'de> for Base64 {
 mod tests {
     use super::*;
 
-    fn round_trip(line: &LogEntry) -> String {
+    fn round_trip(line: &BackupLogEntry) -> String {
         let mut text = Vec::new();
         line.write_json(&mut text);
-        assert_eq!(LogEntry::parse_json(&text).expect("JSON").as_ref(), Some(line));
+        assert_eq!(BackupLogEntry::parse_json(&text).expect("JSON").as_ref(), Some(line));
         String::from_utf8(text).expect("text")
     }
 
@@ -162,23 +164,23 @@ mod tests {
             value: Bytes::from_static(b"\xff\0"),
             lease: 7,
         };
-        let put = LogEntry::Write(WriteEvent { is_deletion: false, kv });
+        let put = BackupLogEntry::Write(PutOrDeleteEvent { is_deletion: false, kv });
         let expected = r#"{"kv":{"key":"Zm9v","create_revision":2,"mod_revision":3,"version":2,"value":"/wA=","lease":7}}"#;
         assert_eq!(round_trip(&put), format!("{expected}\n"));
         let kv = KeyValue { key: "foo".into(), mod_revision: 4, ..KeyValue::default() };
-        let deletion = LogEntry::Write(WriteEvent { is_deletion: true, kv });
+        let deletion = BackupLogEntry::Write(PutOrDeleteEvent { is_deletion: true, kv });
         let expected = r#"{"type":1,"kv":{"key":"Zm9v","mod_revision":4}}"#;
         assert_eq!(round_trip(&deletion), format!("{expected}\n"));
     }
 
     #[test]
     fn lease_and_time_lines_parse_and_unknown_lines_are_skipped() {
-        let lease = LogEntry::Lease { id: 7, granted: 60 };
+        let lease = BackupLogEntry::Lease { id: 7, granted: 60 };
         assert_eq!(round_trip(&lease), "{\"lease\":{\"id\":7,\"granted\":60}}\n");
-        let time = LogEntry::Time("2026-12-20T10:03:00Z".parse().expect("a time"));
+        let time = BackupLogEntry::Time("2026-12-20T10:03:00Z".parse().expect("a time"));
         assert_eq!(round_trip(&time), "{\"time\":\"2026-12-20T10:03:00Z\"}\n");
-        assert_eq!(LogEntry::parse_json(br#"{"users": 3}"#).expect("JSON"), None);
+        assert_eq!(BackupLogEntry::parse_json(br#"{"users": 3}"#).expect("JSON"), None);
         let truncated = br#"{"kv": {"key": "Zm9"#;
-        assert!(LogEntry::parse_json(truncated).is_err(), "a truncated line must not parse");
+        assert!(BackupLogEntry::parse_json(truncated).is_err(), "a truncated line must not parse");
     }
 }

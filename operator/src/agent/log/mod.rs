@@ -5,7 +5,7 @@
 //! - FIRST and LAST are revisions. The file holds both, and every revision between them.
 //! - UNTIL is a time. Every write that etcd acknowledged before UNTIL has a revision of at most LAST.
 //!
-//! The name of an encrypted file also has a [`RevisionFingerprint`].
+//! The name of an encrypted file also has a [`RevisionPutsFingerprint`].
 //!
 //! Invariants: each file is written once, atomically, and is self-contained.
 
@@ -25,14 +25,14 @@ use jiff::{
 };
 use object_store::path::Path;
 
-pub(super) use chain::{LogChain, LogFileRangeAndPath, build_log_chain};
-pub(super) use fingerprint::RevisionFingerprint;
-pub(super) use line::LogEntry;
-pub(super) use read::{LogReadError, read_entries};
-pub(super) use replay::{StagedLogFile, replay_log};
+pub(super) use chain::{ContiguousLogFiles, LogFileRangeAndPath, select_contiguous_log_files};
+pub(super) use fingerprint::RevisionPutsFingerprint;
+pub(super) use line::BackupLogEntry;
+pub(super) use read::{ChangeLogReadError, read_entries};
+pub(super) use replay::{StagedLogFile, stream_change_log_for_replay};
 pub(super) use write::LogFileBuilder;
 
-pub(super) const LOG_DIR: &str = "log";
+pub(super) const CHANGE_LOG_DIR: &str = "log";
 const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 /// The timestamp format in log file names, the same as for full backups.
 const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
@@ -54,7 +54,7 @@ pub struct RevisionHistoryId {
     "{0:?} is not a valid cluster history ID. Expected a value such as 7c1e-0, where 7c1e is the \
      etcd cluster ID and 0 is the number of quorum recoveries"
 )]
-pub struct InvalidHistoryId(String);
+pub struct InvalidRevisionHistoryId(String);
 
 impl fmt::Display for RevisionHistoryId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -63,15 +63,15 @@ impl fmt::Display for RevisionHistoryId {
 }
 
 impl FromStr for RevisionHistoryId {
-    type Err = InvalidHistoryId;
+    type Err = InvalidRevisionHistoryId;
 
-    fn from_str(text: &str) -> Result<Self, InvalidHistoryId> {
+    fn from_str(text: &str) -> Result<Self, InvalidRevisionHistoryId> {
         let read = || {
             let (cluster, recoveries) = text.split_once('-')?;
             let cluster = u64::from_str_radix(cluster, 16).ok()?;
             Some(Self { cluster, recoveries: recoveries.parse().ok()? })
         };
-        read().ok_or_else(|| InvalidHistoryId(text.to_owned()))
+        read().ok_or_else(|| InvalidRevisionHistoryId(text.to_owned()))
     }
 }
 
@@ -90,18 +90,20 @@ impl LogFileRange {
         let Self { first, last, until } = self;
         let until = until.to_zoned(TimeZone::UTC).strftime(FILE_TIME_FORMAT);
         let name = format!("{first:019}-{last:019}-{until}{LOG_FILE_SUFFIX}");
-        cluster.clone().join(LOG_DIR).join(history.to_string()).join(name)
+        cluster.clone().join(CHANGE_LOG_DIR).join(history.to_string()).join(name)
     }
 
     /// Parses the `RevisionHistoryId` and `LogFileRange` from a log file's path. Returns `None` for any other file.
-    pub(super) fn parse_path(file: &Path) -> Option<(RevisionHistoryId, Self)> {
+    pub(super) fn parse_history_and_range_from_path(
+        file: &Path,
+    ) -> Option<(RevisionHistoryId, Self)> {
         let mut parts: Vec<_> = file.parts().collect();
         let name = parts.pop()?;
         let history = parts.pop()?.as_ref().parse().ok()?;
-        if parts.pop()?.as_ref() != LOG_DIR {
+        if parts.pop()?.as_ref() != CHANGE_LOG_DIR {
             return None;
         }
-        let encrypted = || Some(RevisionFingerprint::split_off_fingerprint(name.as_ref())?.0);
+        let encrypted = || Some(RevisionPutsFingerprint::split_off_fingerprint(name.as_ref())?.0);
         let mut fields = name.as_ref().strip_suffix(LOG_FILE_SUFFIX).or_else(encrypted)?.split('-');
         let (first, last) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
         let until = strtime::parse(FILE_TIME_FORMAT, fields.next()?).ok()?.to_datetime().ok()?;
@@ -125,7 +127,7 @@ mod tests {
         let expected =
             format!("prod/shop/demo/u/log/cdf8181e32778e48-1/{numbers}-20261220T100300Z.jsonl.zst");
         assert_eq!(file.as_ref(), expected);
-        assert_eq!(LogFileRange::parse_path(&file), Some((history, span)));
+        assert_eq!(LogFileRange::parse_history_and_range_from_path(&file), Some((history, span)));
         for other in [
             "prod/shop/demo/u/20261220T060000Z-0000000000000000042-3e23e816.json",
             "log/cdf8181e32778e48-1/7-5-20261220T100300Z.jsonl.zst",
@@ -134,7 +136,7 @@ mod tests {
             "cdf8181e32778e48-1/7-9-20261220T100300Z.jsonl.zst",
         ] {
             let file = Path::parse(other).expect("a path");
-            assert_eq!(LogFileRange::parse_path(&file), None, "{other}");
+            assert_eq!(LogFileRange::parse_history_and_range_from_path(&file), None, "{other}");
         }
     }
 }

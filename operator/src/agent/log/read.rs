@@ -7,7 +7,7 @@ use futures::{
     stream::{self, BoxStream},
 };
 
-use super::LogEntry;
+use super::BackupLogEntry;
 use crate::agent::packing::{ChunkStream, UnpackError, decompress_stream};
 
 /// The maximum length of a change log line. A line holds at most one write, so this is ample: etcd recommends requests
@@ -15,7 +15,7 @@ use crate::agent::packing::{ChunkStream, UnpackError, decompress_stream};
 const MAX_LINE_BYTES: usize = 256 << 20;
 
 #[derive(Debug, thiserror::Error)]
-pub enum LogReadError {
+pub enum ChangeLogReadError {
     /// Downloading, decrypting or decompressing the file failed.
     #[error(transparent)]
     Packed(#[from] UnpackError),
@@ -28,15 +28,15 @@ pub enum LogReadError {
 /// Decompresses an unencrypted or already decrypted log file and streams its entries.
 pub(in super::super) fn read_entries(
     file: ChunkStream,
-) -> BoxStream<'static, Result<LogEntry, LogReadError>> {
-    let reading = decompress_stream(file).map_err(LogReadError::Packed).map(|chunks| {
-        let reader = EntryReader { chunks, text: Vec::new(), at: 0, seen: 0 };
-        stream::try_unfold(reader, EntryReader::next_entry)
+) -> BoxStream<'static, Result<BackupLogEntry, ChangeLogReadError>> {
+    let reading = decompress_stream(file).map_err(ChangeLogReadError::Packed).map(|chunks| {
+        let reader = ChangeLogEntryReader { chunks, text: Vec::new(), at: 0, seen: 0 };
+        stream::try_unfold(reader, ChangeLogEntryReader::next_entry)
     });
     stream::iter([reading]).try_flatten().boxed()
 }
 
-struct EntryReader {
+struct ChangeLogEntryReader {
     chunks: ChunkStream,
     /// The buffer of decompressed bytes.
     text: Vec<u8>,
@@ -46,15 +46,15 @@ struct EntryReader {
     seen: usize,
 }
 
-impl EntryReader {
-    async fn next_entry(mut self) -> Result<Option<(LogEntry, Self)>, LogReadError> {
+impl ChangeLogEntryReader {
+    async fn next_entry(mut self) -> Result<Option<(BackupLogEntry, Self)>, ChangeLogReadError> {
         loop {
             if let Some(end) = self.text[self.seen..].iter().position(|it| *it == b'\n') {
                 let (from, end) = (self.at, self.seen + end);
                 self.at = end + 1;
                 self.seen = self.at;
-                let line = LogEntry::parse_json(&self.text[from..end]);
-                if let Some(line) = line.map_err(LogReadError::Line)? {
+                let line = BackupLogEntry::parse_json(&self.text[from..end]);
+                if let Some(line) = line.map_err(ChangeLogReadError::Line)? {
                     return Ok(Some((line, self)));
                 }
             } else if !self.fill_buffer().await? {
@@ -65,12 +65,12 @@ impl EntryReader {
     }
 
     /// Appends the next decompressed chunk to the buffer. Returns `false` at the end of the file.
-    async fn fill_buffer(&mut self) -> Result<bool, LogReadError> {
+    async fn fill_buffer(&mut self) -> Result<bool, ChangeLogReadError> {
         self.text.drain(..self.at);
         self.at = 0;
         self.seen = self.text.len();
         if self.seen > MAX_LINE_BYTES {
-            return Err(LogReadError::Long);
+            return Err(ChangeLogReadError::Long);
         }
         let Some(chunk) = self.chunks.try_next().await? else { return Ok(false) };
         self.text.extend_from_slice(&chunk);
@@ -83,15 +83,15 @@ mod tests {
     use jiff::Timestamp;
 
     use super::{super::LogFileBuilder, *};
-    use crate::database::{KeyValue, WriteEvent};
+    use crate::database::{KeyValue, PutOrDeleteEvent};
 
-    fn put_at_revision(revision: i64, value: Vec<u8>) -> WriteEvent {
+    fn put_at_revision(revision: i64, value: Vec<u8>) -> PutOrDeleteEvent {
         let (key, value) = ("k".into(), value.into());
         let kv = KeyValue { key, value, mod_revision: revision, ..KeyValue::default() };
-        WriteEvent { is_deletion: false, kv }
+        PutOrDeleteEvent { is_deletion: false, kv }
     }
 
-    async fn read_all_entries(bytes: Vec<u8>) -> Result<Vec<LogEntry>, LogReadError> {
+    async fn read_all_entries(bytes: Vec<u8>) -> Result<Vec<BackupLogEntry>, ChangeLogReadError> {
         read_entries(stream::iter([Ok(bytes.into())]).boxed()).try_collect().await
     }
 
@@ -110,13 +110,18 @@ mod tests {
         }
         let (span, bytes) = file.finish(now, later).expect("memory");
         assert_eq!((span.first, span.last, span.until), (7, 8, now));
-        let [first, second] = writes.map(LogEntry::Write);
-        let expected =
-            vec![LogEntry::Time(now), first, second, LogEntry::Time(now), LogEntry::Time(later)];
+        let [first, second] = writes.map(BackupLogEntry::Write);
+        let expected = vec![
+            BackupLogEntry::Time(now),
+            first,
+            second,
+            BackupLogEntry::Time(now),
+            BackupLogEntry::Time(later),
+        ];
         assert_eq!(read_all_entries(bytes.clone()).await.expect("a whole file"), expected);
         for length in [0, 1, bytes.len() / 2, bytes.len() - 1] {
             let cut = read_all_entries(bytes[..length].to_vec()).await;
-            let is_truncated = matches!(cut, Err(LogReadError::Packed(UnpackError::Cut)));
+            let is_truncated = matches!(cut, Err(ChangeLogReadError::Packed(UnpackError::Cut)));
             assert!(is_truncated, "{length}: {cut:?}");
         }
         let mut changed = bytes;

@@ -10,16 +10,16 @@ use futures::{
 };
 use object_store::{ObjectStore, path::Path};
 
-use super::{LogEntry, read_entries};
+use super::{BackupLogEntry, read_entries};
 use crate::{
     agent::packing::stream_raw_file,
-    database::{Lease, ReplayEntry},
+    database::{ChangeToReplay, Lease},
 };
 
 #[derive(Debug, thiserror::Error)]
 pub(in super::super) enum ReplayError {
     #[error("failed to read change log file {0}")]
-    Unreadable(String, #[source] super::LogReadError),
+    Unreadable(String, #[source] super::ChangeLogReadError),
     #[error("change log file {file} skips from revision {last} to {found}")]
     Gap { file: String, found: i64, last: i64 },
 }
@@ -35,15 +35,15 @@ pub(in super::super) struct StagedLogFile {
 
 /// Reads the change log `files`, and streams their leases and their writes after revision `after`. Each write becomes
 /// an etcd database row. `files` must be in revision order.
-pub(in super::super) fn replay_log(
+pub(in super::super) fn stream_change_log_for_replay(
     store: &Arc<dyn ObjectStore>,
     files: &[StagedLogFile],
     after: i64,
-) -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>> {
+) -> BoxStream<'static, Result<ChangeToReplay, Box<dyn Error + Send + Sync>>> {
     let (store, files) = (Arc::clone(store), files.to_vec());
     let steps = stream::iter(files).flat_map(move |file| {
-        let lines = read_entries(stream_raw_file(&store, &file.staged)).map(ReplayInput::Line);
-        stream::iter([ReplayInput::File(file.source)]).chain(lines)
+        let lines = read_entries(stream_raw_file(&store, &file.staged)).map(LogReplayInput::Line);
+        stream::iter([LogReplayInput::File(file.source)]).chain(lines)
     });
     let mut cursor = ReplayCursor { file: Path::default(), last: after, writes: 0 };
     let rows = steps.map(move |step| cursor.process_input(step));
@@ -51,9 +51,9 @@ pub(in super::super) fn replay_log(
 }
 
 /// An input to the replay: the start of a new file, or a line of the current one.
-enum ReplayInput {
+enum LogReplayInput {
     File(Path),
-    Line(Result<LogEntry, super::LogReadError>),
+    Line(Result<BackupLogEntry, super::ChangeLogReadError>),
 }
 
 struct ReplayCursor {
@@ -64,21 +64,24 @@ struct ReplayCursor {
 }
 
 impl ReplayCursor {
-    fn process_input(&mut self, step: ReplayInput) -> Result<Option<ReplayEntry>, ReplayError> {
+    fn process_input(
+        &mut self,
+        step: LogReplayInput,
+    ) -> Result<Option<ChangeToReplay>, ReplayError> {
         let line = match step {
-            ReplayInput::File(file) => {
+            LogReplayInput::File(file) => {
                 // A revision never spans files, so a repeat of `last` in the new file is a duplicate.
                 (self.file, self.writes) = (file, 0);
                 return Ok(None);
             }
-            ReplayInput::Line(line) => line,
+            LogReplayInput::Line(line) => line,
         };
         let write = match line.map_err(|why| ReplayError::Unreadable(self.file.to_string(), why))? {
-            LogEntry::Write(write) => write,
-            LogEntry::Lease { id, granted } => {
-                return Ok(Some(ReplayEntry::Lease(Lease { id, granted, left: 0 })));
+            BackupLogEntry::Write(write) => write,
+            BackupLogEntry::Lease { id, granted } => {
+                return Ok(Some(ChangeToReplay::Lease(Lease { id, granted, left: 0 })));
             }
-            LogEntry::Time(_) => return Ok(None),
+            BackupLogEntry::Time(_) => return Ok(None),
         };
         let found = write.kv.mod_revision;
         if found == self.last + 1 {
@@ -89,7 +92,7 @@ impl ReplayCursor {
             return Ok(None);
         }
         self.writes += 1;
-        Ok(Some(ReplayEntry::Row(write.to_row(self.writes - 1))))
+        Ok(Some(ChangeToReplay::Row(write.to_row(self.writes - 1))))
     }
 }
 
@@ -99,7 +102,7 @@ mod tests {
     use object_store::{ObjectStoreExt, memory::InMemory};
 
     use super::{super::LogFileBuilder, *};
-    use crate::database::{KeyValue, Revision, WriteEvent};
+    use crate::database::{KeyValue, PutOrDeleteEvent, Revision};
 
     /// Stores a log file with two writes for each revision from `first` to `last`.
     async fn store_log_file(store: &Arc<dyn ObjectStore>, first: i64, last: i64) -> StagedLogFile {
@@ -108,7 +111,7 @@ mod tests {
         for mod_revision in first..=last {
             let write = |key: &'static str| {
                 let kv = KeyValue { key: key.into(), mod_revision, ..KeyValue::default() };
-                WriteEvent { is_deletion: false, kv }
+                PutOrDeleteEvent { is_deletion: false, kv }
             };
             file.append_revision(vec![write("a"), write("b")], now).expect("memory");
         }
@@ -125,16 +128,18 @@ mod tests {
         for (first, last) in [(1, 5), (4, 7), (7, 8)] {
             files.push(store_log_file(&folder, first, last).await);
         }
-        let rows: Vec<_> = replay_log(&folder, &files, 3).try_collect().await.expect("a log");
+        let rows: Vec<_> =
+            stream_change_log_for_replay(&folder, &files, 3).try_collect().await.expect("a log");
         let found = rows.into_iter().map(|it| match it {
-            ReplayEntry::Row(row) => Revision::from_bytes(&row.key).expect("a revision"),
-            ReplayEntry::Lease(_) => unreachable!("the fixture has no leases"),
+            ChangeToReplay::Row(row) => Revision::from_bytes(&row.key).expect("a revision"),
+            ChangeToReplay::Lease(_) => unreachable!("the fixture has no leases"),
         });
         let found: Vec<(i64, i64)> = found.map(|it| (it.main, it.sub)).collect();
         let expected: Vec<_> = (4..=8).flat_map(|main| [(main, 0), (main, 1)]).collect();
         assert_eq!(found, expected);
         files.remove(1);
-        let refused = replay_log(&folder, &files, 0).try_collect::<Vec<_>>().await;
+        let refused =
+            stream_change_log_for_replay(&folder, &files, 0).try_collect::<Vec<_>>().await;
         let message = refused.expect_err("6 is missing").to_string();
         assert_eq!(message, "change log file log/7-8 skips from revision 5 to 7");
     }
@@ -144,7 +149,8 @@ mod tests {
         let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let file = store_log_file(&folder, 1, 2).await;
         folder.put(&file.staged, b"not zstd".to_vec().into()).await.expect("room");
-        let refused = replay_log(&folder, &[file], 0).try_collect::<Vec<_>>().await;
+        let refused =
+            stream_change_log_for_replay(&folder, &[file], 0).try_collect::<Vec<_>>().await;
         let message = refused.expect_err("the file is corrupt").to_string();
         assert_eq!(message, "failed to read change log file log/1-2");
     }

@@ -7,8 +7,8 @@ use std::io::{self, Write as _};
 use jiff::{SignedDuration, Timestamp};
 use zstd::stream::write::Encoder;
 
-use super::{LogEntry, LogFileRange};
-use crate::{agent::packing::zstd_encoder, database::WriteEvent};
+use super::{BackupLogEntry, LogFileRange};
+use crate::{agent::packing::zstd_encoder, database::PutOrDeleteEvent};
 
 /// A log file is uploaded ahead of schedule once it reaches this compressed size, to limit memory use.
 const MAX_LOG_FILE_BYTES: usize = 16 << 20;
@@ -33,7 +33,7 @@ impl LogFileBuilder {
         let packed = zstd_encoder()?;
         let mut file =
             Self { packed, line: Vec::new(), first: last + 1, last, dated: now, received: None };
-        file.append_entry(&LogEntry::Time(now))?;
+        file.append_entry(&BackupLogEntry::Time(now))?;
         Ok(file)
     }
 
@@ -50,22 +50,22 @@ impl LogFileBuilder {
         self.packed.get_ref().len() >= MAX_LOG_FILE_BYTES
     }
 
-    pub(in super::super) fn append_lease(&mut self, id: i64, granted: i64) -> io::Result<()> {
-        self.append_entry(&LogEntry::Lease { id, granted })
+    pub(in super::super) fn append_lease_entry(&mut self, id: i64, granted: i64) -> io::Result<()> {
+        self.append_entry(&BackupLogEntry::Lease { id, granted })
     }
 
     /// Appends all writes of the next revision, which arrived at `now`.
     pub(in super::super) fn append_revision(
         &mut self,
-        writes: Vec<WriteEvent>,
+        writes: Vec<PutOrDeleteEvent>,
         now: Timestamp,
     ) -> io::Result<()> {
         if now.duration_since(self.dated) >= TIMESTAMP_LINE_INTERVAL {
-            self.append_timestamp(now)?;
+            self.append_timestamp_line(now)?;
         }
         for write in writes {
             self.last = write.kv.mod_revision;
-            self.append_entry(&LogEntry::Write(write))?;
+            self.append_entry(&BackupLogEntry::Write(write))?;
         }
         self.received = Some(now);
         Ok(())
@@ -80,25 +80,25 @@ impl LogFileBuilder {
         until: Timestamp,
         now: Timestamp,
     ) -> io::Result<(LogFileRange, Vec<u8>)> {
-        self.append_timestamp(now)?;
+        self.append_timestamp_line(now)?;
         let span = LogFileRange { first: self.first, last: self.last, until };
         Ok((span, self.packed.finish()?))
     }
 
     /// Appends a timestamp line for `now`. Does nothing if the file's previous timestamp is `now` or later.
-    fn append_timestamp(&mut self, now: Timestamp) -> io::Result<()> {
+    fn append_timestamp_line(&mut self, now: Timestamp) -> io::Result<()> {
         if now <= self.dated {
             return Ok(());
         }
         // A restore dates a write by the next time after it. After a quiet period, `now` would be too late for that.
         if let Some(received) = self.received.take().filter(|it| (self.dated..now).contains(it)) {
-            self.append_entry(&LogEntry::Time(received))?;
+            self.append_entry(&BackupLogEntry::Time(received))?;
         }
         self.dated = now;
-        self.append_entry(&LogEntry::Time(now))
+        self.append_entry(&BackupLogEntry::Time(now))
     }
 
-    fn append_entry(&mut self, line: &LogEntry) -> io::Result<()> {
+    fn append_entry(&mut self, line: &BackupLogEntry) -> io::Result<()> {
         self.line.clear();
         line.write_json(&mut self.line);
         self.packed.write_all(&self.line)
@@ -119,7 +119,7 @@ mod tests {
         let mut file = LogFileBuilder::new_after_revision(1, at_millisecond(0)).expect("a file");
         for (revision, arrival) in (2..).zip(arrivals) {
             let kv = KeyValue { mod_revision: revision, ..KeyValue::default() };
-            let write = WriteEvent { is_deletion: false, kv };
+            let write = PutOrDeleteEvent { is_deletion: false, kv };
             file.append_revision(vec![write], at_millisecond(*arrival)).expect("it is added");
         }
         let (_, packed) = file.finish(at_millisecond(end), at_millisecond(end)).expect("it ends");

@@ -115,8 +115,8 @@ async fn check_zip_directory_size(open: impl Fn() -> Compat<BufReader>) -> Resul
 
 /// Whether the local file header at the start of a zip archive has the encryption flag (APPNOTE.TXT, section 4.4.4).
 fn is_zip_encrypted(header: &[u8]) -> bool {
-    const FLAGS_OFFSET: usize = 6;
-    header.get(FLAGS_OFFSET).is_some_and(|flags| flags & 1 == 1)
+    const ZIP_HEADER_FLAGS_OFFSET: usize = 6;
+    header.get(ZIP_HEADER_FLAGS_OFFSET).is_some_and(|flags| flags & 1 == 1)
 }
 
 /// Whether the zip `entry` is an ordinary file, as opposed to a directory or macOS Finder metadata.

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The maximum size of a file in a key directory. Larger files are skipped.
-const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
+const MAX_DECRYPTION_KEY_FILE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
@@ -98,7 +98,7 @@ impl DecryptionKeys {
         // The path is not a readable file, so try it as a directory.
         let folder = open(&format!("{path}/")).map_err(|_| no_file)?;
         for file in folder.list_with_delimiter(None).await?.objects {
-            if file.size <= MAX_KEY_FILE_BYTES {
+            if file.size <= MAX_DECRYPTION_KEY_FILE_BYTES {
                 let content = folder.get(&file.location).await?.bytes().await?;
                 self.add_keys_from_file(file.location.as_ref(), &content);
             }

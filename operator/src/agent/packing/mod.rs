@@ -10,7 +10,7 @@ mod unpack;
 
 pub(super) use foreign::{GZIP_MAGIC, ZIP_MAGIC, unpack_snapshot_file};
 pub(super) use identities::{DecryptionKeyError, DecryptionKeys, KeyFileError};
-pub(super) use pack::{CompressingEncryptor, Recipients, zstd_encoder};
+pub(super) use pack::{CompressingEncryptor, EncryptionRecipients, zstd_encoder};
 pub(super) use unpack::{
     ChunkStream, UnpackError, decompress_stream, decrypt_stream, stream_raw_file, unpack_stream,
 };

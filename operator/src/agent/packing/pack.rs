@@ -11,7 +11,7 @@ use std::{
 use age::{Encryptor, stream::StreamWriter};
 use zstd::stream::write::Encoder;
 
-use crate::api::{InvalidRecipients, Recipient, parse_recipients};
+use crate::api::{EncryptionRecipient, InvalidRecipients, parse_recipients};
 
 /// zstd's default compression level.
 const COMPRESSION_LEVEL: i32 = 3;
@@ -25,9 +25,9 @@ pub(in super::super) fn zstd_encoder() -> io::Result<Encoder<'static, Vec<u8>>> 
 
 /// A non-empty list of `age` public keys to encrypt to.
 #[derive(Clone)]
-pub(in super::super) struct Recipients(Arc<[Recipient]>);
+pub(in super::super) struct EncryptionRecipients(Arc<[EncryptionRecipient]>);
 
-impl Recipients {
+impl EncryptionRecipients {
     /// Parses the `--recipient` arguments. Returns `None` if there are none.
     pub(in super::super) fn parse(written: &[String]) -> Result<Option<Self>, InvalidRecipients> {
         (!written.is_empty()).then(|| Ok(Self(parse_recipients(written)?.into()))).transpose()
@@ -48,16 +48,16 @@ impl Recipients {
 /// Compresses and encrypts a file chunk by chunk. Both steps are optional.
 pub(in super::super) struct CompressingEncryptor {
     compressor: Option<Encoder<'static, Vec<u8>>>,
-    encryptor: Option<StreamWriter<SharedBuffer>>,
-    packed: SharedBuffer,
+    encryptor: Option<StreamWriter<EncryptedOutputBuffer>>,
+    packed: EncryptedOutputBuffer,
 }
 
 impl CompressingEncryptor {
     pub(in super::super) fn new(
         compresses: bool,
-        recipients: Option<&Recipients>,
+        recipients: Option<&EncryptionRecipients>,
     ) -> io::Result<Self> {
-        let packed = SharedBuffer::default();
+        let packed = EncryptedOutputBuffer::default();
         Ok(Self {
             compressor: compresses.then(zstd_encoder).transpose()?,
             encryptor: recipients.map(|it| it.encrypting_writer(packed.clone())).transpose()?,
@@ -70,22 +70,22 @@ impl CompressingEncryptor {
         if let Some(compressor) = &mut self.compressor {
             compressor.write_all(chunk)?;
             let compressed = mem::take(compressor.get_mut());
-            self.write_encrypted_if_enabled(&compressed)?;
+            self.write_with_optional_encryption(&compressed)?;
         } else {
-            self.write_encrypted_if_enabled(chunk)?;
+            self.write_with_optional_encryption(chunk)?;
         }
         Ok(self.packed.take())
     }
 
     pub(in super::super) fn finish(mut self) -> io::Result<Vec<u8>> {
         if let Some(compressor) = self.compressor.take() {
-            self.write_encrypted_if_enabled(&compressor.finish()?)?;
+            self.write_with_optional_encryption(&compressor.finish()?)?;
         }
         self.encryptor.map(StreamWriter::finish).transpose()?;
         Ok(self.packed.take())
     }
 
-    fn write_encrypted_if_enabled(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write_with_optional_encryption(&mut self, bytes: &[u8]) -> io::Result<()> {
         match &mut self.encryptor {
             Some(encryptor) => encryptor.write_all(bytes),
             None => self.packed.write_all(bytes),
@@ -96,9 +96,9 @@ impl CompressingEncryptor {
 /// A byte buffer from which encrypted output can be taken while `age` is still writing to it. It must be shared,
 /// because `age` owns its output writer until the file ends.
 #[derive(Clone, Default)]
-struct SharedBuffer(Arc<Mutex<Vec<u8>>>);
+struct EncryptedOutputBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl SharedBuffer {
+impl EncryptedOutputBuffer {
     fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -108,7 +108,7 @@ impl SharedBuffer {
     }
 }
 
-impl Write for SharedBuffer {
+impl Write for EncryptedOutputBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.lock().write(bytes)
     }

@@ -26,7 +26,7 @@ fn random_bytes(length: usize) -> Vec<u8> {
 }
 
 fn pack(content: &[u8], compresses: bool, public: &[String]) -> Vec<u8> {
-    let recipients = Recipients::parse(public).unwrap();
+    let recipients = EncryptionRecipients::parse(public).unwrap();
     let mut packer = CompressingEncryptor::new(compresses, recipients.as_ref()).unwrap();
     let streamed: Vec<u8> =
         content.chunks(5000).flat_map(|it| packer.pack_chunk(it).unwrap()).collect();

@@ -143,10 +143,10 @@ pub(super) struct ProxyConnector {
 type MaybeTlsStream = MaybeHttpsStream<TokioIo<TcpStream>>;
 
 impl ProxyConnector {
-    async fn connect(self, destination: Uri) -> Result<StoreConnection, BoxError> {
+    async fn connect(self, destination: Uri) -> Result<ObjectStoreConnection, BoxError> {
         let Some(via) = self.proxies.0.intercept(&destination) else {
             let stream = self.tcp.oneshot(destination).await?;
-            return Ok(StoreConnection::without_proxy_forwarding(stream.into()));
+            return Ok(ObjectStoreConnection::without_proxy_forwarding(stream.into()));
         };
         let proxy = via.uri().clone();
         let connected = self.connect_via_proxy(&via, destination).await;
@@ -157,7 +157,7 @@ impl ProxyConnector {
         self,
         via: &Intercept,
         destination: Uri,
-    ) -> Result<StoreConnection, BoxError> {
+    ) -> Result<ObjectStoreConnection, BoxError> {
         let proxy = via.uri().clone();
         if proxy.scheme_str().is_some_and(|it| it.starts_with("socks")) {
             let mut socks = SocksV5::new(proxy, self.tcp);
@@ -165,24 +165,24 @@ impl ProxyConnector {
                 socks = socks.with_auth(user.to_owned(), password.to_owned());
             }
             let stream = socks.oneshot(destination).await?;
-            return Ok(StoreConnection::without_proxy_forwarding(stream.into()));
+            return Ok(ObjectStoreConnection::without_proxy_forwarding(stream.into()));
         }
         if destination.scheme() == Some(&Scheme::HTTP) {
             let stream = self.tls.oneshot(proxy).await?;
-            return Ok(StoreConnection { stream, is_forwarded: true });
+            return Ok(ObjectStoreConnection { stream, is_forwarded: true });
         }
         let mut tunnel = Tunnel::new(proxy, self.tls);
         if let Some(authorization) = via.basic_auth() {
             tunnel = tunnel.with_auth(authorization.clone());
         }
-        Ok(StoreConnection::without_proxy_forwarding(tunnel.oneshot(destination).await?))
+        Ok(ObjectStoreConnection::without_proxy_forwarding(tunnel.oneshot(destination).await?))
     }
 }
 
 impl Service<Uri> for ProxyConnector {
-    type Response = StoreConnection;
+    type Response = ObjectStoreConnection;
     type Error = BoxError;
-    type Future = BoxFuture<'static, Result<StoreConnection, BoxError>>;
+    type Future = BoxFuture<'static, Result<ObjectStoreConnection, BoxError>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         Poll::Ready(Ok(()))
@@ -193,13 +193,13 @@ impl Service<Uri> for ProxyConnector {
     }
 }
 
-pub(super) struct StoreConnection {
+pub(super) struct ObjectStoreConnection {
     stream: MaybeTlsStream,
     /// Whether the peer is a forwarding HTTP proxy, so requests must use absolute URLs.
     is_forwarded: bool,
 }
 
-impl StoreConnection {
+impl ObjectStoreConnection {
     fn without_proxy_forwarding(stream: MaybeTlsStream) -> Self {
         Self { stream, is_forwarded: false }
     }
@@ -209,13 +209,13 @@ impl StoreConnection {
     }
 }
 
-impl Connection for StoreConnection {
+impl Connection for ObjectStoreConnection {
     fn connected(&self) -> Connected {
         self.stream.connected().proxy(self.is_forwarded)
     }
 }
 
-impl Read for StoreConnection {
+impl Read for ObjectStoreConnection {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -225,7 +225,7 @@ impl Read for StoreConnection {
     }
 }
 
-impl Write for StoreConnection {
+impl Write for ObjectStoreConnection {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,

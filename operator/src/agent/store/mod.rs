@@ -79,11 +79,11 @@ pub(super) async fn open_store(
     folder: &Path,
     context: &AgentContext,
 ) -> Result<Arc<dyn ObjectStore>, StoreError> {
-    open_with_retry_timeout(store, folder, context, STORE_RETRY_TIMEOUT).await
+    open_store_with_retry_timeout(store, folder, context, STORE_RETRY_TIMEOUT).await
 }
 
 /// Opens a store like [`open_store`], but retries each request for up to `timeout`.
-pub(super) async fn open_with_retry_timeout(
+pub(super) async fn open_store_with_retry_timeout(
     store: &Store,
     folder: &Path,
     context: &AgentContext,
@@ -125,7 +125,7 @@ pub(super) fn mentions_access_denied(message: &str) -> bool {
 }
 
 /// Store error messages that indicate a missing or wrong spec field, each with its fix.
-const CONFIGURATION_HINTS: [(&str, &str); 5] = [
+const CONFIG_HINTS_BY_ERROR_MESSAGE: [(&str, &str); 5] = [
     ("x-amz-checksum- HTTP header is required", "set checksums: true"),
     ("a header you provided implies functionality that is not implemented", "set checksums: false"),
     (
@@ -138,7 +138,10 @@ const CONFIGURATION_HINTS: [(&str, &str); 5] = [
 
 pub(super) fn with_configuration_hint(message: String) -> String {
     let lower = message.to_lowercase();
-    match CONFIGURATION_HINTS.iter().find(|(symptom, _)| lower.contains(&symptom.to_lowercase())) {
+    match CONFIG_HINTS_BY_ERROR_MESSAGE
+        .iter()
+        .find(|(symptom, _)| lower.contains(&symptom.to_lowercase()))
+    {
         Some((_, advice)) => {
             format!(
                 "the store rejected a request. In the store configuration, {advice}. The error \

@@ -23,7 +23,7 @@ use super::http_error::HttpClientError;
 use crate::tls::read_bundle;
 
 /// Builds a TLS client configuration that trusts the certificates in `ca_file` in addition to the default root CAs.
-pub(super) fn store_tls_client_config(ca_file: &[u8]) -> Result<ClientConfig, HttpClientError> {
+pub(super) fn tls_client_config_for_store(ca_file: &[u8]) -> Result<ClientConfig, HttpClientError> {
     let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     let trusted = read_bundle(ca_file).map_err(|_| HttpClientError::NoAuthority)?;
@@ -37,17 +37,17 @@ pub(super) fn store_tls_client_config(ca_file: &[u8]) -> Result<ClientConfig, Ht
         .with_safe_default_protocol_versions()?;
     let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
     let webpki = webpki.map_err(|error| rustls::Error::General(error.to_string()))?;
-    let verifier = Arc::new(StoreCertVerifier { webpki, trusted });
+    let verifier = Arc::new(ObjectStoreCertVerifier { webpki, trusted });
     Ok(config.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
 #[derive(Debug)]
-struct StoreCertVerifier {
+struct ObjectStoreCertVerifier {
     webpki: Arc<WebPkiServerVerifier>,
     trusted: Vec<CertificateDer<'static>>,
 }
 
-impl ServerCertVerifier for StoreCertVerifier {
+impl ServerCertVerifier for ObjectStoreCertVerifier {
     fn verify_server_cert(
         &self,
         cert: &CertificateDer<'_>,

@@ -20,7 +20,7 @@ const ECDSA_SUITES: [&str; 4] = [
 
 /// The cipher suites that etcd accepts in addition to `ECDSA_SUITES`. Source: `GetCipherSuite` in etcd's `tlsutil`
 /// package, which takes the list from Go's `crypto/tls`.
-const OTHER_KNOWN_SUITES: [&str; 23] = [
+const OTHER_ACCEPTED_CIPHER_SUITES: [&str; 23] = [
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
     "TLS_CHACHA20_POLY1305_SHA256",
@@ -47,9 +47,9 @@ const OTHER_KNOWN_SUITES: [&str; 23] = [
 ];
 
 /// Returns the first cipher suite in `list` that etcd does not know. Such a suite makes etcd exit, even without TLS.
-pub(super) fn find_unknown_suite(list: &str) -> Option<&str> {
+pub(super) fn find_unknown_cipher_suite(list: &str) -> Option<&str> {
     comma_separated_items(list)
-        .find(|name| !ECDSA_SUITES.contains(name) && !OTHER_KNOWN_SUITES.contains(name))
+        .find(|name| !ECDSA_SUITES.contains(name) && !OTHER_ACCEPTED_CIPHER_SUITES.contains(name))
 }
 
 fn has_any_cipher_suite(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bool> {
@@ -58,7 +58,7 @@ fn has_any_cipher_suite(flags: &BTreeMap<String, String>, suites: &[&str]) -> Op
 }
 
 impl EtcdClusterSpec {
-    pub(crate) fn cipher_suite_conflict(&self) -> Option<String> {
+    pub(crate) fn describe_cipher_suite_conflict(&self) -> Option<String> {
         let tls = self.tls.as_ref().filter(|tls| tls.mode != TlsMode::Disabled)?;
         let flags = &self.options.flags;
         let peers_use_tls12 =
@@ -89,7 +89,7 @@ mod tests {
         let spec = json!({"size": 3, "tls": tls, "options": {"flags": flags}});
         let spec: EtcdClusterSpec = serde_json::from_value(spec).expect("a spec");
         assert_eq!(spec.refused, []);
-        spec.cipher_suite_conflict().unwrap_or_default()
+        spec.describe_cipher_suite_conflict().unwrap_or_default()
     }
 
     #[test]

@@ -44,7 +44,7 @@ const GO_INT_FLAG_TYPE: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
 const GO_UINT32_FLAG_TYPE: FlagType = NumberUpTo(u32::MAX as u64);
 
 /// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
-const MAX_SAMPLING_RATE: u64 = 1_000_000;
+const MAX_TRACING_SAMPLES_PER_MILLION: u64 = 1_000_000;
 
 /// The message that explains why the `initial-corrupt-check` flag is rejected. The flag has its own message because
 /// users may copy it from kubeadm's etcd configuration.
@@ -58,15 +58,15 @@ const UNSUPPORTED_FLAG_MESSAGE: &str = "cannot be set, because the operator does
     documentation, in docs/operator/clusters.md";
 
 #[derive(Clone, Copy)]
-enum Etcd35FlagName {
+enum FlagNameInEtcd35 {
     Same,
     /// In etcd 3.5, the flag's name has the prefix `experimental-`.
     Experimental,
     Renamed(&'static str),
 }
-use Etcd35FlagName::{Experimental, Renamed, Same};
+use FlagNameInEtcd35::{Experimental, Renamed, Same};
 
-const SUPPORTED_FLAGS: [(&str, FlagType, Etcd35FlagName); 41] = [
+const SUPPORTED_FLAGS: [(&str, FlagType, FlagNameInEtcd35); 41] = [
     ("auth-token", TokenProvider, Same),
     ("auth-token-ttl", Number, Same),
     ("backend-batch-interval", Duration, Same),
@@ -136,17 +136,18 @@ fn normalize_flag_name(name: &str) -> &str {
     name.strip_prefix("experimental-").unwrap_or(name)
 }
 
-fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, Etcd35FlagName)> {
+fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, FlagNameInEtcd35)> {
     let name = normalize_flag_name(name);
     SUPPORTED_FLAGS.iter().find(|(known, _, legacy)| {
         *known == name || matches!(legacy, Renamed(old) if normalize_flag_name(old) == name)
     })
 }
 
-pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
+pub(super) fn find_flag_problem(name: &str, value: &str) -> Option<String> {
     if let Some((_, form, _)) = find_flag(name) {
-        let expected = expected_format(*form);
-        if let (CipherSuites, Some(suite)) = (form, cipher_suites::find_unknown_suite(value)) {
+        let expected = describe_expected_flag_format(*form);
+        if let (CipherSuites, Some(suite)) = (form, cipher_suites::find_unknown_cipher_suite(value))
+        {
             return Some(format!("has the unknown suite {suite:?}: expected {expected}"));
         }
         let is_invalid = parse_flag_value(*form, value).is_none();
@@ -204,10 +205,12 @@ pub(super) fn conflicting_flags_error(flags: &BTreeMap<String, String>) -> Optio
         );
     }
     let rate = value("distributed-tracing-sampling-rate").and_then(|it| it.parse::<u64>().ok());
-    if is_on("enable-distributed-tracing") && rate.is_some_and(|it| it > MAX_SAMPLING_RATE) {
+    if is_on("enable-distributed-tracing")
+        && rate.is_some_and(|it| it > MAX_TRACING_SAMPLES_PER_MILLION)
+    {
         return Some(format!(
             "distributed-tracing-sampling-rate is too high. Set it to at most \
-             {MAX_SAMPLING_RATE} samples per million spans"
+             {MAX_TRACING_SAMPLES_PER_MILLION} samples per million spans"
         ));
     }
     if (value("tls-min-version"), value("tls-max-version")) == (Some("TLS1.3"), Some("TLS1.2")) {
@@ -233,7 +236,7 @@ pub(crate) fn extra_wal_disk_bytes(flags: &BTreeMap<String, String>) -> i128 {
     (files.unwrap_or(DEFAULT_MAX_WALS) - DEFAULT_MAX_WALS).clamp(0, 1 << 20) * 64_000_000
 }
 
-fn expected_format(flag_type: FlagType) -> String {
+fn describe_expected_flag_format(flag_type: FlagType) -> String {
     let text = match flag_type {
         Text => "text",
         CipherSuites => {
@@ -300,7 +303,7 @@ mod tests {
     use super::*;
 
     fn why(name: &str, value: &str) -> String {
-        flag_error(name, value).unwrap_or_default()
+        find_flag_problem(name, value).unwrap_or_default()
     }
 
     fn flag_map(all: &[(&str, &str)]) -> BTreeMap<String, String> {
@@ -377,7 +380,7 @@ mod tests {
             ("max-concurrent-streams", "4294967296"),
             ("backend-batch-limit", "9223372036854775808"),
         ] {
-            assert!(flag_error(name, value).is_some(), "{name}: {value}");
+            assert!(find_flag_problem(name, value).is_some(), "{name}: {value}");
         }
         let versions = [("tls-min-version", "TLS1.3"), ("tls-max-version", "TLS1.2")];
         let tracing = [
@@ -401,7 +404,7 @@ mod tests {
             ("max-concurrent-streams", "4294967295"),
             ("distributed-tracing-sampling-rate", "1000001"),
         ] {
-            assert_eq!(flag_error(name, value), None, "{name}: {value}");
+            assert_eq!(find_flag_problem(name, value), None, "{name}: {value}");
             assert_eq!(
                 conflicting_flags_error(&flag_map(&[(name, value)])),
                 None,

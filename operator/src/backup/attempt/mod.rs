@@ -13,14 +13,14 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::{SCHEDULED_ANNOTATION, is_copy_from_earlier_cluster};
+use super::{SCHEDULED_BACKUP_ANNOTATION, is_copy_from_earlier_cluster};
 use crate::{
-    agent::protocol::{AgentOutcome, split_failure_reason},
+    agent::protocol::{AgentOutcome, split_failure_text_and_reason},
     api::{
         BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store,
         legacy_messages,
     },
-    observe::{AgentPod, AgentState, BEFORE_UPGRADE_ANNOTATION, is_missing_etcdutl_error},
+    observe::{AgentPod, AgentState, PRE_UPGRADE_BACKUP_ANNOTATION, is_missing_etcdutl_error},
 };
 
 /// Failed attempts are retried until the EtcdBackup is this old.
@@ -61,7 +61,7 @@ pub struct BackupAttempt {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct BackupStep {
+pub struct BackupReconcilePlan {
     pub status: EtcdBackupStatus,
     /// The backup attempt to start, if any. Its pod must be created before `status` is written.
     pub start: Option<BackupAttempt>,
@@ -73,25 +73,25 @@ pub struct BackupStep {
     pub again: Option<SignedDuration>,
 }
 
-impl BackupStep {
-    fn status_only(status: EtcdBackupStatus, requeue_after: Option<SignedDuration>) -> Self {
+impl BackupReconcilePlan {
+    fn from_status_update(status: EtcdBackupStatus, requeue_after: Option<SignedDuration>) -> Self {
         Self { status, start: None, clean_up: false, pruned: Vec::new(), again: requeue_after }
     }
 
     /// Returns the final step of a backup: write `status`, delete the backup pod and do not requeue.
-    fn final_step(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
+    fn finish_with_status(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
         let clean_up = seen.pod.is_some_and(|pod| !pod.terminating);
-        Self { clean_up, ..Self::status_only(status, None) }
+        Self { clean_up, ..Self::from_status_update(status, None) }
     }
 }
 
 #[must_use]
-pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep {
+pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupReconcilePlan {
     let last = seen.backup.status.clone();
     if let Some(status) = last.filter(|status| status.phase.is_final()) {
-        return BackupStep::final_step(seen, status);
+        return BackupReconcilePlan::finish_with_status(seen, status);
     }
-    let status = status_with_cluster_id(seen);
+    let status = backup_status_with_default_cluster_id(seen);
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
@@ -101,7 +101,7 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
              etcd.etcd.io/before-restore"
         );
         let status = status.with_wait_reason(BackupWaitReason::NotStarted, why);
-        return failed_backup_step(seen, status);
+        return step_to_fail_backup(seen, status);
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
     let is_overdue =
@@ -109,25 +109,31 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     match pod.map(|pod| &pod.state) {
         // The pod has not started, and the objects that it needs were deleted with the cluster.
         Some(AgentState::Running { trouble: Some(_) }) if seen.cluster.is_none() => {
-            next_attempt_step(seen, status, now)
+            step_to_start_next_attempt(seen, status, now)
         }
         Some(AgentState::Running { trouble: Some(why) }) if is_overdue() => {
             let message = format!("attempt {} never started: {why}", status.attempts);
-            failed_backup_step(seen, status.with_wait_reason(start_failure_reason(why), message))
+            step_to_fail_backup(
+                seen,
+                status.with_wait_reason(wait_reason_for_start_failure(why), message),
+            )
         }
-        Some(AgentState::Running { trouble: Some(why) }) => BackupStep::status_only(
-            status.with_wait_reason(start_failure_reason(why), why.clone()),
+        Some(AgentState::Running { trouble: Some(why) }) => {
+            BackupReconcilePlan::from_status_update(
+                status.with_wait_reason(wait_reason_for_start_failure(why), why.clone()),
+                Some(POLL_INTERVAL),
+            )
+        }
+        Some(AgentState::Running { trouble: None }) => BackupReconcilePlan::from_status_update(
+            clear_not_started_reason(status),
             Some(POLL_INTERVAL),
         ),
-        Some(AgentState::Running { trouble: None }) => {
-            BackupStep::status_only(clear_not_started_reason(status), Some(POLL_INTERVAL))
-        }
         Some(AgentState::Succeeded { message }) => handle_pod_success(seen, status, message, now),
         Some(AgentState::Failed { message, finished }) => {
             handle_pod_failure(seen, status, message, finished.unwrap_or(now), now)
         }
         // No pod: this is the first attempt, or the pod was deleted, or its node was lost.
-        None => next_attempt_step(seen, status, now),
+        None => step_to_start_next_attempt(seen, status, now),
     }
 }
 
@@ -136,11 +142,11 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
 pub(crate) fn is_obsolete_upgrade_backup(seen: &ObservedBackup<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
     let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
-    seen.backup.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION)
+    seen.backup.annotations().contains_key(PRE_UPGRADE_BACKUP_ANNOTATION)
         && ids.is_some_and(|(own, now)| own != now)
 }
 
-fn start_failure_reason(error: &str) -> BackupWaitReason {
+fn wait_reason_for_start_failure(error: &str) -> BackupWaitReason {
     match is_missing_etcdutl_error(error) {
         true => BackupWaitReason::EtcdutlMissing,
         false => BackupWaitReason::NotStarted,
@@ -159,7 +165,7 @@ fn clear_not_started_reason(status: EtcdBackupStatus) -> EtcdBackupStatus {
 }
 
 /// Returns the EtcdBackup's status. If the status has no `cluster_id` yet, fills in the current etcd cluster's ID.
-fn status_with_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
+fn backup_status_with_default_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     let status = seen.backup.status.clone().unwrap_or_default();
     let cluster_id = status.cluster_id.or_else(|| seen.cluster_id.cloned());
     EtcdBackupStatus { cluster_id, ..status }
@@ -170,24 +176,31 @@ fn status_with_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
 /// It fails after `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup, or if the creation of its pod was rejected. An
 /// on-demand backup that is only queued behind other backups waits indefinitely.
 #[must_use]
-pub fn blocked_backup_step(
+pub fn step_for_blocked_backup(
     seen: &ObservedBackup<'_>,
     why: String,
     is_pod_rejected: bool,
     now: Timestamp,
-) -> BackupStep {
-    let is_scheduled = seen.backup.annotations().contains_key(SCHEDULED_ANNOTATION);
-    let status = status_with_cluster_id(seen).with_wait_reason(BackupWaitReason::NotStarted, why);
+) -> BackupReconcilePlan {
+    let is_scheduled = seen.backup.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION);
+    let status = backup_status_with_default_cluster_id(seen)
+        .with_wait_reason(BackupWaitReason::NotStarted, why);
     if is_past_retry_timeout(seen, now) && (is_pod_rejected || is_scheduled) {
-        return failed_backup_step(seen, status);
+        return step_to_fail_backup(seen, status);
     }
     let delay = if is_pod_rejected { INITIAL_RETRY_DELAY } else { QUEUED_BACKUP_POLL_INTERVAL };
     // The failed attempt's pod may still be pending. It would then block the very backup that this one waits for.
-    BackupStep { again: Some(delay), ..BackupStep::final_step(seen, status) }
+    BackupReconcilePlan {
+        again: Some(delay),
+        ..BackupReconcilePlan::finish_with_status(seen, status)
+    }
 }
 
-fn failed_backup_step(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupStep {
-    BackupStep::final_step(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
+fn step_to_fail_backup(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupReconcilePlan {
+    BackupReconcilePlan::finish_with_status(
+        seen,
+        EtcdBackupStatus { phase: BackupPhase::Failed, ..status },
+    )
 }
 
 fn is_past_retry_timeout(seen: &ObservedBackup<'_>, now: Timestamp) -> bool {
@@ -204,7 +217,7 @@ fn handle_pod_success(
     status: EtcdBackupStatus,
     output: &str,
     now: Timestamp,
-) -> BackupStep {
+) -> BackupReconcilePlan {
     let Ok(AgentOutcome { backup, pruned }) = serde_json::from_str::<AgentOutcome>(output) else {
         let message = format!(
             "the backup pod succeeded, but the operator cannot parse the result in its termination \
@@ -212,7 +225,7 @@ fn handle_pod_success(
         );
         let status = status.with_wait_reason(BackupWaitReason::AttemptFailed, message);
         let status = EtcdBackupStatus { phase: BackupPhase::Failed, ..status };
-        return BackupStep::status_only(status, None);
+        return BackupReconcilePlan::from_status_update(status, None);
     };
     let store = status.store.clone().unwrap_or_default();
     // The store already had the backup: the EtcdBackup was recreated without its status, or its name was reused.
@@ -242,7 +255,7 @@ fn handle_pod_success(
         ..status
     };
     // Keep the pod until the completed status is observed. Without either, the backup would be repeated.
-    BackupStep { pruned, ..BackupStep::status_only(status, None) }
+    BackupReconcilePlan { pruned, ..BackupReconcilePlan::from_status_update(status, None) }
 }
 
 fn handle_pod_failure(
@@ -251,41 +264,44 @@ fn handle_pod_failure(
     why: &str,
     finished: Timestamp,
     now: Timestamp,
-) -> BackupStep {
-    let (why, reason) = split_failure_reason(why);
+) -> BackupReconcilePlan {
+    let (why, reason) = split_failure_text_and_reason(why);
     let message = format!("attempt {} failed: {why}", status.attempts);
     let reason =
         reason.or(is_missing_etcdutl_error(why).then_some(BackupWaitReason::EtcdutlMissing));
     let reason = reason.unwrap_or_else(|| legacy_messages::infer_backup_wait_reason(&message));
     let status = status.with_wait_reason(reason, message);
     if is_past_retry_timeout(seen, now) {
-        return failed_backup_step(seen, status);
+        return step_to_fail_backup(seen, status);
     }
     let doubled =
         INITIAL_RETRY_DELAY * 2_i32.saturating_pow(status.attempts.saturating_sub(1).min(10));
     let pause = doubled.min(MAX_RETRY_DELAY) - now.duration_since(finished);
     if pause > SignedDuration::ZERO {
-        return BackupStep::status_only(status, Some(pause));
+        return BackupReconcilePlan::from_status_update(status, Some(pause));
     }
-    next_attempt_step(seen, status, now)
+    step_to_start_next_attempt(seen, status, now)
 }
 
-fn next_attempt_step(
+fn step_to_start_next_attempt(
     seen: &ObservedBackup<'_>,
     mut status: EtcdBackupStatus,
     now: Timestamp,
-) -> BackupStep {
+) -> BackupReconcilePlan {
     let number = status.attempts + 1;
     let (member, store) = match source::select_member_and_store(seen, number) {
         Ok(found) => found,
         Err((reason, missing)) => {
             let status = status.with_wait_reason(reason, missing);
             if is_past_retry_timeout(seen, now) {
-                return failed_backup_step(seen, status);
+                return step_to_fail_backup(seen, status);
             }
             // Delete the last failed pod: it has no more information, and its cluster may be gone.
             let again = Some(POLL_INTERVAL);
-            return BackupStep { again, ..BackupStep::final_step(seen, status) };
+            return BackupReconcilePlan {
+                again,
+                ..BackupReconcilePlan::finish_with_status(seen, status)
+            };
         }
     };
     status.phase = BackupPhase::Running;
@@ -294,7 +310,10 @@ fn next_attempt_step(
     let is_copy = |it: &EtcdCluster| is_copy_from_earlier_cluster(seen.backup, it, seen.cluster_id);
     let only_found = seen.cluster.is_some_and(is_copy);
     let attempt = BackupAttempt { number, member, store, only_found };
-    BackupStep { start: Some(attempt), ..BackupStep::status_only(status, Some(POLL_INTERVAL)) }
+    BackupReconcilePlan {
+        start: Some(attempt),
+        ..BackupReconcilePlan::from_status_update(status, Some(POLL_INTERVAL))
+    }
 }
 
 #[cfg(test)]

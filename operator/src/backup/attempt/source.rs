@@ -12,7 +12,7 @@ use crate::{
         restore_target::RESTORE_TARGET_PREFIX,
     },
     backup::copied_backup::is_copy_from_earlier_cluster,
-    observe::BeforeRestoreAnnotation,
+    observe::ParsedBeforeRestoreAnnotation,
 };
 
 /// Returns the name of the source member and the store, or the reason why the backup must wait.
@@ -49,41 +49,43 @@ fn resolve_cluster_and_store<'a>(
              listed in the EtcdCluster's Ready condition"
         ));
     }
-    let store = resolve_store(seen, cluster)?;
+    let store = resolve_store_for_backup(seen, cluster)?;
     if !seen.has_image {
         return Err(NO_AGENT_IMAGE_MESSAGE.to_owned());
     }
     Ok((cluster, store))
 }
 
-fn resolve_store<'a>(
+fn resolve_store_for_backup<'a>(
     seen: &ObservedBackup<'a>,
     cluster: &'a EtcdCluster,
 ) -> Result<&'a Store, String> {
     match &seen.backup.spec.store {
-        Some(own) => Ok(current_restore_store(seen, cluster, own).unwrap_or(own)),
-        None => cluster_store(cluster),
+        Some(own) => Ok(updated_store_for_pre_restore_backup(seen, cluster, own).unwrap_or(own)),
+        None => backup_store_of_cluster(cluster),
     }
 }
 
 /// For a backup taken just before a restore, returns the store in the cluster's current spec if the restore will read
 /// from that store. It then overrides `recorded`, the store that the operator copied into the EtcdBackup, because the
 /// user may have corrected the spec since requesting the restore.
-fn current_restore_store<'a>(
+fn updated_store_for_pre_restore_backup<'a>(
     seen: &ObservedBackup<'_>,
     cluster: &'a EtcdCluster,
     recorded: &Store,
 ) -> Option<&'a Store> {
-    let target = BeforeRestoreAnnotation::from_backup(seen.backup)?.target;
+    let target = ParsedBeforeRestoreAnnotation::from_backup(seen.backup)?.target;
     if is_copy_from_earlier_cluster(seen.backup, cluster, seen.cluster_id) {
         return None;
     }
     // A named backup stays where it was stored, so only the credentials may change.
     let is_point_in_time = target.starts_with(RESTORE_TARGET_PREFIX);
-    cluster_store(cluster).ok().filter(|it| is_point_in_time || it.is_same_location(recorded))
+    backup_store_of_cluster(cluster)
+        .ok()
+        .filter(|it| is_point_in_time || it.is_same_location(recorded))
 }
 
-fn cluster_store(cluster: &EtcdCluster) -> Result<&Store, String> {
+fn backup_store_of_cluster(cluster: &EtcdCluster) -> Result<&Store, String> {
     let name = cluster.name_any();
     let mut refused = cluster.spec.refused.iter();
     if let Some(why) = refused.find(|it| it.affects_backups()).map(|it| &it.message) {

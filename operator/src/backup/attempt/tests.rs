@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::observe::BEFORE_RESTORE_ANNOTATION;
+use crate::observe::PRE_RESTORE_BACKUP_ANNOTATION;
 
 fn backup(status: serde_json::Value) -> EtcdBackup {
     let backup = json!({
@@ -32,7 +32,11 @@ fn at(minute: u32) -> Timestamp {
     now.parse().expect("a time")
 }
 
-fn decide(status: serde_json::Value, state: Option<AgentState>, minute: u32) -> BackupStep {
+fn decide(
+    status: serde_json::Value,
+    state: Option<AgentState>,
+    minute: u32,
+) -> BackupReconcilePlan {
     let id = "c1".to_owned();
     with_observed_backup(&backup(status), state, &id, |seen| next_backup_step(seen, at(minute)))
 }
@@ -41,8 +45,8 @@ fn with_observed_backup(
     backup: &EtcdBackup,
     state: Option<AgentState>,
     cluster_id: &String,
-    decide: impl Fn(&ObservedBackup<'_>) -> BackupStep,
-) -> BackupStep {
+    decide: impl Fn(&ObservedBackup<'_>) -> BackupReconcilePlan,
+) -> BackupReconcilePlan {
     let cluster = cluster();
     let pod = state.map(|state| AgentPod {
         name: "b-1".to_owned(),
@@ -65,7 +69,7 @@ fn failed_pod_state(minute: u32) -> Option<AgentState> {
 
 #[test]
 fn a_follower_is_read_first_and_another_member_next() {
-    let member = |step: BackupStep| step.start.map(|it| (it.number, it.member));
+    let member = |step: BackupReconcilePlan| step.start.map(|it| (it.number, it.member));
     let first = decide(json!({}), None, 0);
     assert_eq!(first.status.phase, BackupPhase::Running);
     assert_eq!(member(first), Some((1, "demo-1".to_owned())));
@@ -152,7 +156,7 @@ fn a_rejected_pod_is_reported_and_times_out() {
     let (backup, id) = (backup(json!({})), "c1".to_owned());
     let blocked = |why: &str, is_refused: bool, minute: u32| {
         with_observed_backup(&backup, None, &id, |seen| {
-            blocked_backup_step(seen, why.to_owned(), is_refused, at(minute))
+            step_for_blocked_backup(seen, why.to_owned(), is_refused, at(minute))
         })
     };
     let refused = |minute| blocked("exceeded quota", true, minute);
@@ -173,7 +177,8 @@ fn a_copy_from_another_cluster_is_only_looked_up() {
     let only_found = |before: &str| {
         let mut copy = backup(json!({}));
         let value = format!("{before}/b");
-        copy.metadata.annotations = Some([(BEFORE_RESTORE_ANNOTATION.to_owned(), value)].into());
+        copy.metadata.annotations =
+            Some([(PRE_RESTORE_BACKUP_ANNOTATION.to_owned(), value)].into());
         let step = with_observed_backup(&copy, None, &id, |seen| next_backup_step(seen, at(1)));
         step.start.map(|it| it.only_found)
     };
@@ -188,7 +193,9 @@ fn a_pre_restore_backup_uses_the_store_that_the_restore_will_read() {
     let store_for = |restore: &str| {
         let mut backup = backup(json!({}));
         backup.spec.store = volume("old");
-        backup.annotations_mut().insert(BEFORE_RESTORE_ANNOTATION.to_owned(), restore.to_owned());
+        backup
+            .annotations_mut()
+            .insert(PRE_RESTORE_BACKUP_ANNOTATION.to_owned(), restore.to_owned());
         let id = "c1".to_owned();
         let step = with_observed_backup(&backup, None, &id, |seen| next_backup_step(seen, at(1)));
         step.start.map(|it| it.store)
@@ -241,8 +248,8 @@ fn a_restore_supersedes_only_the_failed_backup_before_an_upgrade() {
         let seen = ObservedBackup { backup, cluster: None, cluster_id, pod: None, has_image: true };
         is_obsolete_upgrade_backup(&seen)
     };
-    assert!(superseded("Failed", BEFORE_UPGRADE_ANNOTATION, "c2"));
-    assert!(!superseded("Failed", BEFORE_UPGRADE_ANNOTATION, "c1"));
-    assert!(!superseded("Completed", BEFORE_UPGRADE_ANNOTATION, "c2"));
-    assert!(!superseded("Failed", SCHEDULED_ANNOTATION, "c2"));
+    assert!(superseded("Failed", PRE_UPGRADE_BACKUP_ANNOTATION, "c2"));
+    assert!(!superseded("Failed", PRE_UPGRADE_BACKUP_ANNOTATION, "c1"));
+    assert!(!superseded("Completed", PRE_UPGRADE_BACKUP_ANNOTATION, "c2"));
+    assert!(!superseded("Failed", SCHEDULED_BACKUP_ANNOTATION, "c2"));
 }

@@ -12,24 +12,24 @@ use crate::{
         Compression, EtcdBackup, EtcdCluster, REASON_RESTORE_REJECTED, RestorePhase,
         restore_target::RESTORE_TARGET_PREFIX,
     },
-    backup::{BackupAttempt, SCHEDULED_ANNOTATION},
+    backup::{BackupAttempt, SCHEDULED_BACKUP_ANNOTATION},
     cluster::identity::RESTORE_ANNOTATION,
     k8s::lookup::find_by_name,
-    observe::BeforeRestoreAnnotation,
+    observe::ParsedBeforeRestoreAnnotation,
     resources::backup::agent_keys::encryption_recipient_args,
-    validate::SpecForBackups,
+    validate::ClusterWithSpecForBackups,
 };
 
 pub(super) fn optional_backup_args(
     backup: &EtcdBackup,
-    effective_spec: &SpecForBackups<'_>,
+    effective_spec: &ClusterWithSpecForBackups<'_>,
     attempt: &BackupAttempt,
 ) -> Vec<String> {
     let cluster = &*effective_spec.cluster;
     [
         retention_args(backup, effective_spec),
-        cluster_creation_time_args(cluster),
-        lookup_only_args(attempt),
+        args_for_cluster_creation_time(cluster),
+        args_to_look_up_existing_backup(attempt),
         recovery_count_and_log_retention_args(cluster),
         compression_and_encryption_args(cluster),
     ]
@@ -38,10 +38,13 @@ pub(super) fn optional_backup_args(
 
 /// Returns the `--keep` argument, which makes the backup pod delete expired backups. Returns no argument if `backup` is
 /// not a scheduled backup, or if errors in the cluster's spec make the retention policy uncertain.
-fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
+fn retention_args(
+    backup: &EtcdBackup,
+    effective_spec: &ClusterWithSpecForBackups<'_>,
+) -> Vec<String> {
     let options = effective_spec.cluster.spec.backup.as_ref();
     let prunes =
-        effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
+        effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION);
     let mut rule = options.filter(|_| prunes).map(|it| it.keep.clone());
     if let Some(rule) = rule.as_mut().filter(|_| is_restore_requested(&effective_spec.cluster)) {
         // The restore may need any backup. Omitting `--keep` would exempt this one from retention forever.
@@ -70,14 +73,14 @@ fn is_restore_requested(cluster: &EtcdCluster) -> bool {
 ///
 /// A recreated cluster may reuse its predecessor's backup of the requested name. The pod reuses a backup only if it
 /// predates this time, because a later one may belong to an unrelated cluster that has the same name.
-fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
+fn args_for_cluster_creation_time(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
     let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);
     args.unwrap_or_default()
 }
 
 /// Returns `--only-found` if the attempt must look up an existing backup in the store instead of taking a snapshot.
-fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
+fn args_to_look_up_existing_backup(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()
 }
@@ -106,11 +109,13 @@ fn compression_and_encryption_args(cluster: &EtcdCluster) -> Vec<String> {
 
 /// Returns extra arguments for the safety backup that precedes a restore. With them, the backup pod also checks that
 /// the data to restore exists and can be decrypted. A problem thus shows up before any member is stopped.
-pub(super) async fn restore_preflight_args(
+pub(super) async fn args_for_restore_preflight_check(
     backup: &EtcdBackup,
     backups: &Api<EtcdBackup>,
 ) -> kube::Result<Vec<String>> {
-    let Some(restore) = BeforeRestoreAnnotation::from_backup(backup) else { return Ok(Vec::new()) };
+    let Some(restore) = ParsedBeforeRestoreAnnotation::from_backup(backup) else {
+        return Ok(Vec::new());
+    };
     let goal = restore.target;
     if goal == LATEST_RESTORE_TARGET {
         return Ok(vec!["--opens".to_owned(), goal.to_owned()]);

@@ -35,24 +35,24 @@ use tracing::warn;
 use super::{shard::Shard, status_patch::UNKNOWN_FIELD_ERROR_TEXT, watches::BackupWatches};
 use crate::{
     api::{
-        BackupPhase, DesiredStateVersion, EtcdBackup, EtcdBackupStatus, EtcdCluster,
+        BackupPhase, DesiredStateFingerprint, EtcdBackup, EtcdBackupStatus, EtcdCluster,
         REQUESTED_AT_ANNOTATION,
     },
     backend::Backend,
     backup,
-    backup::{ObservedBackup, SCHEDULED_ANNOTATION},
-    error::{error_chain_to_string, permanent_rejection},
+    backup::{ObservedBackup, SCHEDULED_BACKUP_ANNOTATION},
+    error::{error_chain_to_string, status_if_permanently_rejected},
     execute::{delete_by_uid, write_status},
     k8s::{indexed_store::IndexedStore, lookup::find_by_name, object::NamespacedResource},
     observe::{
-        AgentState, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, CachesClosed,
-        CachesSynced, ObjectCaches, agent_pod_view,
+        AgentState, CachesClosed, CachesSynced, ObjectCaches, PRE_RESTORE_BACKUP_ANNOTATION,
+        PRE_UPGRADE_BACKUP_ANNOTATION, agent_pod_view,
     },
     resources::{
         FIELD_MANAGER,
-        backup::{agent_pod::BACKUP_LABEL, archiver_pod::archiver_backup_name_prefix},
+        backup::{agent_pod::BACKUP_LABEL, archiver_pod::name_prefix_for_archiver_backups},
     },
-    validate::{SpecForBackups, spec_for_backups},
+    validate::{ClusterWithSpecForBackups, spec_for_backups},
 };
 
 pub(super) struct BackupContext {
@@ -67,13 +67,13 @@ pub(super) struct BackupContext {
     pub(super) shard: Arc<Shard>,
     pub(super) pods: IndexedStore<Pod>,
     pub(super) backups: IndexedStore<EtcdBackup>,
-    pub(super) slots: LastStartedBackups,
-    pub(super) priority: priority::WaitingOnDemandBackups,
+    pub(super) slots: LastStartedBackupByCluster,
+    pub(super) priority: priority::PendingOnDemandBackups,
 }
 
 /// The name and start time of each cluster's most recently started backup, keyed by `[namespace, cluster name]`. This
 /// keeps a second backup from starting before the first backup's pod appears in the cache.
-pub(super) type LastStartedBackups = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
+pub(super) type LastStartedBackupByCluster = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 
 const MAX_POD_CACHE_LAG: Duration = Duration::from_secs(10);
 
@@ -87,12 +87,12 @@ pub(super) enum BackupError {
 
 impl BackupError {
     /// Returns a message for the user if the API server rejected the pod and retrying cannot help.
-    fn rejection_message(&self) -> Option<String> {
+    fn describe_pod_rejection(&self) -> Option<String> {
         let Self::Kubernetes(_, error) = self else { return None };
         // An unavailable admission webhook rejects every request until it is restored.
         let kube::Error::Api(answer) = error else { return None };
-        let is_refused =
-            permanent_rejection(error).is_some() || answer.message.contains(WEBHOOK_FAILURE_TEXT);
+        let is_refused = status_if_permanently_rejected(error).is_some()
+            || answer.message.contains(WEBHOOK_FAILURE_TEXT);
         is_refused.then(|| format!("Kubernetes rejected the backup pod: {}", answer.message))
     }
 }
@@ -162,12 +162,13 @@ async fn reconcile(
         pod: pod.as_ref(),
         has_image: context.image.is_some(),
     };
-    if context.is_obsolete_after_restore(&seen).await? {
+    if context.is_failed_upgrade_backup_obsolete(&seen).await? {
         return context.delete_backup(&backup).await.map(|()| Requeue::await_change());
     }
     let now = context.backend.clock.now();
     let step = backup::next_backup_step(&seen, now);
-    let Some(step) = context.start_planned_attempt(step, &seen, effective.as_ref(), now).await?
+    let Some(step) =
+        context.start_planned_backup_attempt(step, &seen, effective.as_ref(), now).await?
     else {
         return Ok(Requeue::requeue(RETRY_DELAY));
     };
@@ -175,10 +176,10 @@ async fn reconcile(
         backup = context.finalize_backup(backup, &step).await?;
     }
     let is_written = backup.status.as_ref() == Some(&step.status);
-    if !is_written && !context.write_backup_status(&backup, &step.status).await? {
+    if !is_written && !context.write_backup_status_unless_stale(&backup, &step.status).await? {
         return Ok(Requeue::requeue(CONFLICT_RETRY_DELAY));
     }
-    let obsolete = context.obsolete_attempt_pods(&backup, &step.status);
+    let obsolete = context.deletable_pods_of_backup_attempts(&backup, &step.status);
     for pod in pod.filter(|_| step.clean_up).into_iter().chain(obsolete) {
         context.delete_pod(&namespace, &pod).await?;
     }
@@ -189,23 +190,23 @@ impl BackupContext {
     /// Creates the backup pod if `step` plans a new backup attempt. Returns the step to record in the EtcdBackup's
     /// status, which says why if the attempt is blocked. Returns `None`, and creates no pod, if the cached EtcdBackup,
     /// EtcdCluster or previous backup pod is out of date.
-    async fn start_planned_attempt(
+    async fn start_planned_backup_attempt(
         &self,
-        mut step: backup::BackupStep,
+        mut step: backup::BackupReconcilePlan,
         seen: &ObservedBackup<'_>,
-        effective: Option<&SpecForBackups<'_>>,
+        effective: Option<&ClusterWithSpecForBackups<'_>>,
         now: Timestamp,
-    ) -> Result<Option<backup::BackupStep>, BackupError> {
+    ) -> Result<Option<backup::BackupReconcilePlan>, BackupError> {
         let (Some(attempt), Some(effective)) = (&step.start, effective) else {
             return Ok(Some(step));
         };
         let backup = seen.backup;
         // If the pod exists, the attempt has started already and only needs to be recorded.
-        if self.attempt_pod(backup, attempt.number).is_none()
+        if self.cached_pod_for_attempt(backup, attempt.number).is_none()
             && let Err(other) = self.acquire_backup_slot(backup)
         {
             let why = format!("waiting for EtcdBackup {other} to finish");
-            return Ok(Some(backup::blocked_backup_step(seen, why, false, now)));
+            return Ok(Some(backup::step_for_blocked_backup(seen, why, false, now)));
         }
         let is_missing = seen.pod.is_none() && attempt.number > 1;
         if !self.is_cached_backup_current(backup).await?
@@ -218,8 +219,8 @@ impl BackupContext {
             Ok(store) => step.status.store = Some(store),
             Err(failed) => {
                 self.release_backup_slot(backup);
-                let why = failed.rejection_message().ok_or(failed)?;
-                step = backup::blocked_backup_step(seen, why, true, now);
+                let why = failed.describe_pod_rejection().ok_or(failed)?;
+                step = backup::step_for_blocked_backup(seen, why, true, now);
             }
         }
         Ok(Some(step))
@@ -250,7 +251,7 @@ impl BackupContext {
         let live = self
             .read_live_cluster(&cached.namespace().unwrap_or_default(), &cached.name_any())
             .await?;
-        let version = DesiredStateVersion::from_cluster;
+        let version = DesiredStateFingerprint::from_cluster;
         Ok(live.is_some_and(|live| version(&live) == version(cached)))
     }
 
@@ -265,13 +266,13 @@ impl BackupContext {
 
     /// Whether this is a failed pre-upgrade backup that dates from before a restore of the cluster. A restore changes
     /// the etcd cluster ID, so this compares the backup's cluster ID with the current one.
-    async fn is_obsolete_after_restore(
+    async fn is_failed_upgrade_backup_obsolete(
         &self,
         seen: &ObservedBackup<'_>,
     ) -> Result<bool, BackupError> {
         let cached = seen.backup;
         let has_failed = cached.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed);
-        if !has_failed || !cached.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
+        if !has_failed || !cached.annotations().contains_key(PRE_UPGRADE_BACKUP_ANNOTATION) {
             return Ok(false);
         }
         // The cache omits the cluster ID of finished backups.
@@ -303,14 +304,14 @@ impl BackupContext {
     /// Reserves the cluster for `backup`, so that only one backup runs at a time. Returns `Err` with the name of the
     /// backup that must run first. A backup taken just before a restore never has to wait.
     fn acquire_backup_slot(&self, backup: &EtcdBackup) -> Result<(), String> {
-        if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
+        if backup.annotations().contains_key(PRE_RESTORE_BACKUP_ANNOTATION) {
             return Ok(());
         }
-        let (own, of) = (backup.name_any(), cluster_key(backup));
-        let is_scheduled = backup.annotations().contains_key(SCHEDULED_ANNOTATION)
-            && !own.starts_with(&archiver_backup_name_prefix(&of[1]));
+        let (own, of) = (backup.name_any(), cluster_namespace_and_name(backup));
+        let is_scheduled = backup.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION)
+            && !own.starts_with(&name_prefix_for_archiver_backups(&of[1]));
         self.priority.check_backup_may_start(&of, &own, is_scheduled)?;
-        let pods = self.pods.objects_in_group(&of[0], &of[1]);
+        let pods = self.pods.objects_by_index_key(&of[0], &of[1]);
         let other_pods = pods.iter().filter_map(|pod| {
             let works_for = pod.labels().get(BACKUP_LABEL)?;
             (*works_for != own).then(|| (works_for, agent_pod_view(pod)))
@@ -333,7 +334,7 @@ impl BackupContext {
 
     fn release_backup_slot(&self, backup: &EtcdBackup) {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
-        let (own, of) = (backup.name_any(), cluster_key(backup));
+        let (own, of) = (backup.name_any(), cluster_namespace_and_name(backup));
         slots.retain(|key, (name, _)| *key != of || *name != own);
     }
 
@@ -368,7 +369,7 @@ impl BackupContext {
 
     /// Writes the backup's status, and returns `false` if the EtcdBackup has changed since it was read. This
     /// `resourceVersion` check keeps an operator with a stale cache from overwriting the status of a finished backup.
-    async fn write_backup_status(
+    async fn write_backup_status_unless_stale(
         &self,
         backup: &EtcdBackup,
         status: &EtcdBackupStatus,
@@ -382,14 +383,14 @@ impl BackupContext {
                 if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT) && status.reason.is_some() =>
             {
                 let status = EtcdBackupStatus { reason: None, ..status.clone() };
-                Box::pin(self.write_backup_status(backup, &status)).await
+                Box::pin(self.write_backup_status_unless_stale(backup, &status)).await
             }
             Err(kube::Error::Api(answer))
                 if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT)
                     && status.cluster_id.is_some() =>
             {
                 let status = EtcdBackupStatus { cluster_id: None, ..status.clone() };
-                Box::pin(self.write_backup_status(backup, &status)).await
+                Box::pin(self.write_backup_status_unless_stale(backup, &status)).await
             }
             Ok(_) => Ok(true),
             Err(error) => Err(wrap_kube_error("update the EtcdBackup's status")(error)),
@@ -401,7 +402,7 @@ impl BackupContext {
     async fn finalize_backup(
         &self,
         backup: Arc<EtcdBackup>,
-        step: &backup::BackupStep,
+        step: &backup::BackupReconcilePlan,
     ) -> Result<Arc<EtcdBackup>, BackupError> {
         self.delete_obsolete_backups(&backup, &step.pruned).await?;
         self.release_backup_slot(&backup);
@@ -431,8 +432,9 @@ impl BackupContext {
             pruned.contains(&other.name_any())
                 || (phase == Some(BackupPhase::Failed) && is_older && !is_copy())
         };
-        let known = self.backups.objects_in_group(&namespace, &backup.spec.cluster_ref.name);
-        let gone = known.iter().filter(|it| it.annotations().contains_key(SCHEDULED_ANNOTATION));
+        let known = self.backups.objects_by_index_key(&namespace, &backup.spec.cluster_ref.name);
+        let gone =
+            known.iter().filter(|it| it.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION));
         for other in gone.filter(|it| it.uid() != backup.uid() && is_obsolete(it)) {
             self.delete_backup(other).await?;
         }
@@ -446,7 +448,7 @@ impl BackupContext {
     }
 }
 
-fn cluster_key(backup: &EtcdBackup) -> [String; 2] {
+fn cluster_namespace_and_name(backup: &EtcdBackup) -> [String; 2] {
     let name = backup.spec.cluster_ref.name.clone();
     [backup.namespace().unwrap_or_default(), name]
 }

@@ -20,7 +20,7 @@ use crate::{
 /// Annotation on a backup pod: the hash of its settings when the pod was created. Pods of earlier releases lack it.
 const SETTINGS_HASH_ANNOTATION: &str = "etcd.etcd.io/backup-settings";
 /// Annotation on a backup pod: the cluster's quorum recovery count when the pod was created. Absent for 0.
-const RECOVERY_COUNT_ANNOTATION: &str = "etcd.etcd.io/recoveries";
+const QUORUM_RECOVERY_COUNT_ANNOTATION: &str = "etcd.etcd.io/recoveries";
 
 pub(super) fn quorum_recovery_count(cluster: &EtcdCluster) -> u32 {
     cluster.status.as_ref().map_or(0, |it| it.recoveries)
@@ -34,22 +34,23 @@ pub(super) struct BackupPodSettings<'a> {
 }
 
 impl BackupPodSettings<'_> {
-    /// Adds the annotations that [`Self::fail_if_outdated`] reads.
-    pub(super) fn annotate(&self, pod: &mut Value) {
+    /// Adds the annotations that [`Self::mark_failed_if_pod_outdated`] reads.
+    pub(super) fn annotate_pod_with_settings(&self, pod: &mut Value) {
         let annotations = &mut pod["metadata"]["annotations"];
         let recoveries = quorum_recovery_count(self.cluster);
         if recoveries > 0 {
-            annotations[RECOVERY_COUNT_ANNOTATION] = json!(recoveries.to_string());
+            annotations[QUORUM_RECOVERY_COUNT_ANNOTATION] = json!(recoveries.to_string());
         }
         annotations[SETTINGS_HASH_ANNOTATION] = json!(self.hash());
     }
 
-    pub(super) fn fail_if_outdated(&self, view: &mut AgentPod, pod: &Pod) {
+    pub(super) fn mark_failed_if_pod_outdated(&self, view: &mut AgentPod, pod: &Pod) {
         if pod.status.as_ref().and_then(|it| it.phase.as_deref()) != Some("Pending") {
             return;
         }
         let annotation = |key| pod.annotations().get(key);
-        let recoveries = annotation(RECOVERY_COUNT_ANNOTATION).and_then(|it| it.parse().ok());
+        let recoveries =
+            annotation(QUORUM_RECOVERY_COUNT_ANNOTATION).and_then(|it| it.parse().ok());
         let is_stuck = matches!(view.state, AgentState::Running { trouble: Some(_) });
         let message = if quorum_recovery_count(self.cluster) > recoveries.unwrap_or(0) {
             "the backup pod must be recreated, because a quorum recovery rebuilt the cluster while \
@@ -99,11 +100,11 @@ mod tests {
         let backup = &serde_json::from_value(backup).expect("a backup");
         let settings = |cluster| BackupPodSettings { backup, cluster, agent_image: None };
         let mut pod = json!({"metadata": {"name": "b"}, "status": {"phase": phase}});
-        settings(&old).annotate(&mut pod);
+        settings(&old).annotate_pod_with_settings(&mut pod);
         let pod = serde_json::from_value(pod).expect("a pod");
         let state = AgentState::Running { trouble: problem.map(str::to_owned) };
         let mut view = AgentPod { state, ..agent_pod_view(&pod) };
-        settings(&new).fail_if_outdated(&mut view, &pod);
+        settings(&new).mark_failed_if_pod_outdated(&mut view, &pod);
         matches!(view.state, AgentState::Failed { .. })
     }
 

@@ -8,26 +8,27 @@ use serde_json::{Value, json};
 use tracing::info;
 
 use super::{
-    BackupContext, BackupError, arguments, cluster_key, outdated_pod::BackupPodSettings,
-    wrap_kube_error,
+    BackupContext, BackupError, arguments, cluster_namespace_and_name,
+    outdated_pod::BackupPodSettings, wrap_kube_error,
 };
 use crate::{
     api::{EtcdBackup, EtcdBackupStatus, EtcdCluster, Store},
     backup::BackupAttempt,
-    cluster::identity::{ClusterIdentity, domain_from_status},
-    execute::{create_agent_pod, delete_by_uid},
+    cluster::identity::{ClusterIdentity, dns_domain_from_status},
+    execute::{create_agent_pod_if_absent, delete_by_uid},
     observe::{
-        AgentPod, AgentState, BEFORE_RESTORE_ANNOTATION, DrillCluster, agent_pod_view, is_owned_by,
+        AgentPod, AgentState, DrillCluster, PRE_RESTORE_BACKUP_ANNOTATION, agent_pod_view,
+        is_owned_by,
     },
     resources::backup::{
         agent_keys::mount_decryption_keys,
         agent_pod::{
-            BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name, with_pull_policy,
-            with_snapshot_storage,
+            BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
+            resources_with_room_for_snapshot, with_pull_policy,
         },
         image_check::add_etcdutl_check_container,
     },
-    validate::{SpecForBackups, validate},
+    validate::{ClusterWithSpecForBackups, validate},
 };
 
 /// Annotation on a backup pod: the store that it writes to, as JSON. Pods of earlier releases lack it.
@@ -51,9 +52,13 @@ impl BackupContext {
     }
 
     /// Returns the cached pod of the attempt with this number.
-    pub(super) fn attempt_pod(&self, backup: &EtcdBackup, number: u32) -> Option<Arc<Pod>> {
+    pub(super) fn cached_pod_for_attempt(
+        &self,
+        backup: &EtcdBackup,
+        number: u32,
+    ) -> Option<Arc<Pod>> {
         let (uid, namespace) = (backup.uid()?, backup.namespace().unwrap_or_default());
-        possible_pod_names(backup, number).into_iter().find_map(|name| {
+        current_and_legacy_pod_names(backup, number).into_iter().find_map(|name| {
             let pod = self.pods.store.get(&ObjectRef::new(&name).within(&namespace))?;
             is_owned_by(&*pod, &uid).then_some(pod)
         })
@@ -65,12 +70,12 @@ impl BackupContext {
         cluster: Option<&EtcdCluster>,
     ) -> Option<AgentPod> {
         let attempts = backup.status.as_ref().map_or(0, |status| status.attempts);
-        let own = self.attempt_pod(backup, attempts)?;
+        let own = self.cached_pod_for_attempt(backup, attempts)?;
         let mut view = agent_pod_view(&own);
-        view.detect_stalled_start(&own, self.backend.clock.now());
+        view.mark_stuck_if_not_started_in_time(&own, self.backend.clock.now());
         if let Some(cluster) = cluster {
             BackupPodSettings { backup, cluster, agent_image: self.image.as_deref() }
-                .fail_if_outdated(&mut view, &own);
+                .mark_failed_if_pod_outdated(&mut view, &own);
         }
         Some(view)
     }
@@ -79,21 +84,21 @@ impl BackupContext {
     /// - The pod of the last attempt that `status` records.
     /// - The pod of the attempt after that, if it succeeded before the operator could record the attempt. Only that
     ///   pod's result names the backups that it pruned.
-    pub(super) fn obsolete_attempt_pods(
+    pub(super) fn deletable_pods_of_backup_attempts(
         &self,
         backup: &EtcdBackup,
         status: &EtcdBackupStatus,
     ) -> Vec<AgentPod> {
-        let last = possible_pod_names(backup, status.attempts);
-        let next = possible_pod_names(backup, status.attempts.saturating_add(1));
+        let last = current_and_legacy_pod_names(backup, status.attempts);
+        let next = current_and_legacy_pod_names(backup, status.attempts.saturating_add(1));
         let has_unread_result = |pod: &AgentPod| {
             !status.phase.is_final()
                 && next.contains(&pod.name)
                 && matches!(pod.state, AgentState::Succeeded { .. })
         };
         let uid = backup.uid().unwrap_or_default();
-        let [namespace, cluster] = cluster_key(backup);
-        let pods = self.pods.objects_in_group(&namespace, &cluster);
+        let [namespace, cluster] = cluster_namespace_and_name(backup);
+        let pods = self.pods.objects_by_index_key(&namespace, &cluster);
         let own = pods.iter().filter(|pod| is_owned_by(&***pod, &uid));
         let own = own.map(|pod| agent_pod_view(pod));
         own.filter(|pod| !last.contains(&pod.name) && !pod.terminating && !has_unread_result(pod))
@@ -107,26 +112,30 @@ impl BackupContext {
     pub(super) async fn ensure_backup_pod(
         &self,
         backup: &EtcdBackup,
-        effective: &SpecForBackups<'_>,
+        effective: &ClusterWithSpecForBackups<'_>,
         attempt: &BackupAttempt,
     ) -> Result<Store, BackupError> {
         let pod = self.build_backup_pod(backup, effective, attempt).await?;
         let namespace = backup.namespace().unwrap_or_default();
         let name = backup_pod_name(&backup.name_any(), attempt.number);
         let pods = self.namespaced_api(&namespace);
-        let is_new = create_agent_pod(&pods, pod, &effective.cluster.spec.resources).await;
+        let is_new =
+            create_agent_pod_if_absent(&pods, pod, &effective.cluster.spec.resources).await;
         if is_new.map_err(wrap_kube_error("create the backup pod"))? {
             info!(namespace, pod = name, member = attempt.member, "backing up");
             return Ok(attempt.store.clone());
         }
         let existing = pods.get_opt(&name).await.map_err(wrap_kube_error("read the backup pod"))?;
-        Ok(existing.as_ref().and_then(store_of_pod).unwrap_or_else(|| attempt.store.clone()))
+        Ok(existing
+            .as_ref()
+            .and_then(backup_store_from_pod_annotation)
+            .unwrap_or_else(|| attempt.store.clone()))
     }
 
     async fn build_backup_pod(
         &self,
         backup: &EtcdBackup,
-        effective: &SpecForBackups<'_>,
+        effective: &ClusterWithSpecForBackups<'_>,
         attempt: &BackupAttempt,
     ) -> Result<Value, BackupError> {
         let cluster = &*effective.cluster;
@@ -134,13 +143,13 @@ impl BackupContext {
             name: cluster.name_any(),
             namespace: cluster.namespace().unwrap_or_default(),
             uid: cluster.uid().unwrap_or_default(),
-            domain: domain_from_status(cluster).unwrap_or(&self.domain).to_owned(),
+            domain: dns_domain_from_status(cluster).unwrap_or(&self.domain).to_owned(),
             secure_peers: false,
             volumes: None,
         };
-        let spare = self.retention_exemption_args(cluster, &identity).await?;
+        let spare = self.args_to_keep_drill_backup(cluster, &identity).await?;
         let backups = self.namespaced_api(&identity.namespace);
-        let preflight = arguments::restore_preflight_args(backup, &backups).await;
+        let preflight = arguments::args_for_restore_preflight_check(backup, &backups).await;
         let preflight = preflight.map_err(wrap_kube_error(
             "read the source EtcdBackup of the restore that is waiting for this safety backup",
         ))?;
@@ -153,16 +162,16 @@ impl BackupContext {
             member: identity.ordinal_of_name(&attempt.member).unwrap_or_default(),
             store: &attempt.store,
             template: &cluster.spec.pod_template,
-            resources: &with_snapshot_storage(&cluster.spec.resources, size),
+            resources: &resources_with_room_for_snapshot(&cluster.spec.resources, size),
             tls: serves_tls(cluster).then(|| identity.tls_secret_name()),
             more: [arguments::optional_backup_args(backup, effective, attempt), spare, preflight]
                 .concat(),
         };
         let mut pod = backup_pod(backup, attempt.number, &source);
         BackupPodSettings { backup, cluster, agent_image: self.image.as_deref() }
-            .annotate(&mut pod);
+            .annotate_pod_with_settings(&mut pod);
         pod["metadata"]["annotations"][STORE_ANNOTATION] = json!(json!(attempt.store).to_string());
-        if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
+        if backup.annotations().contains_key(PRE_RESTORE_BACKUP_ANNOTATION) {
             let options = cluster.spec.backup.as_ref();
             mount_decryption_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));
             if let Ok(desired) = validate(cluster, &identity.domain) {
@@ -174,7 +183,7 @@ impl BackupContext {
 
     /// Returns the arguments that tell a backup pod not to delete the backup that a drill (restore test) is using.
     /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill yet.
-    async fn retention_exemption_args(
+    async fn args_to_keep_drill_backup(
         &self,
         cluster: &EtcdCluster,
         identity: &ClusterIdentity,
@@ -202,12 +211,12 @@ impl BackupContext {
 }
 
 /// Returns the two possible pod names for a backup attempt: in the current format and in the legacy format.
-fn possible_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
+fn current_and_legacy_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
     let name = backup.name_any();
     [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]
 }
 
-fn store_of_pod(pod: &Pod) -> Option<Store> {
+fn backup_store_from_pod_annotation(pod: &Pod) -> Option<Store> {
     serde_json::from_str(pod.annotations().get(STORE_ANNOTATION)?).ok()
 }
 

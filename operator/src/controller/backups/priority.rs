@@ -16,11 +16,11 @@ const ON_DEMAND_BACKUP_PRIORITY_TTL: Duration = Duration::from_secs(10);
 /// For each cluster, the on-demand backup that is waiting to start, and when it last tried to start. Used to give that
 /// backup priority over scheduled backups.
 #[derive(Default)]
-pub(in crate::controller) struct WaitingOnDemandBackups(
+pub(in crate::controller) struct PendingOnDemandBackups(
     Mutex<BTreeMap<[String; 2], (String, Instant)>>,
 );
 
-impl WaitingOnDemandBackups {
+impl PendingOnDemandBackups {
     /// Makes scheduled backups yield to a waiting on-demand backup of the same cluster.
     ///
     /// - For an on-demand backup, records that it wants to start, and returns `Ok`.
@@ -48,7 +48,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_scheduled_backup_yields_while_a_requested_one_of_its_cluster_waits() {
         let [demo, other] = ["demo", "other"].map(|name| ["n".to_owned(), name.to_owned()]);
-        let priority = WaitingOnDemandBackups::default();
+        let priority = PendingOnDemandBackups::default();
         assert_eq!(priority.check_backup_may_start(&demo, "manual", false), Ok(()));
         let yielded = priority.check_backup_may_start(&demo, "nightly", true);
         assert_eq!(yielded, Err("manual".to_owned()));

@@ -9,18 +9,18 @@ use std::{
 
 use kube::ResourceExt;
 
-use super::join::JoinSettings;
+use super::join::JoinSecretSettings;
 use crate::{
-    api::{DesiredStateVersion, EtcdCluster, EtcdUser},
+    api::{DesiredStateFingerprint, EtcdCluster, EtcdUser},
     cluster::desired::Desired,
-    controller::{ReconcileContext, watches::SecretsDigest},
-    tls::{ActiveCertificates, Certificates, DesiredCertificates, ExternalCaPolicy},
+    controller::{ReconcileContext, watches::SecretCountAndVersionHash},
+    tls::{ActiveCertificates, Certificates, DesiredCertificates, ExternalCaClientCertPolicy},
 };
 
 /// Interval between certificate reconciles while no renewal is due and a watch reports every change to the Secrets.
 const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// TLS Secrets per cluster, excluding those of EtcdUsers: one each for the CAs, the members and the clients.
-const SECRETS_PER_CLUSTER: usize = 3;
+const TLS_SECRETS_PER_CLUSTER: usize = 3;
 
 /// If a cluster has more TLS Secrets than this, the delay between retries of its certificate reconcile is one second
 /// per Secret. This limits the load on the API server, because each retry reads every Secret.
@@ -28,7 +28,7 @@ const MAX_SECRETS_FOR_FAST_RETRY: usize = 10;
 
 /// How soon the certificates need another reconcile.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CertStability {
+pub(super) enum CertRecheckUrgency {
     /// A rotation is in progress, or there is a problem.
     Unsettled,
     /// The certificates are up to date, but the operator must keep polling them, because a rotation step is due soon or
@@ -39,7 +39,7 @@ pub(super) enum CertStability {
     Lasting,
 }
 
-impl CertStability {
+impl CertRecheckUrgency {
     pub(super) fn from_settled(is_settled: bool) -> Self {
         if is_settled { Self::Settled } else { Self::Unsettled }
     }
@@ -48,17 +48,19 @@ impl CertStability {
 /// Returns how long to cache the result of a certificate reconcile, or `None` to use the default. The time is longer if
 /// the certificates need no polling and all their Secrets exist. It is also longer if a retry would have to read many
 /// Secrets.
-pub(super) fn extended_cache_ttl(
+pub(super) fn extended_certificate_cache_ttl(
     desired: &Desired,
-    stability: CertStability,
+    stability: CertRecheckUrgency,
     user_count: usize,
-    secrets: SecretsDigest,
+    secrets: SecretCountAndVersionHash,
 ) -> Option<Duration> {
     let has_user_secrets = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
-    let expected = SECRETS_PER_CLUSTER + if has_user_secrets { user_count } else { 0 };
+    let expected = TLS_SECRETS_PER_CLUSTER + if has_user_secrets { user_count } else { 0 };
     match stability {
-        CertStability::Lasting if secrets.count >= expected => Some(WATCHED_CERTS_RECHECK_INTERVAL),
-        CertStability::Unsettled if expected > MAX_SECRETS_FOR_FAST_RETRY => {
+        CertRecheckUrgency::Lasting if secrets.count >= expected => {
+            Some(WATCHED_CERTS_RECHECK_INTERVAL)
+        }
+        CertRecheckUrgency::Unsettled if expected > MAX_SECRETS_FOR_FAST_RETRY => {
             Some(Duration::from_secs(u64::try_from(expected).unwrap_or(u64::MAX)))
         }
         _ => None,
@@ -74,7 +76,7 @@ pub(super) fn is_initial_ca_bundle_missing(
 ) -> bool {
     let (stores, identity) = (&context.stores, &desired.identity);
     cached.accepted.as_ref().is_some_and(|name| !stores.has_config_map(name, &identity.namespace))
-        && stores.pod_template_ca_bundle_name(identity).is_none()
+        && stores.ca_bundle_name_in_pod_template(identity).is_none()
 }
 
 /// Hashes the inputs of the certificate reconcile. A different hash invalidates the cached certificates.
@@ -82,18 +84,28 @@ pub(super) fn hash_certificate_inputs(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
     desired: &Desired,
-    (users, ca_bundle_names, secrets): (&[Arc<EtcdUser>], &BTreeSet<String>, SecretsDigest),
+    (users, ca_bundle_names, secrets): (
+        &[Arc<EtcdUser>],
+        &BTreeSet<String>,
+        SecretCountAndVersionHash,
+    ),
 ) -> u64 {
     let (mut hasher, identity) = (DefaultHasher::new(), &desired.identity);
     let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
-    (DesiredStateVersion::from_cluster(cluster), &identity.domain, ca_bundle_names, uids, secrets)
+    (
+        DesiredStateFingerprint::from_cluster(cluster),
+        &identity.domain,
+        ca_bundle_names,
+        uids,
+        secrets,
+    )
         .hash(&mut hasher);
     // Another operator instance may have advanced the rotation.
-    let bundle = context.stores.pod_template_ca_bundle_name(identity);
+    let bundle = context.stores.ca_bundle_name_in_pod_template(identity);
     for name in bundle.iter().chain(ca_bundle_names) {
         context.stores.has_config_map(name, &identity.namespace).hash(&mut hasher);
     }
-    (bundle, JoinSettings::new(cluster, desired.has_others)).hash(&mut hasher);
+    (bundle, JoinSecretSettings::new(cluster, desired.has_others)).hash(&mut hasher);
     hasher.finish()
 }
 
@@ -102,10 +114,12 @@ pub(super) fn hash_certificate_inputs(
 pub(super) fn can_skip_certificate_polling(
     active: &ActiveCertificates,
     target: &DesiredCertificates<'_>,
-    policy: ExternalCaPolicy,
+    policy: ExternalCaClientCertPolicy,
 ) -> bool {
     let Ok(now) = target.now.checked_add(WATCHED_CERTS_RECHECK_INTERVAL) else { return false };
     let later = DesiredCertificates { now, ..*target };
     target.own.is_none()
-        && active.next_rotation_step_with_policy(&later, policy).is_ok_and(|next| next == *active)
+        && active
+            .next_rotation_step_with_ca_policy(&later, policy)
+            .is_ok_and(|next| next == *active)
 }

@@ -58,7 +58,7 @@ impl CertificateStatus {
 const ISSUANCE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The result of obtaining an externally signed server certificate.
-pub(super) struct IssuanceResult {
+pub(super) struct CertificateIssuanceResult {
     /// The certificate, or the reason why no usable certificate exists.
     pub(super) own: Result<ExternalCertificate, String>,
     /// Whether cert-manager is expected to issue a new certificate soon.
@@ -67,7 +67,7 @@ pub(super) struct IssuanceResult {
     pub(super) problem: Option<String>,
 }
 
-impl IssuanceResult {
+impl CertificateIssuanceResult {
     /// Builds the result for a certificate that the user supplied in a Secret. cert-manager is not involved.
     pub(super) fn from_user_secret(certificate: Result<ExternalCertificate, String>) -> Self {
         Self { own: certificate, is_awaited: false, problem: None }
@@ -82,16 +82,18 @@ impl CertificateReconciler<'_> {
     pub(super) async fn request_certificate(
         &self,
         issuer: &IssuerReference,
-    ) -> Result<IssuanceResult, CertificateError> {
+    ) -> Result<CertificateIssuanceResult, CertificateError> {
         let certificate = match self.ensure_certificate_resource(issuer).await {
             Ok(certificate) => certificate,
             Err(CertificateError::Retry(kube::Error::Api(answer))) if answer.code == 404 => {
                 let why = "spec.tls.issuerRef is set, but cert-manager is not installed. Install \
                  cert-manager, or remove issuerRef";
-                return Ok(IssuanceResult::from_error(why.to_owned()));
+                return Ok(CertificateIssuanceResult::from_error(why.to_owned()));
             }
             // Members keep their current certificate.
-            Err(CertificateError::Refused(why)) => return Ok(IssuanceResult::from_error(why)),
+            Err(CertificateError::Refused(why)) => {
+                return Ok(CertificateIssuanceResult::from_error(why));
+            }
             Err(error) => return Err(error),
         };
         let name = self.desired.identity.server_certificate_name();
@@ -109,7 +111,7 @@ impl CertificateReconciler<'_> {
         let secret = self.namespaced_api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();
         let is_late = waited.is_some_and(|it| it >= ISSUANCE_TIMEOUT);
-        Ok(IssuanceResult {
+        Ok(CertificateIssuanceResult {
             problem: (is_awaited && is_late).then(|| why.clone()),
             own: secret.map_or(Err(why), |it| self.validate_certificate_secret(&name, &it)),
             is_awaited: is_awaited && !is_late,
@@ -126,9 +128,10 @@ impl CertificateReconciler<'_> {
         let rendered = render::cert_manager_certificate(self.desired, issuer, &names);
         let name = self.desired.identity.server_certificate_name();
         let kept = self.get_object_owned_by_cluster::<Certificate>(&name).await?;
-        if kept.as_ref().is_some_and(|kept| drift::contains_fields(&json!(kept), &rendered)) {
+        if kept.as_ref().is_some_and(|kept| drift::contains_desired_fields(&json!(kept), &rendered))
+        {
             return Ok(kept);
         }
-        self.create_or_update(kept.as_ref(), rendered).await.map(|()| None)
+        self.create_or_patch_object(kept.as_ref(), rendered).await.map(|()| None)
     }
 }

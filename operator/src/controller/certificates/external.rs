@@ -3,7 +3,8 @@
 use k8s_openapi::api::core::v1::Secret;
 
 use super::{
-    CertificateError, CertificateReconciler, ExternalCertificateState, cert_manager::IssuanceResult,
+    CertificateError, CertificateReconciler, ExternalCertificateState,
+    cert_manager::CertificateIssuanceResult,
 };
 use crate::{
     cluster::desired::DesiredTls,
@@ -23,9 +24,9 @@ impl CertificateReconciler<'_> {
         signers: &ClusterCas,
     ) -> Result<ExternalCertificateState, CertificateError> {
         let issued = match (&tls.secret, &tls.issuer) {
-            (Some(name), _) => {
-                IssuanceResult::from_user_secret(self.read_provided_certificate(name).await?)
-            }
+            (Some(name), _) => CertificateIssuanceResult::from_user_secret(
+                self.read_provided_certificate(name).await?,
+            ),
             (None, Some(issuer)) => self.request_certificate(issuer).await?,
             (None, None) => return Ok(ExternalCertificateState::default()),
         };
@@ -35,7 +36,7 @@ impl CertificateReconciler<'_> {
             (Err(why), None) if is_awaited => return Err(CertificateError::Awaited(why)),
             (Err(why), None) => return Err(CertificateError::Refused(why)),
             (Err(why), Some(current)) => {
-                (current.external_certificate(signers), (!is_awaited).then_some(why))
+                (current.externally_signed_server_cert(signers), (!is_awaited).then_some(why))
             }
         };
         Ok(ExternalCertificateState { own, problem, is_awaited })

@@ -12,7 +12,8 @@ use crate::{
     k8s::lookup::find_by_name,
     resources::join_secret::read_join_secret,
     tls::{
-        ActiveCertificates, Certificates, DesiredCertificates, JoinCredentials, JoinedClusterCas,
+        ActiveCertificates, CaCertsOfJoinedCluster, Certificates, DesiredCertificates,
+        JoinCredentials,
     },
     validate::was_pruned_by_old_crd,
 };
@@ -28,7 +29,7 @@ const ROTATION_POSTPONED_MESSAGE: &str = "the cluster's CAs are due to be replac
 
 /// The EtcdCluster settings that determine how the operator uses the Secret in `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Copy, Hash)]
-pub(super) struct JoinSettings<'a> {
+pub(super) struct JoinSecretSettings<'a> {
     /// The name in `spec.bootstrap.join.secretRef`.
     pub(super) secret: Option<&'a str>,
     pub(super) is_bootstrapped: bool,
@@ -42,7 +43,7 @@ pub(super) struct JoinSettings<'a> {
     trusts_clients: Option<bool>,
 }
 
-impl<'a> JoinSettings<'a> {
+impl<'a> JoinSecretSettings<'a> {
     pub(super) fn new(cluster: &'a EtcdCluster, has_others: bool) -> Self {
         // An older CRD prunes `status.guest`.
         let is_guest = cluster.status.as_ref().is_some_and(|it| it.guest)
@@ -75,13 +76,13 @@ impl<'a> JoinSettings<'a> {
     /// cases:
     /// - The cluster has not begun to join the external cluster.
     /// - Members on adopted PVCs have no quorum yet, possibly because `stored` lacks the external members' peer CA.
-    pub(super) fn accepts_other_cas(&self, stored: &JoinCredentials) -> bool {
+    pub(super) fn can_replace_cas_without_rotation(&self, stored: &JoinCredentials) -> bool {
         !self.is_bootstrapped || self.is_membership_unknown && self.lacks_peer_cas(stored)
     }
 
     /// Whether the user must manually add the operator's peer CA to the CAs that the external members trust, for peer
     /// TLS to work. External members are those that this operator does not manage.
-    fn external_members_need_our_peer_ca(&self, joined: Option<&JoinedClusterCas>) -> bool {
+    fn external_members_need_our_peer_ca(&self, joined: Option<&CaCertsOfJoinedCluster>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
             && (!self.is_membership_unknown || joined.is_some_and(|it| !it.peers.is_empty()))
@@ -121,7 +122,7 @@ impl<'a> JoinSettings<'a> {
     pub(super) fn block_restarts_after_ca_loss(
         &self,
         certificates: &mut Certificates,
-        joined: &JoinedClusterCas,
+        joined: &CaCertsOfJoinedCluster,
         ca_secret: &str,
     ) {
         let Some(state) = &mut certificates.state else { return };
@@ -138,7 +139,10 @@ impl<'a> JoinSettings<'a> {
 
     /// Returns the external cluster's CAs from `credentials`. Omits the client CAs if
     /// `spec.tls.trustJoinedCAForClients` is false.
-    pub(super) fn external_cas_to_trust(&self, credentials: &JoinCredentials) -> JoinedClusterCas {
+    pub(super) fn external_cas_to_trust(
+        &self,
+        credentials: &JoinCredentials,
+    ) -> CaCertsOfJoinedCluster {
         let mut cas = credentials.cas.clone();
         if self.trusts_clients == Some(false) {
             cas.clients.clear();
@@ -148,7 +152,7 @@ impl<'a> JoinSettings<'a> {
 
     /// Returns warnings for a cluster that joined an external etcd cluster. They report that a CA rotation is
     /// postponed, or that the external cluster's client CA is still trusted.
-    pub(super) fn ca_rotation_and_trust_warnings(
+    pub(super) fn describe_ca_rotation_and_trust_warnings(
         &self,
         credentials: &JoinCredentials,
         active: &ActiveCertificates,
@@ -190,7 +194,7 @@ impl CertificateReconciler<'_> {
             None => None,
         };
         let (next, problem) = match provided {
-            Some(Ok(provided)) if join.accepts_other_cas(stored) => (provided, None),
+            Some(Ok(provided)) if join.can_replace_cas_without_rotation(stored) => (provided, None),
             // The TLS Secret was deleted, and the copy with it.
             Some(Ok(provided)) if active.is_none() => match join.is_guest {
                 true => (provided, None),
@@ -242,7 +246,7 @@ mod tests {
 
     #[test]
     fn only_a_guest_with_peer_tls_needs_the_joined_peer_cas() {
-        let guest = JoinSettings {
+        let guest = JoinSecretSettings {
             secret: None,
             is_bootstrapped: true,
             is_guest: true,
@@ -253,8 +257,8 @@ mod tests {
         };
         let mut credentials = JoinCredentials::default();
         assert!(guest.lacks_peer_cas(&credentials));
-        assert!(!JoinSettings { is_guest: false, ..guest }.lacks_peer_cas(&credentials));
-        assert!(!JoinSettings { has_peer_tls: false, ..guest }.lacks_peer_cas(&credentials));
+        assert!(!JoinSecretSettings { is_guest: false, ..guest }.lacks_peer_cas(&credentials));
+        assert!(!JoinSecretSettings { has_peer_tls: false, ..guest }.lacks_peer_cas(&credentials));
         credentials.cas.peers.push("a CA".to_owned());
         assert!(!guest.lacks_peer_cas(&credentials));
     }

@@ -32,14 +32,14 @@ use crate::{
     resources::{join_secret, tls as render},
     tls::{
         ActiveCertificates, Certificates, CertificatesState, ClusterCas, DesiredCertificates,
-        ExternalCaPolicy, ExternalCertificate, JoinCredentials, TlsClient, TlsError,
+        ExternalCaClientCertPolicy, ExternalCertificate, JoinCredentials, TlsClient, TlsError,
     },
 };
 use cache::{
-    CertStability, can_skip_certificate_polling, extended_cache_ttl, hash_certificate_inputs,
-    is_initial_ca_bundle_missing,
+    CertRecheckUrgency, can_skip_certificate_polling, extended_certificate_cache_ttl,
+    hash_certificate_inputs, is_initial_ca_bundle_missing,
 };
-use join::JoinSettings;
+use join::JoinSecretSettings;
 
 /// TLS settings for a cluster that is switching TLS off, and so has none in its spec. Members need certificates until
 /// the switch is complete. These settings are used to recreate the TLS Secret if it is deleted meanwhile.
@@ -79,7 +79,7 @@ async fn reconcile_certs_unless_cached(
     desired: &Desired,
     peers: Option<PeerConnections>,
 ) -> Result<Certificates, ReconcileFailed> {
-    let users = context.indexes.users_within_limit(&desired.identity);
+    let users = context.indexes.etcd_users_within_cluster_limit(&desired.identity);
     let users = users.as_deref().unwrap_or_default();
     let are_plain = peers.unwrap_or_default() == PeerConnections::Plain;
     // The first members may be configured for TLS before the status says so.
@@ -108,7 +108,7 @@ async fn reconcile_certs_unless_cached(
         desired,
         users,
         accepted: &accepted,
-        join: JoinSettings::new(cluster, desired.has_others),
+        join: JoinSecretSettings::new(cluster, desired.has_others),
     };
     let result = match desired.paused {
         true => reconciler.read_certs_without_rotating().await,
@@ -119,18 +119,18 @@ async fn reconcile_certs_unless_cached(
         Ok(found) => found,
         Err(Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
         Err(Changed(object)) => return Err(ReconcileFailed::ChangedMeanwhile(object)),
-        Err(Refused(why)) => (Certificates::unavailable(why), CertStability::Unsettled),
+        Err(Refused(why)) => (Certificates::unavailable(why), CertRecheckUrgency::Unsettled),
         Err(Awaited(why)) => (
             Certificates { is_awaited: true, ..Certificates::unavailable(why) },
-            CertStability::Unsettled,
+            CertRecheckUrgency::Unsettled,
         ),
     };
     let end = found.state.as_ref().and_then(|state| state.not_after);
     let lasts = end.map(|end| end.duration_since(context.backend.clock.now()));
     let lasts = lasts.map_or(Duration::MAX, |left| left.try_into().unwrap_or_default());
-    let settled = stability != CertStability::Unsettled;
+    let settled = stability != CertRecheckUrgency::Unsettled;
     context.memory.cache_certificates(cluster, fingerprint, settled, lasts, &found);
-    if let Some(ttl) = extended_cache_ttl(desired, stability, users.len(), secrets) {
+    if let Some(ttl) = extended_certificate_cache_ttl(desired, stability, users.len(), secrets) {
         context.memory.set_certificate_cache_ttl(cluster, ttl);
     }
     Ok(found)
@@ -183,13 +183,13 @@ struct CertificateReconciler<'a> {
     users: &'a [Arc<EtcdUser>],
     /// Names of the trusted-CA ConfigMaps that the running members started with.
     accepted: &'a BTreeSet<String>,
-    join: JoinSettings<'a>,
+    join: JoinSecretSettings<'a>,
 }
 
 impl CertificateReconciler<'_> {
     async fn read_certs_without_rotating(
         &self,
-    ) -> Result<(Certificates, CertStability), CertificateError> {
+    ) -> Result<(Certificates, CertRecheckUrgency), CertificateError> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_object_owned_by_cluster::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
@@ -203,13 +203,15 @@ impl CertificateReconciler<'_> {
         let copy = kept.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
         Ok((
             self.build_certificates(&in_use, &copy, None, BTreeSet::new())?,
-            CertStability::Unsettled,
+            CertRecheckUrgency::Unsettled,
         ))
     }
 
     /// Issues the cluster's certificates, or takes the next step in rotating them, and writes them to their Secrets.
     /// Returns the certificates, and how soon they need another reconcile.
-    async fn advance_rotation(&self) -> Result<(Certificates, CertStability), CertificateError> {
+    async fn advance_rotation(
+        &self,
+    ) -> Result<(Certificates, CertRecheckUrgency), CertificateError> {
         let identity = &self.desired.identity;
         let kept = self.get_object_owned_by_cluster::<Secret>(&identity.tls_secret_name()).await?;
         let before = kept.as_ref().and_then(render::read_active_certificates);
@@ -222,8 +224,9 @@ impl CertificateReconciler<'_> {
             (None, None) => &SETTINGS_WHILE_DISABLING_TLS,
         };
         let (joined, join_problem) = self.refresh_join_credentials(&copy, before.as_ref()).await?;
-        let before =
-            before.filter(|_| !self.join.accepts_other_cas(&copy) || joined.cas == copy.cas);
+        let before = before.filter(|_| {
+            !self.join.can_replace_cas_without_rotation(&copy) || joined.cas == copy.cas
+        });
         let signers = self.ensure_cluster_cas().await?;
         let ExternalCertificateState { own, problem, is_awaited } =
             self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
@@ -240,28 +243,30 @@ impl CertificateReconciler<'_> {
             members_show: true,
             now: self.now(),
         };
-        let next = self.next_certificates(before.as_ref(), &target, policy).await?;
+        let next = self.issue_or_rotate_certificates(before.as_ref(), &target, policy).await?;
         let is_unchanged = before.as_ref() == Some(&next) && joined == copy;
         let settled = is_unchanged && target.members_know && problem.is_none() && !is_awaited;
         let unusable = match target.members_know && before.is_some() {
             true => BTreeSet::new(),
-            false => self.unusable_trust_bundles(&next, kept.as_ref()).await?,
+            false => self.find_unusable_trust_bundle_names(&next, kept.as_ref()).await?,
         };
         let mut certificates = self.build_certificates(&next, &joined, problem, unusable)?;
         certificates.external.problem = join_problem;
         if let Some(state) = &mut certificates.state {
             let advice = self.certificate_advice(tls, &target, policy);
-            state.note =
-                self.join.ca_rotation_and_trust_warnings(&joined, &next, &target).or(advice);
+            state.note = self
+                .join
+                .describe_ca_rotation_and_trust_warnings(&joined, &next, &target)
+                .or(advice);
         }
         let ca_secret = identity.ca_secret_name();
         self.join.block_restarts_after_ca_loss(&mut certificates, &joined_cas, &ca_secret);
         if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
             let mut target = render::active_certificates_secret(self.desired, &next, name);
-            join_secret::store_credentials(&mut target, &joined, kept.as_ref());
+            join_secret::write_credentials_into_secret(&mut target, &joined, kept.as_ref());
             self.retain_mounted_trust_bundles(&mut target, &next, kept.as_ref());
-            self.create_or_update(kept.as_ref(), target).await?;
+            self.create_or_patch_object(kept.as_ref(), target).await?;
             info!(namespace = identity.namespace, cluster = identity.name, "certificates changed");
         }
         certificates.users_without = self.publish_certificates(&next, &signers).await?.without;
@@ -275,19 +280,21 @@ impl CertificateReconciler<'_> {
         is_settled: bool,
         active: &ActiveCertificates,
         target: &DesiredCertificates<'_>,
-        policy: ExternalCaPolicy,
-    ) -> CertStability {
+        policy: ExternalCaClientCertPolicy,
+    ) -> CertRecheckUrgency {
         match is_settled {
             true if self.join.is_join_secret_in_use() => {
-                CertStability::from_settled(self.join.is_bootstrapped)
+                CertRecheckUrgency::from_settled(self.join.is_bootstrapped)
             }
-            true if can_skip_certificate_polling(active, target, policy) => CertStability::Lasting,
-            _ => CertStability::from_settled(is_settled),
+            true if can_skip_certificate_polling(active, target, policy) => {
+                CertRecheckUrgency::Lasting
+            }
+            _ => CertRecheckUrgency::from_settled(is_settled),
         }
     }
 
     /// Returns `spec.tls.trustIssuerForClients`.
-    fn trusts_issuer_for_clients(&self) -> Option<bool> {
+    fn trust_issuer_for_clients_setting(&self) -> Option<bool> {
         self.cluster.spec.tls.as_ref()?.trust_issuer_for_clients
     }
 
@@ -296,9 +303,9 @@ impl CertificateReconciler<'_> {
         current: Option<&ActiveCertificates>,
         join_credentials: &JoinCredentials,
         signers: &ClusterCas,
-    ) -> ExternalCaPolicy {
-        match (self.trusts_issuer_for_clients(), current) {
-            (Some(true), _) => ExternalCaPolicy::Accepted,
+    ) -> ExternalCaClientCertPolicy {
+        match (self.trust_issuer_for_clients_setting(), current) {
+            (Some(true), _) => ExternalCaClientCertPolicy::Accepted,
             // If the field is unset, keep accepting the clients that are already accepted. Trust in a joined cluster's
             // CA says nothing about the issuer.
             (None, Some(current)) => {
@@ -306,19 +313,19 @@ impl CertificateReconciler<'_> {
                 current.accepted.retain(|it| !join_credentials.cas.clients.contains(it));
                 current.external_ca_policy(signers)
             }
-            (Some(false), _) | (None, None) => ExternalCaPolicy::Refused,
+            (Some(false), _) | (None, None) => ExternalCaClientCertPolicy::Refused,
         }
     }
 
     /// Applies one rotation step to `current` and returns the result. Issues new certificates if `current` is `None`.
-    async fn next_certificates(
+    async fn issue_or_rotate_certificates(
         &self,
         current: Option<&ActiveCertificates>,
         target: &DesiredCertificates<'_>,
-        policy: ExternalCaPolicy,
+        policy: ExternalCaClientCertPolicy,
     ) -> Result<ActiveCertificates, CertificateError> {
         let Some(current) = current else {
-            return Ok(ActiveCertificates::issue_initial_with_policy(target, policy)?);
+            return Ok(ActiveCertificates::issue_initial_with_external_ca_policy(target, policy)?);
         };
         let next = self.certificates_after_rotation_step(current, target, policy).await?;
         if *current != next && self.publish_certificates(current, target.signers).await?.has_changed
@@ -339,15 +346,15 @@ impl CertificateReconciler<'_> {
         in_use: &ActiveCertificates,
         joined: &JoinCredentials,
         tls_secret: Option<&Secret>,
-    ) -> Result<(Certificates, CertStability), CertificateError> {
+    ) -> Result<(Certificates, CertRecheckUrgency), CertificateError> {
         self.publish_trust_bundle(in_use).await?;
-        let unusable = self.unusable_trust_bundles(in_use, tls_secret).await?;
+        let unusable = self.find_unusable_trust_bundle_names(in_use, tls_secret).await?;
         let is_settled = unusable.is_empty();
         let mut certificates = self.build_certificates(in_use, joined, None, unusable)?;
         // Peer TLS stays on until the external members have left.
         let ca_secret = self.desired.identity.ca_secret_name();
         self.join.block_restarts_after_ca_loss(&mut certificates, &joined.cas, &ca_secret);
-        Ok((certificates, CertStability::from_settled(is_settled)))
+        Ok((certificates, CertRecheckUrgency::from_settled(is_settled)))
     }
 
     fn build_certificates(
@@ -382,7 +389,7 @@ impl CertificateReconciler<'_> {
         &self,
         tls: &DesiredTls,
         target: &DesiredCertificates<'_>,
-        policy: ExternalCaPolicy,
+        policy: ExternalCaClientCertPolicy,
     ) -> Option<String> {
         let Some(own) = target.own else {
             let date = target.signers.clients.legacy_ca_rotation_time()?.strftime("%F");
@@ -396,10 +403,14 @@ impl CertificateReconciler<'_> {
         };
         let mut joined = target.joined.iter().flat_map(|it| &it.clients);
         let is_joined_ca = joined.any(|ca| own.server.is_signed_by(ca));
-        if !tls.client_certificates || self.trusts_issuer_for_clients().is_some() || is_joined_ca {
+        if !tls.client_certificates
+            || self.trust_issuer_for_clients_setting().is_some()
+            || is_joined_ca
+        {
             return None;
         }
-        let are_accepted = policy == ExternalCaPolicy::Accepted && !own.authorities.is_empty();
+        let are_accepted =
+            policy == ExternalCaClientCertPolicy::Accepted && !own.authorities.is_empty();
         let signer = own.issuer_name().unwrap_or_default();
         Some(if are_accepted {
             format!(
@@ -428,7 +439,7 @@ impl CertificateReconciler<'_> {
 
     /// Checks the CA bundle ConfigMap of each running member, and returns the names of the unusable ones. A bundle is
     /// unusable if it cannot verify the certificates `in_use`, or is missing and cannot be recreated.
-    async fn unusable_trust_bundles(
+    async fn find_unusable_trust_bundle_names(
         &self,
         in_use: &ActiveCertificates,
         tls_secret: Option<&Secret>,
@@ -470,7 +481,7 @@ impl CertificateReconciler<'_> {
         };
         if let Some(next) = &next {
             let target = render::ca_secret(self.desired, next);
-            self.create_or_update(kept.as_ref(), target).await?;
+            self.create_or_patch_object(kept.as_ref(), target).await?;
         }
         let damaged = || format!("the CA Secret {} is damaged", identity.ca_secret_name());
         next.or(known).ok_or_else(|| CertificateError::Refused(damaged()))
@@ -484,7 +495,7 @@ pub(crate) async fn read_current_certificates(
 ) -> kube::Result<Option<Certificates>> {
     let secrets: Api<Secret> = Api::namespaced(kube.clone(), &identity.namespace);
     let secret = secrets.get_opt(&identity.tls_secret_name()).await?;
-    let found = secret.as_ref().and_then(render::client_from_secret);
+    let found = secret.as_ref().and_then(render::tls_client_and_certs_from_secret);
     let joined = secret.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
     Ok(found.map(|(client, in_use)| Certificates {
         external: joined.build_external_member_access(&in_use).unwrap_or_default(),

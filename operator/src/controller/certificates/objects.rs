@@ -16,7 +16,7 @@ use super::{CertificateError, CertificateReconciler};
 use crate::{
     api::EtcdCluster,
     cluster::identity::ClusterIdentity,
-    execute::create_from_json,
+    execute::create_from_json_if_missing,
     k8s::{lookup::find_by_name, object::NamespacedResource},
     observe::is_owned_by,
     resources::FIELD_MANAGER,
@@ -64,17 +64,18 @@ impl CertificateReconciler<'_> {
     }
 
     /// Creates `rendered` if no object was observed (`seen` is `None`). Otherwise patches the observed version.
-    pub(super) async fn create_or_update<K: NamespacedResource>(
+    pub(super) async fn create_or_patch_object<K: NamespacedResource>(
         &self,
         seen: Option<&K>,
         rendered: Value,
     ) -> Result<(), CertificateError> {
         let object = format!("{} {}", K::kind(&()), rendered["metadata"]["name"]);
-        if !self.is_spec_current().await? {
+        if !self.is_spec_same_as_on_api_server().await? {
             return Err(CertificateError::Changed(object));
         }
         let Some(seen) = seen else {
-            let is_created = create_from_json::<K>(&self.namespaced_api(), rendered).await?;
+            let is_created =
+                create_from_json_if_missing::<K>(&self.namespaced_api(), rendered).await?;
             return if is_created { Ok(()) } else { Err(CertificateError::Changed(object)) };
         };
         let mut change = rendered;
@@ -88,14 +89,14 @@ impl CertificateReconciler<'_> {
 
     /// Whether the cached EtcdCluster has the same spec as the one on the API server. With an outdated spec, the
     /// operator could ignore a pause, or keep trusting a CA that the user no longer trusts.
-    async fn is_spec_current(&self) -> kube::Result<bool> {
+    async fn is_spec_same_as_on_api_server(&self) -> kube::Result<bool> {
         let memory = &self.context.memory;
         if memory.is_cached_spec_current(self.cluster) {
             return Ok(true);
         }
         let live =
             self.namespaced_api::<EtcdCluster>().get_opt(&self.desired.identity.name).await?;
-        Ok(live.is_some_and(|live| memory.confirm_cached_spec(self.cluster, &live)))
+        Ok(live.is_some_and(|live| memory.record_live_and_check_cached_spec(self.cluster, &live)))
     }
 
     /// Writes a Secret if its data differs, and returns whether it did.
@@ -106,7 +107,7 @@ impl CertificateReconciler<'_> {
     ) -> Result<bool, CertificateError> {
         let has_changed = seen.is_none_or(|secret| json!(secret.data) != rendered["data"]);
         if has_changed {
-            self.create_or_update(seen, rendered).await?;
+            self.create_or_patch_object(seen, rendered).await?;
         }
         Ok(has_changed)
     }

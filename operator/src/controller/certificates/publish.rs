@@ -33,9 +33,9 @@ impl CertificateReconciler<'_> {
         self.publish_trust_bundle(next).await?;
         let for_clients =
             self.get_object_owned_by_cluster::<Secret>(&identity.client_tls_secret_name()).await?;
-        let has = for_clients.as_ref().and_then(render::read_anonymous_certificate);
+        let has = for_clients.as_ref().and_then(render::read_certificate_without_common_name);
         let known = render::client_tls_secret(desired, next, has.as_ref());
-        let anonymous = next.cert_without_common_name(has, signers, self.now())?;
+        let anonymous = next.client_cert_without_common_name(has, signers, self.now())?;
         let rendered = render::client_tls_secret(desired, next, anonymous.as_ref());
         self.write_secret_if_changed(for_clients.as_ref(), rendered).await?;
         let mut published = CertificatePublishResult {
@@ -45,7 +45,7 @@ impl CertificateReconciler<'_> {
         };
         let asks = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
         for user in self.users.iter().filter(|_| asks) {
-            match self.publish_user_certificate(user, next, signers).await {
+            match self.write_user_cert_secret_if_changed(user, next, signers).await {
                 Ok(has_changed) => published.has_changed |= has_changed,
                 Err(CertificateError::Refused(why)) => {
                     published.without.insert(user.name_any(), why);
@@ -80,11 +80,11 @@ impl CertificateReconciler<'_> {
         if let Some(found) = self.get_object_owned_by_cluster::<ConfigMap>(name).await? {
             return Ok(Some(found));
         }
-        let mut known = self.stored_trust_bundles(tls_secret);
+        let mut known = self.trust_bundles_in_tls_secret(tls_secret);
         known.insert(self.trust_bundle_name(in_use), render::ca_bundle_data(in_use));
         let Some(data) = known.remove(name) else { return Ok(None) };
         let bundle = render::ca_bundle_config_map(self.desired, name, &data);
-        self.create_or_update::<ConfigMap>(None, bundle).await?;
+        self.create_or_patch_object::<ConfigMap>(None, bundle).await?;
         Ok(Some(ConfigMap { data: Some(data), ..ConfigMap::default() }))
     }
 
@@ -97,15 +97,15 @@ impl CertificateReconciler<'_> {
         next: &ActiveCertificates,
         live: Option<&Secret>,
     ) {
-        let template = self.context.stores.pod_template_ca_bundle_name(&self.desired.identity);
-        let mut bundles = self.stored_trust_bundles(live);
+        let template = self.context.stores.ca_bundle_name_in_pod_template(&self.desired.identity);
+        let mut bundles = self.trust_bundles_in_tls_secret(live);
         bundles.remove(&self.trust_bundle_name(next));
         bundles.retain(|name, _| self.accepted.contains(name) || template.as_ref() == Some(name));
         render::store_previous_ca_bundles(rendered, &bundles, live);
     }
 
     /// Returns the active and the previous CA bundles in the TLS Secret.
-    fn stored_trust_bundles(&self, tls_secret: Option<&Secret>) -> render::CaBundles {
+    fn trust_bundles_in_tls_secret(&self, tls_secret: Option<&Secret>) -> render::CaBundles {
         let mut bundles = tls_secret.and_then(render::read_previous_ca_bundles).unwrap_or_default();
         if let Some(active) = tls_secret.and_then(render::read_active_certificates) {
             bundles.insert(self.trust_bundle_name(&active), render::ca_bundle_data(&active));
@@ -114,7 +114,7 @@ impl CertificateReconciler<'_> {
     }
 
     /// Writes the Secret with a user's client certificate, and returns whether it changed.
-    async fn publish_user_certificate(
+    async fn write_user_cert_secret_if_changed(
         &self,
         user: &EtcdUser,
         in_use: &ActiveCertificates,
@@ -124,7 +124,8 @@ impl CertificateReconciler<'_> {
         let (kind, owner) = (EtcdUser::kind(&()), user.name_any());
         let kept = self.get_owned_object::<Secret>(&name, kind, &owner, &uid).await?;
         let has = kept.as_ref().and_then(render::read_user_certificate);
-        let pair = in_use.user_certificate(&user.name_any(), has, signers, self.now())?;
+        let pair =
+            in_use.issue_or_renew_user_certificate(&user.name_any(), has, signers, self.now())?;
         let pair = pair.ok_or_else(|| {
             let why = "the cluster's CA is being replaced. The operator will issue this user's \
                  certificate afterwards";

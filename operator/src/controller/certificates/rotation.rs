@@ -9,10 +9,12 @@ use super::CertificateReconciler;
 use crate::{
     backend::CONNECT_TIMEOUT,
     cluster::{
-        desired::PeerListeners,
+        desired::PeerListenerTlsMode,
         identity::{CLIENT_PORT, SECURE_PEER_PORT},
     },
-    tls::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy, TlsClient, TlsError},
+    tls::{
+        ActiveCertificates, DesiredCertificates, ExternalCaClientCertPolicy, TlsClient, TlsError,
+    },
 };
 
 impl CertificateReconciler<'_> {
@@ -21,15 +23,17 @@ impl CertificateReconciler<'_> {
         &self,
         before: &ActiveCertificates,
         target: &DesiredCertificates<'_>,
-        policy: ExternalCaPolicy,
+        policy: ExternalCaClientCertPolicy,
     ) -> Result<ActiveCertificates, TlsError> {
         let target = &self.join.postpone_unsafe_ca_rotation(before, target);
-        let next = before.next_rotation_step_with_policy(target, policy)?;
-        if !before.is_ca_removed_in(&next) || self.trusts_all_member_certificates(&next).await? {
+        let next = before.next_rotation_step_with_ca_policy(target, policy)?;
+        if !before.has_trusted_ca_missing_from(&next)
+            || self.trusts_all_member_certificates(&next).await?
+        {
             return Ok(next);
         }
         let target = DesiredCertificates { members_show: false, ..*target };
-        before.next_rotation_step_with_policy(&target, policy)
+        before.next_rotation_step_with_ca_policy(&target, policy)
     }
 
     /// Connects to every member's client and peer port, and returns whether the CAs in `next` verify all certificates.
@@ -48,11 +52,11 @@ impl CertificateReconciler<'_> {
         let listeners = pods.values().flat_map(|pod| {
             let clients = pod.tls.map(|_| (pod, CLIENT_PORT, &client));
             let peers =
-                (pod.peers != PeerListeners::Plain).then_some((pod, SECURE_PEER_PORT, &peer));
+                (pod.peers != PeerListenerTlsMode::Plain).then_some((pod, SECURE_PEER_PORT, &peer));
             clients.into_iter().chain(peers)
         });
         let passed = join_all(listeners.map(async |(pod, port, client)| {
-            let client = client.clone_for_new_server();
+            let client = client.clone_without_presented_certificate();
             let address = pod.ip.as_deref().unwrap_or_default();
             let dialled = self.context.backend.etcd.dial_tls(address, port, &client);
             let _ = timeout(CONNECT_TIMEOUT, dialled).await;

@@ -24,10 +24,10 @@ use crate::cluster::identity::ClusterKey;
 /// The maximum number of running reconciles. It bounds connections and memory: a reconcile that waits for three
 /// unreachable members holds about 300 KiB.
 const MAX_RUNNING_RECONCILES: usize = 256;
-const MAX_RUNNING_PER_NAMESPACE: usize = 64;
+const MAX_RUNNING_RECONCILES_PER_NAMESPACE: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::controller) enum Priority {
+pub(in crate::controller) enum ReconcilePriority {
     /// The lowest priority. Used for periodic checks, and for a cluster's first reconcile after the operator starts.
     /// Also used for a requeue that has a long delay or follows a slow reconcile.
     Background,
@@ -37,25 +37,26 @@ pub(in crate::controller) enum Priority {
     Edit,
 }
 
-const PRIORITIES: [Priority; 3] = [Priority::Background, Priority::Urgent, Priority::Edit];
+const PRIORITIES: [ReconcilePriority; 3] =
+    [ReconcilePriority::Background, ReconcilePriority::Urgent, ReconcilePriority::Edit];
 
 /// A number that orders requests by their arrival.
-type ArrivalNumber = u64;
+type ArrivalSequenceNumber = u64;
 
 #[derive(Clone, Copy)]
 enum QueueEntryState {
     Scheduled {
         at: Instant,
-        priority: Priority,
+        priority: ReconcilePriority,
     },
     Waiting {
-        ticket: ArrivalNumber,
-        priority: Priority,
+        ticket: ArrivalSequenceNumber,
+        priority: ReconcilePriority,
     },
     /// The cluster is being reconciled. If another reconcile has been requested meanwhile, `again` holds its priority.
     Running {
-        priority: Priority,
-        again: Option<Priority>,
+        priority: ReconcilePriority,
+        again: Option<ReconcilePriority>,
     },
 }
 
@@ -66,39 +67,43 @@ struct RunningReconcileCounts {
 }
 
 impl RunningReconcileCounts {
-    fn has_room(&self, priority: Priority, limit: usize) -> bool {
+    fn can_start_reconcile(&self, priority: ReconcilePriority, limit: usize) -> bool {
         let unreserved = limit - limit / 8;
         match priority {
-            Priority::Background => self.all < unreserved && self.background < limit / 2,
-            Priority::Urgent => self.all < unreserved,
-            Priority::Edit => self.all < limit,
+            ReconcilePriority::Background => self.all < unreserved && self.background < limit / 2,
+            ReconcilePriority::Urgent => self.all < unreserved,
+            ReconcilePriority::Edit => self.all < limit,
         }
     }
 
-    fn add(&mut self, priority: Priority) {
+    fn add(&mut self, priority: ReconcilePriority) {
         self.all += 1;
-        self.background += usize::from(priority == Priority::Background);
+        self.background += usize::from(priority == ReconcilePriority::Background);
     }
 
-    fn remove(&mut self, priority: Priority) {
+    fn remove(&mut self, priority: ReconcilePriority) {
         self.all -= 1;
-        self.background -= usize::from(priority == Priority::Background);
+        self.background -= usize::from(priority == ReconcilePriority::Background);
     }
 }
 
 #[derive(Default)]
 struct NamespaceQueue {
     /// For each priority, the names of the waiting clusters.
-    waiting: [BTreeMap<ArrivalNumber, String>; PRIORITIES.len()],
+    waiting: [BTreeMap<ArrivalSequenceNumber, String>; PRIORITIES.len()],
     running: RunningReconcileCounts,
 }
 
 impl NamespaceQueue {
     /// Returns the key that decides which namespace goes next: its number of running reconciles, then the arrival of
     /// its oldest request. Returns `None` if the namespace cannot start a reconcile at this priority.
-    fn fairness_sort_key(&self, priority: Priority) -> Option<(usize, ArrivalNumber)> {
+    fn fairness_sort_key(
+        &self,
+        priority: ReconcilePriority,
+    ) -> Option<(usize, ArrivalSequenceNumber)> {
         let (ticket, _) = self.waiting[priority as usize].first_key_value()?;
-        let has_room = self.running.has_room(priority, MAX_RUNNING_PER_NAMESPACE);
+        let has_room =
+            self.running.can_start_reconcile(priority, MAX_RUNNING_RECONCILES_PER_NAMESPACE);
         has_room.then_some((self.running.all, *ticket))
     }
 }
@@ -111,15 +116,15 @@ pub(super) struct FairQueue {
     timers: BTreeSet<(Instant, ClusterKey)>,
     namespaces: BTreeMap<String, NamespaceQueue>,
     /// For each priority, the namespaces that may start a reconcile, in the order in which they will be served.
-    startable: [BTreeMap<(usize, ArrivalNumber), String>; PRIORITIES.len()],
-    waiting_since: BTreeMap<ArrivalNumber, Instant>,
+    startable: [BTreeMap<(usize, ArrivalSequenceNumber), String>; PRIORITIES.len()],
+    waiting_since: BTreeMap<ArrivalSequenceNumber, Instant>,
     running: RunningReconcileCounts,
-    next_ticket: ArrivalNumber,
+    next_ticket: ArrivalSequenceNumber,
 }
 
 impl FairQueue {
     /// Requests a reconcile as soon as possible. A cluster that is already waiting keeps its place.
-    pub(super) fn request(&mut self, key: &ClusterKey, priority: Priority, now: Instant) {
+    pub(super) fn request(&mut self, key: &ClusterKey, priority: ReconcilePriority, now: Instant) {
         let (ticket, priority) = match self.clusters.get_mut(key) {
             Some(QueueEntryState::Running { again, .. }) => {
                 *again = (*again).max(Some(priority));
@@ -145,18 +150,18 @@ impl FairQueue {
     ///
     /// If `is_down` returns true for a cluster, its urgent request is demoted to background priority. Otherwise a large
     /// outage would fill the slots with reconciles that each wait seconds for members that do not answer.
-    pub(super) fn start_next(
+    pub(super) fn start_next_reconcile(
         &mut self,
         now: Instant,
         is_down: impl Fn(&ClusterKey) -> bool,
     ) -> Option<ClusterKey> {
         while let Some((at, key)) = self.timers.first().filter(|(at, _)| *at <= now).cloned() {
-            self.request(&key, Priority::Background, at);
+            self.request(&key, ReconcilePriority::Background, at);
         }
         loop {
             let (key, ticket, priority) = self.pop_next_startable_cluster()?;
-            if priority == Priority::Urgent && is_down(&key) {
-                self.enqueue(&key, ticket, Priority::Background);
+            if priority == ReconcilePriority::Urgent && is_down(&key) {
+                self.enqueue(&key, ticket, ReconcilePriority::Background);
                 continue;
             }
             self.update_namespace(&key.0, |queue| queue.running.add(priority));
@@ -167,16 +172,24 @@ impl FairQueue {
         }
     }
 
-    fn enqueue(&mut self, key: &ClusterKey, ticket: ArrivalNumber, priority: Priority) {
+    fn enqueue(
+        &mut self,
+        key: &ClusterKey,
+        ticket: ArrivalSequenceNumber,
+        priority: ReconcilePriority,
+    ) {
         self.clusters.insert(key.clone(), QueueEntryState::Waiting { ticket, priority });
         self.update_namespace(&key.0, |it| {
             it.waiting[priority as usize].insert(ticket, key.1.clone())
         });
     }
 
-    fn pop_next_startable_cluster(&mut self) -> Option<(ClusterKey, ArrivalNumber, Priority)> {
-        let allowed =
-            PRIORITIES.into_iter().filter(|it| self.running.has_room(*it, MAX_RUNNING_RECONCILES));
+    fn pop_next_startable_cluster(
+        &mut self,
+    ) -> Option<(ClusterKey, ArrivalSequenceNumber, ReconcilePriority)> {
+        let allowed = PRIORITIES
+            .into_iter()
+            .filter(|it| self.running.can_start_reconcile(*it, MAX_RUNNING_RECONCILES));
         let firsts =
             allowed.filter_map(|it| Some((self.startable[it as usize].first_key_value()?, it)));
         let ((&(_, ticket), namespace), priority) = firsts.min()?;
@@ -191,7 +204,7 @@ impl FairQueue {
     pub(super) fn finish(
         &mut self,
         key: &ClusterKey,
-        requeue: Option<(Duration, Priority)>,
+        requeue: Option<(Duration, ReconcilePriority)>,
         now: Instant,
     ) {
         let Some(QueueEntryState::Running { priority, again }) = self.clusters.remove(key) else {
@@ -225,7 +238,7 @@ impl FairQueue {
     ///
     /// The count is the number of clusters in `namespace` times the number of namespaces, capped at the total number of
     /// clusters. Using the total alone would let large namespaces slow down polling in a small one.
-    pub(super) fn cluster_count_for_poll_interval(&self, namespace: &str) -> usize {
+    pub(super) fn effective_cluster_count_for_polling(&self, namespace: &str) -> usize {
         let own = self.counts.get(namespace).copied().unwrap_or_default();
         self.clusters.len().min(own * self.counts.len())
     }
@@ -235,7 +248,7 @@ impl FairQueue {
         (self.waiting_since.len(), self.waiting_since.values().next().copied())
     }
 
-    fn record_request_arrival(&mut self, now: Instant) -> ArrivalNumber {
+    fn record_request_arrival(&mut self, now: Instant) -> ArrivalSequenceNumber {
         self.next_ticket += 1;
         self.waiting_since.insert(self.next_ticket, now);
         self.next_ticket
@@ -267,7 +280,7 @@ mod tests {
     use std::iter::from_fn;
 
     use super::{
-        Priority::{Background, Edit, Urgent},
+        ReconcilePriority::{Background, Edit, Urgent},
         *,
     };
 
@@ -276,7 +289,7 @@ mod tests {
     }
 
     fn start_all(queue: &mut FairQueue, now: Instant) -> Vec<ClusterKey> {
-        from_fn(|| queue.start_next(now, |_| false)).collect()
+        from_fn(|| queue.start_next_reconcile(now, |_| false)).collect()
     }
 
     #[test]
@@ -294,18 +307,18 @@ mod tests {
     fn a_namespace_gets_the_next_free_slot_ahead_of_the_backlog_of_busy_ones() {
         let (mut queue, now) = (FairQueue::default(), Instant::now());
         (0..600).for_each(|name| queue.request(&key(0, name), Edit, now));
-        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_PER_NAMESPACE);
+        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_RECONCILES_PER_NAMESPACE);
         (0..6000).for_each(|name| queue.request(&key(name % 10, name), Edit, now));
         assert_eq!(
             start_all(&mut queue, now).len(),
-            MAX_RUNNING_RECONCILES - MAX_RUNNING_PER_NAMESPACE
+            MAX_RUNNING_RECONCILES - MAX_RUNNING_RECONCILES_PER_NAMESPACE
         );
         queue.request(&key("quiet", "demo"), Edit, now);
-        assert_eq!(queue.start_next(now, |_| false), None);
+        assert_eq!(queue.start_next_reconcile(now, |_| false), None);
         assert_eq!(
             (
-                queue.cluster_count_for_poll_interval("quiet"),
-                queue.cluster_count_for_poll_interval("0")
+                queue.effective_cluster_count_for_polling("quiet"),
+                queue.effective_cluster_count_for_polling("0")
             ),
             (11, queue.cluster_count())
         );
@@ -327,18 +340,18 @@ mod tests {
         let (mut queue, now, demo) = (FairQueue::default(), Instant::now(), key("n", "demo"));
         let delay = Duration::from_secs(8);
         queue.request(&demo, Urgent, now);
-        assert!(queue.start_next(now, |_| false).is_some());
+        assert!(queue.start_next_reconcile(now, |_| false).is_some());
         queue.request(&demo, Urgent, now);
-        assert_eq!(queue.start_next(now, |_| false), None, "it is still running");
+        assert_eq!(queue.start_next_reconcile(now, |_| false), None, "it is still running");
         queue.finish(&demo, Some((delay, Background)), now);
         assert!(
             queue.next_scheduled_reconcile_time().is_none()
-                && queue.start_next(now, |_| false).is_some()
+                && queue.start_next_reconcile(now, |_| false).is_some()
         );
         queue.finish(&demo, Some((delay, Background)), now);
         assert!(
-            queue.start_next(now, |_| false).is_none()
-                && queue.start_next(now + delay, |_| false).is_some()
+            queue.start_next_reconcile(now, |_| false).is_none()
+                && queue.start_next_reconcile(now + delay, |_| false).is_some()
         );
         queue.finish(&demo, None, now);
         assert!(
@@ -362,7 +375,8 @@ mod tests {
         let (mut queue, now) = (FairQueue::default(), Instant::now());
         (0..1000).for_each(|namespace| queue.request(&key(namespace, "down"), Urgent, now));
         queue.request(&key(0, "degraded"), Urgent, now);
-        let started: Vec<_> = from_fn(|| queue.start_next(now, |it| it.1 == "down")).collect();
+        let started: Vec<_> =
+            from_fn(|| queue.start_next_reconcile(now, |it| it.1 == "down")).collect();
         assert_eq!(started.len(), MAX_RUNNING_RECONCILES / 2 + 1);
         assert!(started.contains(&key(0, "degraded")));
         assert_eq!(queue.backlog_len_and_oldest_queued_at().0, 1000 - MAX_RUNNING_RECONCILES / 2);

@@ -20,7 +20,7 @@ use tokio::{
 
 use crate::{cluster::identity::ClusterKey, metrics::QueueGauges};
 use fair_queue::FairQueue;
-pub(super) use fair_queue::Priority;
+pub(super) use fair_queue::ReconcilePriority;
 
 /// When a cluster is reconciled again, unless a watch event comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,13 +31,16 @@ pub(super) enum Requeue {
 
 /// A requeue is urgent only if both its delay and the duration of the last reconcile are below this threshold. A
 /// cluster whose reconciles hang, or that is only waiting, therefore gets background priority.
-const URGENT_REQUEUE_THRESHOLD: Duration = Duration::from_secs(1);
+const MAX_URGENT_REQUEUE_DELAY: Duration = Duration::from_secs(1);
 
 impl Requeue {
-    fn delay_and_priority(self, last_duration: Duration) -> Option<(Duration, Priority)> {
+    fn delay_and_priority(self, last_duration: Duration) -> Option<(Duration, ReconcilePriority)> {
         let Self::After(delay) = self else { return None };
-        let is_in_progress = delay.max(last_duration) < URGENT_REQUEUE_THRESHOLD;
-        Some((delay, if is_in_progress { Priority::Urgent } else { Priority::Background }))
+        let is_in_progress = delay.max(last_duration) < MAX_URGENT_REQUEUE_DELAY;
+        Some((
+            delay,
+            if is_in_progress { ReconcilePriority::Urgent } else { ReconcilePriority::Background },
+        ))
     }
 }
 
@@ -49,7 +52,7 @@ pub(super) struct WorkQueue {
 }
 
 impl WorkQueue {
-    pub(super) fn request(&self, key: &ClusterKey, priority: Priority) {
+    pub(super) fn request_reconcile(&self, key: &ClusterKey, priority: ReconcilePriority) {
         self.lock().request(key, priority, Instant::now());
         self.requested.notify_one();
     }
@@ -60,14 +63,14 @@ impl WorkQueue {
     }
 
     /// Returns the cluster count from which the polling interval of idle clusters in `namespace` is computed. A higher
-    /// count gives a longer interval. See [`FairQueue::cluster_count_for_poll_interval`].
+    /// count gives a longer interval. See [`FairQueue::effective_cluster_count_for_polling`].
     pub(super) fn cluster_count_for_poll_interval(&self, namespace: &str) -> usize {
-        self.lock().cluster_count_for_poll_interval(namespace)
+        self.lock().effective_cluster_count_for_polling(namespace)
     }
 
     /// Calls `reconcile` for each cluster that becomes due, until `shutdown` completes. Then waits for the running
     /// reconciles to finish. `is_down` identifies the clusters that get a lower priority: see
-    /// [`FairQueue::start_next`].
+    /// [`FairQueue::start_next_reconcile`].
     pub(super) async fn run<F: Future<Output = Requeue>>(
         &self,
         gauges: &QueueGauges,
@@ -97,7 +100,7 @@ impl WorkQueue {
     }
 
     fn start_next(&self, is_down: impl Fn(&ClusterKey) -> bool) -> Option<ClusterKey> {
-        self.lock().start_next(Instant::now(), is_down)
+        self.lock().start_next_reconcile(Instant::now(), is_down)
     }
 
     fn lock(&self) -> MutexGuard<'_, FairQueue> {

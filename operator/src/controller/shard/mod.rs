@@ -37,8 +37,8 @@ use crate::{
     memory::cluster_key,
     resources::FIELD_MANAGER,
 };
-pub(super) use ownership::reconcile_ownership;
-use pending_takeovers::PendingTakeovers;
+pub(super) use ownership::reconcile_shard_ownership;
+use pending_takeovers::ClustersAwaitingTakeover;
 pub(super) use takeover::take_over_clusters;
 
 /// The value of `status.shardLease` after one shard has released a cluster and before another has claimed it.
@@ -81,12 +81,12 @@ pub(super) struct Shard {
     clusters: Store<EtcdCluster>,
     /// The namespaces that match the namespace selector, if there is one.
     namespaces: Option<Store<PartialObjectMeta<Namespace>>>,
-    state: Mutex<ShardState>,
-    takeovers: PendingTakeovers,
+    state: Mutex<ShardOwnershipState>,
+    takeovers: ClustersAwaitingTakeover,
 }
 
 #[derive(Default)]
-struct ShardState {
+struct ShardOwnershipState {
     /// The number of [`ClusterOwnershipGuard`]s that are currently held for each cluster.
     permits: BTreeMap<ClusterKey, usize>,
     /// The clusters that this shard is handing over to other shards. The value is the EtcdCluster's `resourceVersion`
@@ -134,16 +134,16 @@ impl Shard {
 
     /// Decides whether this shard should manage, claim, release or ignore `cluster`. Pass the latest cached object.
     pub(super) fn decide_ownership(&self, cluster: &EtcdCluster) -> ShardOwnershipDecision {
-        let is_selected = self.is_selected(cluster);
+        let is_selected = self.is_cluster_matched_by_selectors(cluster);
         let Some((own, unsharded)) = &self.leases else {
-            return match (is_selected, cluster.shard_lease()) {
+            return match (is_selected, cluster.shard_lease_name()) {
                 (false, _) => ShardOwnershipDecision::Ignore,
                 (true, None | Some(UNCLAIMED_SHARD_LEASE_VALUE)) => ShardOwnershipDecision::Manage,
                 // Without leader election, this operator cannot tell whether that shard is running.
                 (true, Some(_)) => ShardOwnershipDecision::Unmanaged,
             };
         };
-        let holder = cluster.shard_lease().unwrap_or(unsharded);
+        let holder = cluster.shard_lease_name().unwrap_or(unsharded);
         let is_releasing =
             self.lock().releasing.get(&cluster_key(cluster)) == Some(&cluster.resource_version());
         match (holder == own, is_selected) {
@@ -184,11 +184,11 @@ impl Shard {
 
     /// Clears the record that this shard is handing the cluster over to another shard. Call this once the cached
     /// EtcdCluster shows the new `status.shardLease`, or no longer exists.
-    pub(super) fn clear_pending_release(&self, key: &ClusterKey) {
+    pub(super) fn clear_pending_cluster_release(&self, key: &ClusterKey) {
         self.lock().releasing.remove(key);
     }
 
-    fn is_selected(&self, cluster: &EtcdCluster) -> bool {
+    fn is_cluster_matched_by_selectors(&self, cluster: &EtcdCluster) -> bool {
         let Some(selectors) = &self.selectors else { return true };
         let namespace = cluster.namespace().unwrap_or_default();
         // The temporary cluster of a drill (restore test) has no labels, and goes with the cluster that it tests.
@@ -203,8 +203,8 @@ impl Shard {
 
     async fn claim_cluster(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
         let own = self.leases.as_ref().filter(|(own, unsharded)| own != unsharded);
-        if write_shard_lease(kube, cluster, own.map(|(own, _)| own.as_str())).await?
-            == ShardLeaseWriteOutcome::Pruned
+        if write_shard_lease_to_status(kube, cluster, own.map(|(own, _)| own.as_str())).await?
+            == ShardLeaseStatusPatchOutcome::Pruned
         {
             self.lock().pruned_at = Some(Instant::now());
         }
@@ -226,27 +226,29 @@ impl Shard {
             return Ok(());
         }
         self.lock().releasing.insert(key, cluster.resource_version());
-        write_shard_lease(kube, cluster, Some(UNCLAIMED_SHARD_LEASE_VALUE)).await.map(drop)
+        write_shard_lease_to_status(kube, cluster, Some(UNCLAIMED_SHARD_LEASE_VALUE))
+            .await
+            .map(drop)
     }
 
-    fn lock(&self) -> MutexGuard<'_, ShardState> {
+    fn lock(&self) -> MutexGuard<'_, ShardOwnershipState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[derive(PartialEq, Eq)]
-enum ShardLeaseWriteOutcome {
+enum ShardLeaseStatusPatchOutcome {
     DoneOrOutdated,
     Pruned,
 }
 
 /// Sets `status.shardLease` to `lease`. Writes nothing if the EtcdCluster has changed since `cluster` was read. The
 /// caller then retries once its cache has the new version.
-async fn write_shard_lease(
+async fn write_shard_lease_to_status(
     kube: &Client,
     cluster: &EtcdCluster,
     lease: Option<&str>,
-) -> kube::Result<ShardLeaseWriteOutcome> {
+) -> kube::Result<ShardLeaseStatusPatchOutcome> {
     let (namespace, name) = cluster_key(cluster);
     let patch = Patch::Merge(json!({
         "metadata": {"resourceVersion": cluster.resource_version()},
@@ -254,7 +256,7 @@ async fn write_shard_lease(
     }));
     let clusters: Api<EtcdCluster> = Api::namespaced(kube.clone(), &namespace);
     match clusters.patch_status(&name, &PatchParams::apply(SHARD_FIELD_MANAGER), &patch).await {
-        Ok(written) if written.shard_lease() == lease => {
+        Ok(written) if written.shard_lease_name() == lease => {
             info!(namespace, cluster = name, lease, "updated status.shardLease");
         }
         Ok(_) => {
@@ -264,10 +266,10 @@ async fn write_shard_lease(
                 "cannot assign the cluster to an operator shard, because the installed CRD lacks \
                  status.shardLease. Apply this release's CRDs"
             );
-            return Ok(ShardLeaseWriteOutcome::Pruned);
+            return Ok(ShardLeaseStatusPatchOutcome::Pruned);
         }
         Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => {}
         Err(error) => return Err(error),
     }
-    Ok(ShardLeaseWriteOutcome::DoneOrOutdated)
+    Ok(ShardLeaseStatusPatchOutcome::DoneOrOutdated)
 }

@@ -15,14 +15,14 @@ const CLUSTER_RELEASE_RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Claims or releases `cluster` if it is moving between shards. Returns `None` if this shard manages the cluster, so
 /// the caller should reconcile it. Otherwise returns the time to check again.
-pub(in crate::controller) async fn reconcile_ownership(
+pub(in crate::controller) async fn reconcile_shard_ownership(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
 ) -> Result<Option<Requeue>, ReconcileFailed> {
     let (shard, kube, key) = (&context.shard, &context.backend.kube, cluster_key(cluster));
     let ownership = shard.decide_ownership(cluster);
     if ownership != ShardOwnershipDecision::Release {
-        shard.clear_pending_release(&key);
+        shard.clear_pending_cluster_release(&key);
     }
     let is_unmanaged = !matches!(
         ownership,
@@ -33,7 +33,7 @@ pub(in crate::controller) async fn reconcile_ownership(
     if context.gauges.set_awaiting_shard(&key, is_unmanaged)
         && ownership == ShardOwnershipDecision::Unmanaged
     {
-        let ((namespace, name), lease) = (&key, cluster.shard_lease());
+        let ((namespace, name), lease) = (&key, cluster.shard_lease_name());
         info!(
             namespace,
             cluster = name,

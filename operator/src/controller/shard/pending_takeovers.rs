@@ -12,12 +12,12 @@ use crate::cluster::identity::ClusterKey;
 /// The clusters that match this shard's selectors but still belong to other shards. They are grouped by the Lease of
 /// the shard that currently owns them.
 #[derive(Default)]
-pub(super) struct PendingTakeovers {
+pub(super) struct ClustersAwaitingTakeover {
     clusters: Mutex<BTreeMap<String, BTreeSet<ClusterKey>>>,
     pub(super) added: Notify,
 }
 
-impl PendingTakeovers {
+impl ClustersAwaitingTakeover {
     pub(super) fn add(&self, lease: String, cluster: ClusterKey) {
         self.lock().entry(lease).or_default().insert(cluster);
         self.added.notify_one();

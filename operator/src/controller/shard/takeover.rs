@@ -27,7 +27,7 @@ use crate::{
 const TAKEOVER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for another shard to release a cluster before logging a warning. It normally takes seconds.
 const TAKEOVER_WARNING_DELAY: Duration = Duration::from_secs(60);
-const MAX_CONCURRENT_TAKEOVERS: usize = 16;
+const MAX_CONCURRENT_CLUSTER_TAKEOVERS: usize = 16;
 
 impl Shard {
     /// Returns the clusters that this shard is waiting to take over from the shard that uses `lease`. Also drops
@@ -91,7 +91,7 @@ async fn take_over_from_shard(lease: &str, context: &ReconcileContext) {
         lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "failed to \
             take over clusters from a stopped shard (another operator instance). The takeover \
             needs that shard's Lease, which this operator acquired but then lost. Retrying later"),
-        () = claim_clusters(shard, lease, &kube) => elector.release(held).await,
+        () = take_over_clusters_from_shard(shard, lease, &kube) => elector.release(held).await,
     }
 }
 
@@ -116,7 +116,7 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
 
 /// Assigns to this shard the clusters that are waiting to be taken over from another shard. `lease` names that other
 /// shard's Lease. If a cluster cannot be assigned, its next reconcile queues the takeover again.
-async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
+async fn take_over_clusters_from_shard(shard: &Shard, lease: &str, kube: &Client) {
     let clusters = shard.clusters_awaiting_takeover_from(lease);
     shard.takeovers.lock().remove(lease);
     let claim = |cluster: Arc<EtcdCluster>| async move {
@@ -127,5 +127,7 @@ async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
             debug!(lease, error, "failed to take over a cluster from another shard");
         }
     };
-    futures::stream::iter(clusters).for_each_concurrent(MAX_CONCURRENT_TAKEOVERS, claim).await;
+    futures::stream::iter(clusters)
+        .for_each_concurrent(MAX_CONCURRENT_CLUSTER_TAKEOVERS, claim)
+        .await;
 }

@@ -12,7 +12,7 @@ use crate::{
     etcd::AccessChange,
     memory::UserSyncOutcome,
     observe::{Observed, PodView},
-    plan::effective_spec::{EffectiveSpec, choose_spec},
+    plan::effective_spec::{SpecSourceForNewPods, choose_effective_spec},
     resources::tls::config_checks_client_certs,
 };
 
@@ -26,9 +26,9 @@ impl ReconcileRound<'_> {
             pods.all(|pod| pod.tls == Some(TlsMode::Required) && pod.template.as_ref() == template)
         };
         let all_run_applied = || {
-            choose_spec(desired, observed, self.context.backend.clock.now())
-                == EffectiveSpec::Applied
-                && live_config_checks_client_certs(observed)
+            choose_effective_spec(desired, observed, self.context.backend.clock.now())
+                == SpecSourceForNewPods::Applied
+                && is_client_cert_auth_in_live_config(observed)
                 && observed.stateful_set.as_ref().is_some_and(|set| all_run(set.template.as_ref()))
         };
         desired.requires_client_certificates()
@@ -37,19 +37,19 @@ impl ReconcileRound<'_> {
 
     /// Disables etcd authentication if the operator enabled it for EtcdUsers, before members restart without requiring
     /// client certificates. Returns whether the members may restart now: `false` means that disabling failed.
-    pub(super) async fn disable_auth_before_restarts(
+    pub(super) async fn ensure_auth_disabled_before_restarts(
         &self,
         observed: &Observed,
         fingerprint: u64,
     ) -> Result<bool, ReconcileFailed> {
         let voters = observed.responding_voters();
         let voter = voters.iter().find(|(pod, _)| pod.tls == Some(TlsMode::Required));
-        let is_due = (observed.config.is_none() || live_config_checks_client_certs(observed))
+        let is_due = (observed.config.is_none() || is_client_cert_auth_in_live_config(observed))
             && observed.membership.members().is_some()
             && !observed.status.join.authentication
             && observed.others.urls.is_empty();
         let Some((pod, _)) = voter.filter(|_| is_due) else { return Ok(true) };
-        if let Err(error) = self.disable_own_auth(pod, observed).await? {
+        if let Err(error) = self.disable_auth_if_enabled_by_operator(pod, observed).await? {
             let cluster = &self.desired.identity.name;
             debug!(cluster, error, "failed to disable etcd authentication, retrying");
             return Ok(false);
@@ -60,7 +60,7 @@ impl ReconcileRound<'_> {
 
     /// Connects to the member in `pod` and disables etcd authentication, but only if the operator was the one that
     /// enabled it. `Ok(Err(reason))` means that the caller must retry later.
-    async fn disable_own_auth(
+    async fn disable_auth_if_enabled_by_operator(
         &self,
         pod: &PodView,
         observed: &Observed,
@@ -71,7 +71,7 @@ impl ReconcileRound<'_> {
             Err(why) => return Ok(Err(why)),
         };
         match read_auth_state(&member, &BTreeMap::new(), &observed.status.join.users).await {
-            Ok(found) if diff::is_auth_enabled_by_operator(&found) => {}
+            Ok(found) if diff::was_auth_enabled_by_operator(&found) => {}
             other => return Ok(other.map(drop).map_err(|failed| error_chain_to_string(&failed))),
         }
         if !self.executor().is_spec_current().await? {
@@ -86,6 +86,6 @@ impl ReconcileRound<'_> {
     }
 }
 
-fn live_config_checks_client_certs(observed: &Observed) -> bool {
+fn is_client_cert_auth_in_live_config(observed: &Observed) -> bool {
     observed.config.iter().flatten().any(|(_, file)| config_checks_client_certs(file))
 }

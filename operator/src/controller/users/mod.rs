@@ -24,7 +24,7 @@ use crate::{
         version::EtcdVersion,
     },
     cluster::identity::ClusterKey,
-    error::{error_chain_to_string, permanent_rejection},
+    error::{error_chain_to_string, status_if_permanently_rejected},
     etcd::{AccessChange, EtcdCallError, MemberClient, Permissions},
     execute::write_status,
     k8s::lookup::find_by_name,
@@ -35,13 +35,13 @@ use crate::{
 };
 use diff::AuthState;
 
-struct UserCondition {
+struct EtcdUserReadyCondition {
     ready: bool,
     reason: &'static str,
     message: String,
 }
 
-impl UserCondition {
+impl EtcdUserReadyCondition {
     fn not_ready(reason: &'static str, message: impl Into<String>) -> Self {
         Self { ready: false, reason, message: message.into() }
     }
@@ -52,16 +52,16 @@ impl ReconcileRound<'_> {
     ///
     /// When client certificates are being turned off, restarts must wait until etcd authentication is disabled.
     /// Otherwise a restarted member could not identify its clients, and would reject them.
-    pub(super) async fn reconcile_users(
+    pub(super) async fn reconcile_users_and_check_can_restart(
         &self,
         observed: &Observed,
     ) -> Result<bool, ReconcileFailed> {
         let desired = self.desired;
         if desired.paused {
-            return self.write_paused_user_statuses().await.map(|()| true);
+            return self.write_user_statuses_while_paused().await.map(|()| true);
         }
         let serves_tls = observed.pods.values().any(|pod| pod.tls.is_some());
-        let users = self.enforce_user_limit().await?;
+        let users = self.accept_users_up_to_limit().await?;
         let Some(users) = users.filter(|it| !desired.deleting && (!it.is_empty() || serves_tls))
         else {
             return Ok(true);
@@ -85,9 +85,9 @@ impl ReconcileRound<'_> {
         if !requires_certs && !users.is_empty() {
             let why = "EtcdUsers need client certificates: set spec.tls of the EtcdCluster to \
                  {mode: Required, clientCertificates: true}";
-            let condition = UserCondition::not_ready("ClientCertificatesRequired", why);
+            let condition = EtcdUserReadyCondition::not_ready("ClientCertificatesRequired", why);
             self.write_user_statuses(&users, &condition).await?;
-            return self.disable_auth_before_restarts(observed, fingerprint).await;
+            return self.ensure_auth_disabled_before_restarts(observed, fingerprint).await;
         }
         if observed.membership.members().is_none() {
             self.write_user_statuses(&users, &cluster_unavailable_condition()).await?;
@@ -110,7 +110,9 @@ impl ReconcileRound<'_> {
 
     /// Returns the cluster's EtcdUsers, up to the per-cluster limit. Marks any others as not ready, with the reason
     /// `TooManyUsers`. Returns `None` if the EtcdUser cache has not synced yet.
-    async fn enforce_user_limit(&self) -> Result<Option<Vec<Arc<EtcdUser>>>, ReconcileFailed> {
+    async fn accept_users_up_to_limit(
+        &self,
+    ) -> Result<Option<Vec<Arc<EtcdUser>>>, ReconcileFailed> {
         let identity = &self.desired.identity;
         let Some(users) = self.context.indexes.cluster_users(&identity.namespace, &identity.name)
         else {
@@ -123,7 +125,7 @@ impl ReconcileRound<'_> {
             );
             self.write_user_statuses(
                 &users.over_limit,
-                &UserCondition::not_ready("TooManyUsers", why),
+                &EtcdUserReadyCondition::not_ready("TooManyUsers", why),
             )
             .await?;
         }
@@ -131,14 +133,17 @@ impl ReconcileRound<'_> {
     }
 
     /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
-    async fn write_paused_user_statuses(&self) -> Result<(), ReconcileFailed> {
-        let users =
-            self.context.indexes.users_within_limit(&self.desired.identity).unwrap_or_default();
+    async fn write_user_statuses_while_paused(&self) -> Result<(), ReconcileFailed> {
+        let users = self
+            .context
+            .indexes
+            .etcd_users_within_cluster_limit(&self.desired.identity)
+            .unwrap_or_default();
         let has_changed = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
             known != user.metadata.generation
         };
-        let condition = UserCondition::not_ready(
+        let condition = EtcdUserReadyCondition::not_ready(
             "ClusterPaused",
             "the cluster is paused, so \
              changes to this EtcdUser are not applied yet",
@@ -156,7 +161,7 @@ impl ReconcileRound<'_> {
         user: &EtcdUser,
         is_name_taken: bool,
         observed: &Observed,
-    ) -> UserCondition {
+    ) -> EtcdUserReadyCondition {
         let name = user.name_any();
         if is_name_taken {
             let why = format!(
@@ -164,15 +169,18 @@ impl ReconcileRound<'_> {
                  EtcdUser another name, or delete the existing user with \
                  `etcdctl user delete {name}`"
             );
-            UserCondition::not_ready("NameTaken", why)
+            EtcdUserReadyCondition::not_ready("NameTaken", why)
         } else if !user.spec.refused.is_empty() {
-            UserCondition::not_ready("InvalidSpec", SpecError::join(&user.spec.refused))
+            EtcdUserReadyCondition::not_ready(
+                "InvalidSpec",
+                SpecError::join_as_sentences(&user.spec.refused),
+            )
         } else if let Some(why) = self.certificates.users_without.get(&name) {
-            UserCondition::not_ready("NoCertificate", why.clone())
+            EtcdUserReadyCondition::not_ready("NoCertificate", why.clone())
         } else {
             let mut parts = vec![diff::describe_permissions(&user.spec)];
             parts.extend(diff::user_warnings(&user.spec, oldest_member_version(observed)));
-            UserCondition { ready: true, reason: "UpToDate", message: parts.join(". ") }
+            EtcdUserReadyCondition { ready: true, reason: "UpToDate", message: parts.join(". ") }
         }
     }
 
@@ -200,14 +208,14 @@ impl ReconcileRound<'_> {
         keep_permissions_of_invalid_users(users, &found, &mut target);
         let must_enable_auth = !found.enabled && !target.is_empty();
         if must_enable_auth
-            && let Some(blocked) = auth_blocked_condition(observed, all_require_certs)
+            && let Some(blocked) = condition_if_auth_cannot_be_enabled(observed, all_require_certs)
         {
             self.write_user_statuses(users, &blocked).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
         let mut next = diff::plan_auth_changes(&target, &found);
         let is_ours =
-            diff::is_auth_enabled_by_operator(&found) && !observed.status.join.authentication;
+            diff::was_auth_enabled_by_operator(&found) && !observed.status.join.authentication;
         if is_ours && !self.desired.requires_client_certificates() {
             next.changes.push(AccessChange::Disable);
         }
@@ -216,7 +224,9 @@ impl ReconcileRound<'_> {
             // enable auth.
             next.changes.retain(|it| !it.removes_access() && *it != AccessChange::Enable);
         }
-        if !next.changes.is_empty() && !self.is_cache_current(users, &target, &found).await? {
+        if !next.changes.is_empty()
+            && !self.are_cached_users_and_spec_current(users, &target, &found).await?
+        {
             return Ok(Err("the operator's cache is not up to date yet".to_owned()));
         }
         for change in &next.changes {
@@ -237,7 +247,7 @@ impl ReconcileRound<'_> {
 
     /// Whether the cache is recent enough to change etcd's users safely. Compares the cached EtcdCluster with the API
     /// server's copy, and does the same for each EtcdUser whose access is about to change.
-    async fn is_cache_current(
+    async fn are_cached_users_and_spec_current(
         &self,
         users: &[Arc<EtcdUser>],
         desired_users: &BTreeMap<String, Permissions>,
@@ -277,7 +287,7 @@ impl ReconcileRound<'_> {
     async fn write_user_statuses(
         &self,
         users: &[Arc<EtcdUser>],
-        condition: &UserCondition,
+        condition: &EtcdUserReadyCondition,
     ) -> Result<(), ReconcileFailed> {
         for user in users {
             write_user_status(self.context, user, condition).await?;
@@ -301,24 +311,28 @@ fn keep_permissions_of_invalid_users(
 }
 
 /// Returns the condition to report on the EtcdUsers if etcd authentication cannot be enabled yet.
-fn auth_blocked_condition(observed: &Observed, all_require_certs: bool) -> Option<UserCondition> {
+fn condition_if_auth_cannot_be_enabled(
+    observed: &Observed,
+    all_require_certs: bool,
+) -> Option<EtcdUserReadyCondition> {
     if !all_require_certs {
         let why = "the operator is still restarting the members so that they require client \
             certificates";
-        return Some(UserCondition::not_ready("MembersRestarting", why));
+        return Some(EtcdUserReadyCondition::not_ready("MembersRestarting", why));
     }
     let why = "cannot enable etcd authentication while the cluster has external members (those \
         not run by this operator). Clients of those members have no certificates and would be \
         locked out";
-    (!observed.others.urls.is_empty()).then(|| UserCondition::not_ready("OtherMembers", why))
+    (!observed.others.urls.is_empty())
+        .then(|| EtcdUserReadyCondition::not_ready("OtherMembers", why))
 }
 
 fn oldest_member_version(observed: &Observed) -> Option<EtcdVersion> {
     observed.reports.values().flatten().filter_map(|it| it.version.parse().ok()).min()
 }
 
-fn cluster_unavailable_condition() -> UserCondition {
-    UserCondition::not_ready("ClusterUnavailable", "the cluster is not available yet")
+fn cluster_unavailable_condition() -> EtcdUserReadyCondition {
+    EtcdUserReadyCondition::not_ready("ClusterUnavailable", "the cluster is not available yet")
 }
 
 /// Reads from etcd the users and roles that concern the operator: `root`, `client`, the desired users, and the users
@@ -345,7 +359,7 @@ async fn read_auth_state(
         }
     }
     for user in member.list_users().await? {
-        if diff::needs_role_lookup(&user, desired_users, &found) {
+        if diff::should_fetch_user_roles(&user, desired_users, &found) {
             let roles = member.user_roles(&user).await?;
             found.users.insert(user, roles);
         }
@@ -356,7 +370,7 @@ async fn read_auth_state(
 async fn write_user_status(
     context: &ReconcileContext,
     user: &EtcdUser,
-    condition: &UserCondition,
+    condition: &EtcdUserReadyCondition,
 ) -> Result<(), ReconcileFailed> {
     let before = user.status.clone().unwrap_or_default();
     let status = user_status(user, &before, condition, context.backend.clock.now());
@@ -370,7 +384,7 @@ async fn write_user_status(
         // The newer version triggers another reconcile.
         Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(()),
         // Nothing else depends on this status, so only log the failure.
-        Err(error) if permanent_rejection(&error).is_some() => {
+        Err(error) if status_if_permanently_rejected(&error).is_some() => {
             let error = error_chain_to_string(&error);
             warn!(namespace, user = name, error, "failed to write the status of an EtcdUser");
             Ok(())
@@ -382,7 +396,7 @@ async fn write_user_status(
 fn user_status(
     user: &EtcdUser,
     before: &EtcdUserStatus,
-    condition: &UserCondition,
+    condition: &EtcdUserReadyCondition,
     now: jiff::Timestamp,
 ) -> EtcdUserStatus {
     let generation = user.metadata.generation;
@@ -406,7 +420,7 @@ pub(super) async fn report_orphaned_users(
     context: &ReconcileContext,
     (namespace, cluster): &ClusterKey,
 ) -> Result<(), ReconcileFailed> {
-    let users = context.indexes.users.objects_in_group(namespace, cluster);
+    let users = context.indexes.users.objects_by_index_key(namespace, cluster);
     let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), namespace);
     if users.is_empty()
         || find_by_name(&clusters, cluster).await.map_err(ReconcileFailed::User)?.is_some()
@@ -416,9 +430,12 @@ pub(super) async fn report_orphaned_users(
     for user in users {
         let condition = if user.spec.refused.is_empty() {
             let why = format!("there is no EtcdCluster {cluster} in the namespace");
-            UserCondition::not_ready("ClusterNotFound", why)
+            EtcdUserReadyCondition::not_ready("ClusterNotFound", why)
         } else {
-            UserCondition::not_ready("InvalidSpec", SpecError::join(&user.spec.refused))
+            EtcdUserReadyCondition::not_ready(
+                "InvalidSpec",
+                SpecError::join_as_sentences(&user.spec.refused),
+            )
         };
         write_user_status(context, &user, &condition).await?;
     }

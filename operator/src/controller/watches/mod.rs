@@ -28,28 +28,30 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::{
     Options,
-    backup_slots::BackupSlots,
-    queue::{Priority, WorkQueue},
+    backup_slots::ScheduledBackupLimiter,
+    queue::{ReconcilePriority, WorkQueue},
 };
 use crate::{
     api::{EtcdBackup, EtcdCluster, EtcdUser},
-    backup::SCHEDULED_ANNOTATION,
+    backup::SCHEDULED_BACKUP_ANNOTATION,
     cluster::identity::{ClusterKey, DEFAULT_DOMAIN},
     k8s::{indexed_store::IndexedStore, object::NamespacedResource},
     memory::cluster_key,
     observe::{
         ClusterIndexes, CompressedObject, LatestBackupTracker, ObjectCaches, ObjectCompressor,
-        cluster_name_of_pvc, cluster_name_of_user, cluster_of_backup_pod,
+        cluster_name_of_backup_pod, cluster_name_of_pvc, cluster_name_of_user,
     },
     resources::backup::agent_pod::BACKUP_LABEL,
     validate::cluster_identity,
 };
-pub(super) use secret_versions::{SecretVersions, SecretsDigest};
+pub(super) use secret_versions::{SecretCountAndVersionHash, SecretVersionTracker};
 use source::{
-    CacheRequirement, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object,
+    WatchCacheImportance, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object,
     watch_events, watch_events_and_errors,
 };
-use triggers::{ReconcileTriggers, backup_needs_reconcile, needs_reconcile, owning_cluster};
+use triggers::{
+    ReconcileTriggers, does_backup_change_need_reconcile, needs_reconcile, owning_cluster,
+};
 
 pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
 
@@ -65,7 +67,7 @@ pub(super) struct ClusterWatches {
     pub(super) namespaces: Option<Store<PartialObjectMeta<Namespace>>>,
     pub(super) stores: ObjectCaches,
     pub(super) indexes: ClusterIndexes,
-    pub(super) secrets: SecretVersions,
+    pub(super) secrets: SecretVersionTracker,
     /// Clusters whose pods have changed.
     pub(super) touched: UnboundedReceiver<ClusterKey>,
 }
@@ -86,14 +88,14 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
     // The receiver lives as long as the watches.
     let on_pod_change = move |cluster| drop(touch.send(cluster));
     watches.watch_managed_objects(
-        CacheRequirement::Required,
+        WatchCacheImportance::Required,
         trim::trim_pod_spec,
         move |it| writer.apply_watcher_event(it),
         on_pod_change,
     );
-    let (claims, mut writer) = IndexedStore::with_writer(cluster_name_of_pvc);
+    let (claims, mut writer) = IndexedStore::new_store_and_writer(cluster_name_of_pvc);
     watches.watch_managed_objects(
-        CacheRequirement::Required,
+        WatchCacheImportance::Required,
         |_| (),
         move |it| drop(writer.apply(it)),
         drop,
@@ -102,16 +104,17 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
     let stores = ObjectCaches {
         pods,
         claims: indexes.claims.store.clone(),
-        stateful_sets: watches.watch_and_cache_managed_objects(CacheRequirement::Required),
-        config_maps: watches.watch_and_cache_managed_objects(CacheRequirement::Required),
-        services: watches.watch_and_cache_managed_objects(CacheRequirement::Required),
-        budgets: watches.watch_and_cache_managed_objects(CacheRequirement::Required),
-        policies: watches.watch_and_cache_managed_objects(CacheRequirement::Optional),
+        stateful_sets: watches.watch_and_cache_managed_objects(WatchCacheImportance::Required),
+        config_maps: watches.watch_and_cache_managed_objects(WatchCacheImportance::Required),
+        services: watches.watch_and_cache_managed_objects(WatchCacheImportance::Required),
+        budgets: watches.watch_and_cache_managed_objects(WatchCacheImportance::Required),
+        policies: watches.watch_and_cache_managed_objects(WatchCacheImportance::Optional),
         users: indexes.users.store.clone(),
         latest_backups: LatestBackupTracker::default(),
         changed: Arc::default(),
     };
-    let (secrets, namespaces) = (watches.watch_secrets(), watches.watch_namespaces(&clusters));
+    let (secrets, namespaces) =
+        (watches.watch_secret_versions(), watches.watch_namespaces(&clusters));
     let WatchBuilder { streams, queue, .. } = watches;
     let notifying = |stream: BoxStream<'static, ()>| {
         let changed = Arc::clone(&stores.changed);
@@ -128,28 +131,28 @@ pub(super) fn watch_backups(
     client: &Client,
     options: &Options,
     clusters: &ClusterWatches,
-    slots: BackupSlots,
+    slots: ScheduledBackupLimiter,
 ) -> BackupWatches {
     let watches = WatchBuilder::new(client, options, clusters.queue.clone());
     let (latest, queue) = (clusters.stores.latest_backups.clone(), clusters.queue.clone());
-    let (pod_store, mut writer) = IndexedStore::with_writer(cluster_of_backup_pod);
+    let (pod_store, mut writer) = IndexedStore::new_store_and_writer(cluster_name_of_backup_pod);
     latest.set_pod_cache(pod_store.clone());
     let config = paged_watcher_config().labels(BACKUP_LABEL);
-    let pods = watches.watch_event_stream::<Pod>(config, CacheRequirement::Required).filter_map(
-        move |event| {
+    let pods = watches
+        .stream_of_watch_events::<Pod>(config, WatchCacheImportance::Required)
+        .filter_map(move |event| {
             let event = event.modify(|pod| {
                 pod.managed_fields_mut().clear();
                 trim::trim_pod_spec(pod);
             });
             writer.apply(&event);
             ready(into_object(event))
-        },
-    );
+        });
     let (store, mut writer) =
-        IndexedStore::with_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
+        IndexedStore::new_store_and_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
     let policy = options.policy.clone();
     let backups = watches
-        .custom_resource_events::<EtcdBackup>(CacheRequirement::Optional)
+        .custom_resource_events::<EtcdBackup>(WatchCacheImportance::Optional)
         .filter_map(move |event| {
             latest.apply_event(&event);
             let event = event.modify(|backup| {
@@ -162,13 +165,15 @@ pub(super) fn watch_backups(
             if let Some(backup) = was_running.filter(|_| has_ended) {
                 let cluster =
                     (backup.namespace().unwrap_or_default(), backup.spec.cluster_ref.name.clone());
-                if backup.annotations().contains_key(SCHEDULED_ANNOTATION) {
+                if backup.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION) {
                     slots.release(&cluster);
                 }
-                queue.request(&cluster, Priority::Background);
+                queue.request_reconcile(&cluster, ReconcilePriority::Background);
             }
             let after = if matches!(event, Event::Delete(_)) { None } else { into_object(event) };
-            ready(after.filter(|after| before.is_none_or(|it| backup_needs_reconcile(&it, after))))
+            ready(after.filter(|after| {
+                before.is_none_or(|it| does_backup_change_need_reconcile(&it, after))
+            }))
         });
     BackupWatches { backups: backups.boxed(), store, pods: pods.boxed(), pod_store }
 }
@@ -206,10 +211,10 @@ impl<'a> WatchBuilder<'a> {
         Self { client, options, queue, streams: Vec::new() }
     }
 
-    fn watch_event_stream<K>(
+    fn stream_of_watch_events<K>(
         &self,
         config: watcher::Config,
-        requirement: CacheRequirement,
+        requirement: WatchCacheImportance,
     ) -> WatchEvents<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
@@ -222,10 +227,10 @@ impl<'a> WatchBuilder<'a> {
     /// Watches one of the operator's own kinds. There is no label selector, because users create these objects.
     fn custom_resource_events<K: NamespacedResource + Send + 'static>(
         &self,
-        requirement: CacheRequirement,
+        requirement: WatchCacheImportance,
     ) -> WatchEvents<K> {
         let events =
-            self.watch_event_stream::<DeserializeGuard<K>>(paged_watcher_config(), requirement);
+            self.stream_of_watch_events::<DeserializeGuard<K>>(paged_watcher_config(), requirement);
         let events = events.filter_map(|event| ready(skip_unparsable_object(event)));
         events.map(|event| event.modify(trim::trim_custom_resource)).boxed()
     }
@@ -233,12 +238,13 @@ impl<'a> WatchBuilder<'a> {
     /// Watches EtcdClusters and returns their cache, indexed by namespace.
     fn watch_etcd_clusters(&mut self) -> IndexedStore<EtcdCluster> {
         // All clusters of a namespace share one index group, whose key is "".
-        let (store, mut writer) = IndexedStore::with_writer(|_| String::new());
+        let (store, mut writer) = IndexedStore::new_store_and_writer(|_| String::new());
         let (mut triggers, policy) =
             (ReconcileTriggers::with_edit_priority(&self.queue), self.options.policy.clone());
         let cached = store.store.clone();
-        let events = self.custom_resource_events::<EtcdCluster>(CacheRequirement::Required).map(
-            move |event| {
+        let events = self
+            .custom_resource_events::<EtcdCluster>(WatchCacheImportance::Required)
+            .map(move |event| {
                 let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
                 let before = writer.apply(&event);
                 let is_deleted = matches!(event, Event::Delete(_));
@@ -248,22 +254,21 @@ impl<'a> WatchBuilder<'a> {
                         // The temporary cluster of a drill (restore test) changes shards together with this cluster.
                         _ => [cluster_key(after)]
                             .into_iter()
-                            .chain(find_drill_cluster(after, &cached))
+                            .chain(find_restore_drill_cluster(after, &cached))
                             .collect(),
                     }
                 });
-            },
-        );
+            });
         self.streams.push(events.boxed());
         store
     }
 
     fn watch_users(&mut self) -> IndexedStore<EtcdUser> {
-        let (store, mut writer) = IndexedStore::with_writer(cluster_name_of_user);
+        let (store, mut writer) = IndexedStore::new_store_and_writer(cluster_name_of_user);
         let mut triggers = ReconcileTriggers::new(&self.queue);
-        let events =
-            self.custom_resource_events::<EtcdUser>(CacheRequirement::Optional).map(move |event| {
-                let event = event.modify(trim::fill_empty_cluster_ref);
+        let events = self.custom_resource_events::<EtcdUser>(WatchCacheImportance::Optional).map(
+            move |event| {
+                let event = event.modify(trim::fill_empty_cluster_ref_from_status);
                 writer.apply(&event);
                 triggers.request_reconciles_for_event(&event, |user| {
                     // A user that moves to another cluster affects both clusters.
@@ -272,14 +277,15 @@ impl<'a> WatchBuilder<'a> {
                     let names = [cluster_name_of_user(user)].into_iter().chain(left);
                     names.map(move |name| (namespace.clone(), name))
                 });
-            });
+            },
+        );
         self.streams.push(events.boxed());
         store
     }
 
-    fn watch_secrets(&mut self) -> SecretVersions {
+    fn watch_secret_versions(&mut self) -> SecretVersionTracker {
         let (versions, mut triggers) =
-            (SecretVersions::default(), ReconcileTriggers::new(&self.queue));
+            (SecretVersionTracker::default(), ReconcileTriggers::new(&self.queue));
         let config =
             watcher::Config::default().page_size(METADATA_PAGE_SIZE).labels(MANAGED_BY_SELECTOR);
         let api = api_for_watched_namespace::<PartialObjectMeta<Secret>>(self.client, self.options);
@@ -288,7 +294,7 @@ impl<'a> WatchBuilder<'a> {
         let results = watch_events_and_errors(
             api,
             config.any_semantic(),
-            CacheRequirement::Shortcut,
+            WatchCacheImportance::Shortcut,
             &self.options.metrics,
         );
         let events = results.map(move |result| match result {
@@ -312,27 +318,29 @@ impl<'a> WatchBuilder<'a> {
         let api = Api::<PartialObjectMeta<Namespace>>::all(self.client.clone());
         let ((store, mut writer), clusters) = (reflector::store(), clusters.clone());
         let mut triggers = ReconcileTriggers::new(&self.queue);
-        let events = watch_events(api, config, CacheRequirement::Required, &self.options.metrics)
-            .map(move |event| {
-                let event = event.modify(|it| {
-                    it.metadata = kube::api::ObjectMeta {
-                        name: it.metadata.name.take(),
-                        ..Default::default()
-                    }
-                });
-                writer.apply_watcher_event(&event);
-                triggers.request_reconciles_for_event(&event, |namespace| {
-                    let clusters = clusters.objects_in_group(&namespace.name_any(), "");
-                    clusters.into_iter().map(|it| cluster_key(&it))
-                });
-            });
+        let events =
+            watch_events(api, config, WatchCacheImportance::Required, &self.options.metrics).map(
+                move |event| {
+                    let event = event.modify(|it| {
+                        it.metadata = kube::api::ObjectMeta {
+                            name: it.metadata.name.take(),
+                            ..Default::default()
+                        }
+                    });
+                    writer.apply_watcher_event(&event);
+                    triggers.request_reconciles_for_event(&event, |namespace| {
+                        let clusters = clusters.objects_by_index_key(&namespace.name_any(), "");
+                        clusters.into_iter().map(|it| cluster_key(&it))
+                    });
+                },
+            );
         self.streams.push(events.boxed());
         Some(store)
     }
 
     fn watch_and_cache_managed_objects<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
-        requirement: CacheRequirement,
+        requirement: WatchCacheImportance,
     ) -> Store<CompressedObject<K>> {
         let (store, mut writer) = reflector::store();
         self.watch_managed_objects(
@@ -348,7 +356,7 @@ impl<'a> WatchBuilder<'a> {
     /// then each affected cluster to `on_change`.
     fn watch_managed_objects<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
-        requirement: CacheRequirement,
+        requirement: WatchCacheImportance,
         trim: fn(&mut K),
         mut update_cache: impl FnMut(&Event<CompressedObject<K>>) + Send + 'static,
         on_change: impl Fn(ClusterKey) + Send + 'static,
@@ -357,7 +365,7 @@ impl<'a> WatchBuilder<'a> {
             (ObjectCompressor::default(), ReconcileTriggers::new(&self.queue));
         let config =
             paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
-        let events = self.watch_event_stream::<K>(config, requirement).map(move |event| {
+        let events = self.stream_of_watch_events::<K>(config, requirement).map(move |event| {
             let event = event.modify(|object| {
                 object.managed_fields_mut().clear();
                 trim(object);
@@ -373,7 +381,10 @@ impl<'a> WatchBuilder<'a> {
 }
 
 /// Returns the temporary cluster of a drill (restore test) of `cluster`, if there is one.
-fn find_drill_cluster(cluster: &EtcdCluster, cached: &Store<EtcdCluster>) -> Option<ClusterKey> {
+fn find_restore_drill_cluster(
+    cluster: &EtcdCluster,
+    cached: &Store<EtcdCluster>,
+) -> Option<ClusterKey> {
     let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok()?;
     let drill =
         reflector::ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);

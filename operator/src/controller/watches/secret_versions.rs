@@ -19,13 +19,13 @@ type SecretVersionHashesByCluster = BTreeMap<ClusterKey, BTreeMap<u64, u64>>;
 
 /// The number of a cluster's Secrets, and a hash of their names and `resourceVersion`s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(in crate::controller) struct SecretsDigest {
+pub(in crate::controller) struct SecretCountAndVersionHash {
     pub(in crate::controller) count: usize,
     hash: u64,
 }
 
 #[derive(Clone, Default)]
-pub(in crate::controller) struct SecretVersions(Arc<Mutex<SecretVersionsState>>);
+pub(in crate::controller) struct SecretVersionTracker(Arc<Mutex<SecretVersionsState>>);
 
 #[derive(Default)]
 struct SecretVersionsState {
@@ -37,13 +37,16 @@ struct SecretVersionsState {
     is_outdated: bool,
 }
 
-impl SecretVersions {
+impl SecretVersionTracker {
     /// Returns a digest that changes whenever one of the cluster's Secrets changes. If the watch has not synced yet or
     /// is forbidden, returns the digest of a cluster with no Secrets.
-    pub(in crate::controller) fn digest(&self, cluster: &ClusterKey) -> SecretsDigest {
+    pub(in crate::controller) fn digest(&self, cluster: &ClusterKey) -> SecretCountAndVersionHash {
         let state = self.lock();
         let versions = state.current.get(cluster).filter(|_| !state.is_outdated);
-        SecretsDigest { count: versions.map_or(0, BTreeMap::len), hash: hash(&versions) }
+        SecretCountAndVersionHash {
+            count: versions.map_or(0, BTreeMap::len),
+            hash: hash(&versions),
+        }
     }
 
     pub(super) fn mark_outdated(&self) {
@@ -54,10 +57,16 @@ impl SecretVersions {
         let state = &mut *self.lock();
         state.is_outdated &= matches!(event, Event::Init | Event::InitApply(_));
         match event {
-            Event::Apply(secret) => record_version(&mut state.current, secret, true),
-            Event::Delete(secret) => record_version(&mut state.current, secret, false),
+            Event::Apply(secret) => {
+                record_secret_resource_version(&mut state.current, secret, true)
+            }
+            Event::Delete(secret) => {
+                record_secret_resource_version(&mut state.current, secret, false)
+            }
             Event::Init => state.listed.clear(),
-            Event::InitApply(secret) => record_version(&mut state.listed, secret, true),
+            Event::InitApply(secret) => {
+                record_secret_resource_version(&mut state.listed, secret, true)
+            }
             Event::InitDone => state.current = std::mem::take(&mut state.listed),
         }
     }
@@ -67,7 +76,7 @@ impl SecretVersions {
     }
 }
 
-fn record_version(
+fn record_secret_resource_version(
     by_cluster: &mut SecretVersionHashesByCluster,
     secret: &PartialObjectMeta<Secret>,
     exists: bool,

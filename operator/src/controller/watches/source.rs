@@ -32,7 +32,7 @@ const DENIED_WATCH_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// How much the operator depends on a watch cache. Determines whether the operator can be ready before that cache has
 /// synced.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CacheRequirement {
+pub(super) enum WatchCacheImportance {
     Required,
     /// The operator stays ready even if it cannot watch this kind. For example, the installed RBAC role or CRDs may be
     /// from an earlier release.
@@ -47,7 +47,7 @@ pub(super) enum CacheRequirement {
 pub(super) fn watch_events<K>(
     api: Api<K>,
     config: watcher::Config,
-    requirement: CacheRequirement,
+    requirement: WatchCacheImportance,
     metrics: &Metrics,
 ) -> WatchEvents<K>
 where
@@ -62,27 +62,27 @@ where
 pub(super) fn watch_events_and_errors<K>(
     api: Api<K>,
     config: watcher::Config,
-    requirement: CacheRequirement,
+    requirement: WatchCacheImportance,
     metrics: &Metrics,
 ) -> BoxStream<'static, watcher::Result<Event<K>>>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
     let (sync, mut is_logged) = (metrics.register_watch_cache(K::plural(&()).into_owned()), false);
-    let mut is_excused = requirement == CacheRequirement::Shortcut;
+    let mut is_excused = requirement == WatchCacheImportance::Shortcut;
     sync.set_sync_pending(!is_excused);
     let events = watcher::watcher(api, config).backoff(WatchBackoff::default());
     let events = events.inspect(move |event| match event {
         Ok(Event::Init) => sync.set_sync_pending(!is_excused),
         Ok(Event::InitDone) => {
             sync.set_sync_pending(false);
-            (is_excused, is_logged) = (requirement == CacheRequirement::Shortcut, false);
+            (is_excused, is_logged) = (requirement == WatchCacheImportance::Shortcut, false);
         }
         Ok(_) => {}
         Err(failed @ watcher::Error::InitialListFailed(error)) => {
             let is_unavailable = matches!(http_status_code(failed), Some(403 | 404));
-            is_excused = requirement == CacheRequirement::Shortcut
-                || requirement == CacheRequirement::Optional && is_unavailable;
+            is_excused = requirement == WatchCacheImportance::Shortcut
+                || requirement == WatchCacheImportance::Optional && is_unavailable;
             sync.set_sync_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
                 let next = if is_excused { "continuing without caching them" } else { "retrying" };
@@ -97,7 +97,7 @@ where
     });
     let pace = move |event: watcher::Result<Event<K>>| {
         let is_denied =
-            requirement != CacheRequirement::Required && event.as_ref().is_err_and(is_denied);
+            requirement != WatchCacheImportance::Required && event.as_ref().is_err_and(is_denied);
         let pause = is_denied.then(|| sleep(DENIED_WATCH_RETRY_DELAY));
         let pause = OptionFuture::from(pause).into_stream().filter_map(|_| ready(None));
         stream::once(ready(event)).chain(pause)

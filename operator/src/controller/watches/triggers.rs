@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use kube::{Resource, ResourceExt, runtime::watcher::Event};
 
 use crate::{
-    api::{DesiredStateVersion, EtcdBackup, EtcdCluster},
+    api::{DesiredStateFingerprint, EtcdBackup, EtcdCluster},
     cluster::identity::ClusterKey,
-    controller::queue::{Priority, WorkQueue},
+    controller::queue::{ReconcilePriority, WorkQueue},
     resources::backup::agent_pod::BACKUP_SOURCE_CLUSTER_LABEL,
 };
 
@@ -20,18 +20,18 @@ const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 pub(super) struct ReconcileTriggers {
     queue: WorkQueue,
     /// The queue priority of a reconcile that follows a change to an object. Relists use background priority instead.
-    priority: Priority,
+    priority: ReconcilePriority,
     listed: BTreeSet<ClusterKey>,
 }
 
 impl ReconcileTriggers {
     pub(super) fn new(queue: &WorkQueue) -> Self {
-        Self { queue: queue.clone(), priority: Priority::Urgent, listed: BTreeSet::new() }
+        Self { queue: queue.clone(), priority: ReconcilePriority::Urgent, listed: BTreeSet::new() }
     }
 
-    /// Like [`Self::new`], but queues reconciles at [`Priority::Edit`]. Used for the watch on EtcdClusters.
+    /// Like [`Self::new`], but queues reconciles at [`ReconcilePriority::Edit`]. Used for the watch on EtcdClusters.
     pub(super) fn with_edit_priority(queue: &WorkQueue) -> Self {
-        Self { priority: Priority::Edit, ..Self::new(queue) }
+        Self { priority: ReconcilePriority::Edit, ..Self::new(queue) }
     }
 
     /// Requests a reconcile of each cluster that the watch `event` affects, and returns these clusters. `affected` maps
@@ -50,9 +50,9 @@ impl ReconcileTriggers {
                 return BTreeSet::new();
             }
             Event::Init => return BTreeSet::new(),
-            Event::InitDone => (std::mem::take(&mut self.listed), Priority::Background),
+            Event::InitDone => (std::mem::take(&mut self.listed), ReconcilePriority::Background),
         };
-        clusters.iter().for_each(|cluster| self.queue.request(cluster, priority));
+        clusters.iter().for_each(|cluster| self.queue.request_reconcile(cluster, priority));
         clusters
     }
 }
@@ -69,17 +69,17 @@ pub(super) fn owning_cluster(object: &impl Resource) -> Option<ClusterKey> {
 /// Whether a change of an EtcdCluster needs a reconcile. A change of the status does not, because two operators that
 /// write different statuses would otherwise trigger each other's reconciles forever.
 pub(super) fn needs_reconcile(before: &EtcdCluster, after: &EtcdCluster) -> bool {
-    let version = DesiredStateVersion::from_cluster;
+    let version = DesiredStateFingerprint::from_cluster;
     version(before) != version(after)
         || before.annotations() != after.annotations()
         || before.labels() != after.labels()
-        || before.shard_lease() != after.shard_lease()
+        || before.shard_lease_name() != after.shard_lease_name()
 }
 
 /// Whether a change of an EtcdBackup needs a reconcile. Ignores `status.message` and `status.reason`, because two
 /// operators that disagree on why a backup waits would otherwise trigger each other forever. A waiting backup is still
 /// reconciled, on a timer.
-pub(super) fn backup_needs_reconcile(before: &EtcdBackup, after: &EtcdBackup) -> bool {
+pub(super) fn does_backup_change_need_reconcile(before: &EtcdBackup, after: &EtcdBackup) -> bool {
     let without_wait_reason = |backup: &EtcdBackup| {
         let mut backup = backup.clone();
         backup.metadata.resource_version = None;
@@ -112,12 +112,13 @@ mod tests {
     #[test]
     fn a_backup_is_reconciled_unless_only_its_wait_reason_changed() {
         let before = backup("1", &json!({"reason": "NotStarted", "message": "a"}));
-        let triggers = |status: Value| backup_needs_reconcile(&before, &backup("2", &status));
+        let triggers =
+            |status: Value| does_backup_change_need_reconcile(&before, &backup("2", &status));
         assert!(!triggers(json!({"reason": "NoHealthyMember", "message": "b"})));
         assert!(triggers(json!({"attempts": 1})));
         assert!(triggers(json!({"phase": "Completed"})));
         let mut edited = before.clone();
         edited.metadata.generation = Some(2);
-        assert!(backup_needs_reconcile(&before, &edited));
+        assert!(does_backup_change_need_reconcile(&before, &edited));
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn trim_finished_backup(backup: &mut EtcdBackup) {
 
 /// Sets an EtcdUser's empty `spec.clusterRef.name` to the cluster recorded in its status. Otherwise the EtcdUser would
 /// belong to no cluster, and the operator would delete its etcd user.
-pub(super) fn fill_empty_cluster_ref(user: &mut EtcdUser) {
+pub(super) fn fill_empty_cluster_ref_from_status(user: &mut EtcdUser) {
     let named = &mut user.spec.cluster_ref.name;
     if let Some(known) = user.status.as_ref().and_then(|it| it.cluster.as_ref())
         && named.is_empty()

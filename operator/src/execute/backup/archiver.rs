@@ -5,12 +5,14 @@ use serde_json::Value;
 use tracing::info;
 
 use crate::{
-    error::permanent_rejection,
-    execute::{Executor, create_agent_pod},
+    error::status_if_permanently_rejected,
+    execute::{Executor, create_agent_pod_if_absent},
     observe::Observed,
     resources::backup::{
         agent_pod::with_pull_policy,
-        archiver_pod::{ArchiverPodInputs, archiver_pod, archiver_pod_name, with_user_labels},
+        archiver_pod::{
+            ArchiverPodInputs, archiver_pod, archiver_pod_name, with_missing_user_labels_added,
+        },
     },
 };
 
@@ -34,12 +36,13 @@ impl Executor<'_> {
     ) -> kube::Result<()> {
         let Some(pod) = self.desired_archiver_pod(observed) else { return Ok(()) };
         let pod = with_pull_policy(pod, self.agent_pull_policy);
-        let fallback = with_user_labels(&pod, self.desired);
+        let fallback = with_missing_user_labels_added(&pod, self.desired);
         let pods = self.namespaced_api();
-        let mut created = create_agent_pod(&pods, pod, &self.desired.resources).await;
-        let is_rejected = created.as_ref().is_err_and(|it| permanent_rejection(it).is_some());
+        let mut created = create_agent_pod_if_absent(&pods, pod, &self.desired.resources).await;
+        let is_rejected =
+            created.as_ref().is_err_and(|it| status_if_permanently_rejected(it).is_some());
         if let Some(pod) = fallback.filter(|_| is_rejected) {
-            created = create_agent_pod(&pods, pod, &self.desired.resources).await;
+            created = create_agent_pod_if_absent(&pods, pod, &self.desired.resources).await;
         }
         if created? {
             let identity = &self.desired.identity;

@@ -17,13 +17,13 @@ use crate::{
         Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
         TlsMode, version::EtcdVersion,
     },
-    backup::{SCHEDULED_ANNOTATION, finished_drill_status},
+    backup::{SCHEDULED_BACKUP_ANNOTATION, status_for_finished_drill},
     cluster::{desired::Desired, identity::DRILL_ANNOTATION},
-    error::{error_chain_to_string, permanent_rejection},
+    error::{error_chain_to_string, status_if_permanently_rejected},
     execute::{Executor, create_if_missing},
     k8s::quantity,
     observe::{Observed, is_owned_by},
-    resources::{backup::agent_pod::is_mesh_label, pod::ETCD_CONTAINER},
+    resources::{backup::agent_pod::is_istio_label, pod::ETCD_CONTAINER},
     validate::image_repository,
 };
 
@@ -41,7 +41,7 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> kube::Result<DrillStatus> {
         let failed = |backup: &str, why| {
-            finished_drill_status(started.clone(), backup, Err(why), self.backend.clock.now())
+            status_for_finished_drill(started.clone(), backup, Err(why), self.backend.clock.now())
         };
         let backups: Api<EtcdBackup> = self.namespaced_api();
         let mut existing = backups.list(&ListParams::default()).await?.items;
@@ -75,7 +75,7 @@ impl Executor<'_> {
                 return Ok(started.clone());
             }
             Ok(false) => {}
-            Err(error) if permanent_rejection(&error).is_some() => {
+            Err(error) if status_if_permanently_rejected(&error).is_some() => {
                 let why = error_chain_to_string(&error);
                 return Ok(failed(&backup, format!("failed to create EtcdCluster {name}: {why}")));
             }
@@ -103,7 +103,7 @@ impl Executor<'_> {
     /// it, because a scheduled backup prunes old backups and could delete the one being restored.
     fn is_scheduled_backup_in_progress(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
-            && backup.annotations().contains_key(SCHEDULED_ANNOTATION)
+            && backup.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION)
             && backup.status.as_ref().is_none_or(|it| !it.phase.is_final() && it.message.is_none())
     }
 }
@@ -136,7 +136,7 @@ fn build_drill_cluster(
     spec.storage.storage_class_name = class.or(spec.storage.storage_class_name);
     let identity_secret_ref = spec.backup.take().and_then(|it| it.identity_secret_ref);
     (spec.maintenance, spec.client_service) = (None, None);
-    remove_labels_and_affinity(&mut spec.pod_template);
+    remove_user_labels_and_pod_affinity(&mut spec.pod_template);
     isolate_drill_pod(&mut spec.pod_template);
     let status = backup.status.as_ref();
     if status.is_some_and(|it| it.authentication == Some(true)) {
@@ -173,9 +173,9 @@ fn backup_version_if_too_new(
 /// Removes the user's labels, so that the user's Services, PodDisruptionBudgets and NetworkPolicies do not select the
 /// drill pod. Also removes pod affinity and spread rules, which would then be meaningless or make the pod
 /// unschedulable.
-fn remove_labels_and_affinity(template: &mut PodTemplate) {
+fn remove_user_labels_and_pod_affinity(template: &mut PodTemplate) {
     // Keep the labels that opt pods out of a service mesh.
-    template.metadata.labels.retain(|key, _| is_mesh_label(key));
+    template.metadata.labels.retain(|key, _| is_istio_label(key));
     template.topology_spread_constraints = None;
     if let Some(affinity) = &mut template.affinity {
         (affinity.pod_affinity, affinity.pod_anti_affinity) = (None, None);

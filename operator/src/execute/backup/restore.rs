@@ -15,8 +15,8 @@ use crate::{
     api::EtcdCluster,
     cluster::identity::RESTORE_ANNOTATION,
     execute::{
-        DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, create_agent_pod,
-        new_write_error,
+        ActionDeferralReason, ExecutionStepResult, Executor, ObservedUidAndResourceVersion,
+        WriteFailed, create_agent_pod_if_absent, new_write_error,
     },
     observe::{Observed, first_member_data_dir},
     plan::RestoreStep,
@@ -24,8 +24,8 @@ use crate::{
         FIELD_MANAGER,
         backup::agent_pod::{restore_pod, restore_pod_name, with_pull_policy},
         stateful_set::{
-            adopt_claim_patch, discard_restore_patch, restore_completed_patch,
-            restore_started_patch,
+            patch_to_adopt_claim, patch_to_mark_restore_completed, patch_to_mark_restore_discarded,
+            patch_to_mark_restore_started,
         },
     },
 };
@@ -36,17 +36,19 @@ impl Executor<'_> {
         &self,
         step: &RestoreStep,
         observed: &Observed,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
-        if !self.is_spec_current().await? || !self.is_restore_state_current(observed).await? {
-            return Ok(Err(DeferReason::Stale("the EtcdCluster")));
+    ) -> Result<Result<(), ActionDeferralReason>, WriteFailed> {
+        if !self.is_spec_current().await?
+            || !self.is_observed_restore_state_current(observed).await?
+        {
+            return Ok(Err(ActionDeferralReason::Stale("the EtcdCluster")));
         }
         match step {
             RestoreStep::TakeOver { ordinal, claim } => {
                 let version = observed.left.get(ordinal).map(|it| it.revision.as_str());
                 let by = &self.desired.identity.uid;
                 let now = self.backend.clock.now();
-                let change = adopt_claim_patch(claim, version.unwrap_or_default(), by, now);
-                self.patch_claim(*ordinal, change).await
+                let change = patch_to_adopt_claim(claim, version.unwrap_or_default(), by, now);
+                self.patch_member_pvc(*ordinal, change).await
             }
             RestoreStep::Fetch => self.start_restore_pod(observed).await,
             RestoreStep::Accept { claim, backup } => {
@@ -58,12 +60,13 @@ impl Executor<'_> {
                 let data =
                     saved.and_then(|_| first_member_data_dir(&self.desired.identity, observed));
                 let version = version.unwrap_or_default();
-                let change = restore_completed_patch(claim, version, backup, replaces, data);
-                self.patch_claim(0, change).await
+                let change =
+                    patch_to_mark_restore_completed(claim, version, backup, replaces, data);
+                self.patch_member_pvc(0, change).await
             }
             RestoreStep::CleanUp { pod } => {
                 let view = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
-                let seen = ObservedVersion::new(pod, view.map(|it| &it.revision));
+                let seen = ObservedUidAndResourceVersion::new(pod, view.map(|it| &it.revision));
                 let name = restore_pod_name(&self.desired.identity);
                 self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
             }
@@ -78,27 +81,31 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> kube::Result<()> {
         let version = observed.claims.get(&0).map(|it| it.revision.as_str());
-        let change = Patch::Merge(discard_restore_patch(uid, version.unwrap_or_default()));
+        let change =
+            Patch::Merge(patch_to_mark_restore_discarded(uid, version.unwrap_or_default()));
         let (name, params) = (self.desired.identity.pvc_name(0), PatchParams::apply(FIELD_MANAGER));
         let claims = self.namespaced_api::<PersistentVolumeClaim>();
         claims.patch(&name, &params, &change).await.map(drop)
     }
 
-    async fn start_restore_pod(&self, observed: &Observed) -> StepResult {
+    async fn start_restore_pod(&self, observed: &Observed) -> ExecutionStepResult {
         let view = observed.restore.as_ref();
         let source = view.and_then(|view| view.source.as_ref().ok());
         // The source is also absent if the agent image is unknown.
         let Some((source, image)) = source.zip(self.agent_image) else {
-            return Ok(Err(DeferReason::Stale("the backup")));
+            return Ok(Err(ActionDeferralReason::Stale("the backup")));
         };
         let name = self.desired.identity.pvc_name(0);
         let claimed = match observed.claims.get(&0) {
             Some(claim) => {
-                let change = restore_started_patch(&claim.uid, &claim.revision, &source.backup);
-                self.patch_claim(0, change).await?
+                let change =
+                    patch_to_mark_restore_started(&claim.uid, &claim.revision, &source.backup);
+                self.patch_member_pvc(0, change).await?
             }
-            None if self.create_pvc(name, None, &self.desired.storage_size).await? => Ok(()),
-            None => Err(DeferReason::Stale("the PVC")),
+            None if self.create_pvc_if_absent(name, None, &self.desired.storage_size).await? => {
+                Ok(())
+            }
+            None => Err(ActionDeferralReason::Stale("the PVC")),
         };
         if claimed.is_err() {
             return Ok(claimed);
@@ -107,13 +114,14 @@ impl Executor<'_> {
         let pod = restore_pod(self.desired, image, self.agent_variables, source, now);
         let pod = with_pull_policy(pod, self.agent_pull_policy);
         let name = restore_pod_name(&self.desired.identity);
-        let made = create_agent_pod(&self.namespaced_api(), pod, &self.desired.resources).await;
+        let made =
+            create_agent_pod_if_absent(&self.namespaced_api(), pod, &self.desired.resources).await;
         made.map_err(|source| new_write_error("create", "Pod", name, source))?;
         Ok(Ok(()))
     }
 
     /// Whether the live EtcdCluster still has the observed UID, cluster ID and `restore` annotation.
-    pub(in crate::execute) async fn is_restore_state_current(
+    pub(in crate::execute) async fn is_observed_restore_state_current(
         &self,
         observed: &Observed,
     ) -> Result<bool, WriteFailed> {

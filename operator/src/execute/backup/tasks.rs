@@ -10,21 +10,21 @@ use tracing::warn;
 
 use crate::{
     api::{ClusterReference, DrillStatus, EtcdBackup, EtcdBackupSpec, EtcdCluster},
-    backup::SCHEDULED_ANNOTATION,
-    error::{error_chain_to_string, permanent_rejection},
+    backup::SCHEDULED_BACKUP_ANNOTATION,
+    error::{error_chain_to_string, status_if_permanently_rejected},
     execute::{Executor, WriteFailed, create_if_missing, delete_by_uid, force_delete},
     observe::{
-        BEFORE_REMOVAL_ANNOTATION, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed,
-        before_restore_annotation_value,
+        Observed, PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION, PRE_RESTORE_BACKUP_ANNOTATION,
+        PRE_UPGRADE_BACKUP_ANNOTATION, annotation_value_for_pre_restore_backup,
     },
     plan::{BackupReason, Task},
     resources::{
-        FIELD_MANAGER, pod::refresh_config_patch, stateful_set::ARGOCD_NO_PRUNE_ANNOTATION,
+        FIELD_MANAGER, pod::patch_to_refresh_config, stateful_set::ARGOCD_NO_PRUNE_ANNOTATION,
     },
 };
 
 /// The result of a task, such as starting a backup or a restore test, to be recorded in the cluster's status.
-pub(crate) enum TaskResult {
+pub(crate) enum BackupTaskResult {
     /// An EtcdBackup was created for this scheduled time.
     Scheduled(Timestamp),
     /// The new value of `status.backup.drill`.
@@ -38,7 +38,7 @@ pub(crate) enum TaskResult {
     Rejected(String, String),
 }
 
-impl TaskResult {
+impl BackupTaskResult {
     fn record_in_observed_state(self, observed: &mut Observed) {
         match (self, &mut observed.backups) {
             (Self::Scheduled(time), Some(backups)) => backups.scheduled = Some(time),
@@ -54,7 +54,10 @@ impl TaskResult {
 }
 
 /// Returns `observed` with the tasks' `results` recorded in it. The status is computed from the returned state.
-pub(crate) fn with_task_results(mut observed: Observed, results: Vec<TaskResult>) -> Observed {
+pub(crate) fn with_task_results(
+    mut observed: Observed,
+    results: Vec<BackupTaskResult>,
+) -> Observed {
     for result in results {
         result.record_in_observed_state(&mut observed);
     }
@@ -66,22 +69,22 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
-    pub async fn run_tasks(
+    pub async fn run_backup_tasks(
         &self,
         tasks: &[Task],
         observed: &mut Observed,
     ) -> Result<(), WriteFailed> {
-        for result in self.execute_tasks(tasks, observed).await? {
+        for result in self.execute_auxiliary_tasks(tasks, observed).await? {
             result.record_in_observed_state(observed);
         }
         Ok(())
     }
 
-    pub(crate) async fn execute_tasks(
+    pub(crate) async fn execute_auxiliary_tasks(
         &self,
         tasks: &[Task],
         observed: &Observed,
-    ) -> Result<Vec<TaskResult>, WriteFailed> {
+    ) -> Result<Vec<BackupTaskResult>, WriteFailed> {
         let mut results = Vec::new();
         if tasks.is_empty() || !self.is_spec_current().await? {
             return Ok(results);
@@ -103,9 +106,9 @@ impl Executor<'_> {
                         Task::Follow { pod } => format!("create pod {pod}"),
                         _ => continue,
                     };
-                    results.push(TaskResult::Failed(self.backend.clock.now(), why));
-                    if let Some(answer) = permanent_rejection(&error) {
-                        results.push(TaskResult::Rejected(what, answer.message.clone()));
+                    results.push(BackupTaskResult::Failed(self.backend.clock.now(), why));
+                    if let Some(answer) = status_if_permanently_rejected(&error) {
+                        results.push(BackupTaskResult::Rejected(what, answer.message.clone()));
                     }
                 }
             }
@@ -113,12 +116,16 @@ impl Executor<'_> {
         Ok(results)
     }
 
-    async fn run_task(&self, task: &Task, observed: &Observed) -> kube::Result<Option<TaskResult>> {
+    async fn run_task(
+        &self,
+        task: &Task,
+        observed: &Observed,
+    ) -> kube::Result<Option<BackupTaskResult>> {
         match task {
             Task::BackUp { name, why } => {
                 self.create_backup(name, why).await?;
                 if let BackupReason::Schedule(time) = why {
-                    return Ok(Some(TaskResult::Scheduled(*time)));
+                    return Ok(Some(BackupTaskResult::Scheduled(*time)));
                 }
             }
             Task::Follow { .. } => self.create_archiver_pod(observed).await?,
@@ -133,9 +140,9 @@ impl Executor<'_> {
             }
             Task::BeginDrill { backup, status, .. } => {
                 let status = self.start_drill(backup, status, observed).await?;
-                return Ok(Some(TaskResult::Drill(status)));
+                return Ok(Some(BackupTaskResult::Drill(status)));
             }
-            Task::RecordDrill(status) => return Ok(Some(TaskResult::Drill(status.clone()))),
+            Task::RecordDrill(status) => return Ok(Some(BackupTaskResult::Drill(status.clone()))),
             Task::EndDrill { cluster, uid } => {
                 let clusters = self.namespaced_api::<EtcdCluster>();
                 delete_by_uid(&clusters, cluster, Some(uid.clone())).await?;
@@ -143,7 +150,7 @@ impl Executor<'_> {
             Task::RefreshConfig { pod, uid } => self.trigger_pod_config_refresh(pod, uid).await?,
             Task::CompareWithBackup(backup) => {
                 let status = self.verify_drill_data(observed, backup).await;
-                return Ok(Some(TaskResult::Compared(status)));
+                return Ok(Some(BackupTaskResult::Compared(status)));
             }
         }
         Ok(None)
@@ -152,11 +159,11 @@ impl Executor<'_> {
     /// Annotates a pod, which makes the kubelet refresh the pod's mounted configuration. Repeated calls are
     /// rate-limited, so that a stale cache or a webhook that rejects the patch cannot cause a hot loop.
     async fn trigger_pod_config_refresh(&self, pod: &str, uid: &str) -> kube::Result<()> {
-        let (object, change) = (format!("annotation of {pod}"), refresh_config_patch(uid));
+        let (object, change) = (format!("annotation of {pod}"), patch_to_refresh_config(uid));
         if self.memory.is_already_applied(self.cluster, &object, &change, None) {
             return Ok(());
         }
-        self.memory.record_applied(self.cluster, object, &change, None);
+        self.memory.record_applied_object(self.cluster, object, &change, None);
         let params = PatchParams::apply(FIELD_MANAGER);
         self.namespaced_api::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
     }
@@ -167,15 +174,17 @@ impl Executor<'_> {
         let cluster = &self.desired.identity.name;
         let (annotation, value, store) = match reason {
             BackupReason::Schedule(time) | BackupReason::Log(time) => {
-                (SCHEDULED_ANNOTATION, time.to_string(), None)
+                (SCHEDULED_BACKUP_ANNOTATION, time.to_string(), None)
             }
             BackupReason::Upgrade => {
-                (BEFORE_UPGRADE_ANNOTATION, self.cluster.spec.version.clone(), None)
+                (PRE_UPGRADE_BACKUP_ANNOTATION, self.cluster.spec.version.clone(), None)
             }
-            BackupReason::Removal => (BEFORE_REMOVAL_ANNOTATION, "true".to_owned(), None),
+            BackupReason::Removal => {
+                (PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION, "true".to_owned(), None)
+            }
             BackupReason::Restore(source) => {
-                let value = before_restore_annotation_value(source);
-                (BEFORE_RESTORE_ANNOTATION, value, Some(source.store.clone()))
+                let value = annotation_value_for_pre_restore_backup(source);
+                (PRE_RESTORE_BACKUP_ANNOTATION, value, Some(source.store.clone()))
             }
         };
         let cluster_ref = ClusterReference { name: cluster.clone() };
@@ -209,9 +218,9 @@ mod tests {
     use super::*;
     use crate::{
         backend::{Backend, SystemClock, TcpDial},
-        k8s::lease_guard::LeaseGuard,
+        k8s::lease_guard::LeaderLeaseGuard,
         memory::ReconcileMemory,
-        observe::{BackupsView, ConnectionPool},
+        observe::{ConnectionPool, ObservedBackupState},
         validate::validate,
     };
 
@@ -243,16 +252,16 @@ mod tests {
             cluster: &cluster,
             desired: &validate(&cluster, "cluster.local").expect("a valid one"),
             latest: &OnceCell::new_with(Some(is_latest)),
-            lease: &LeaseGuard::disabled(),
+            lease: &LeaderLeaseGuard::disabled(),
             operator_namespace: None,
             agent_image: None,
             agent_pull_policy: None,
             agent_variables: &BTreeMap::new(),
             taken_out: OnceCell::new(),
         };
-        let backups = Some(BackupsView::default());
+        let backups = Some(ObservedBackupState::default());
         let mut observed = Observed { backups, ..Observed::default() };
-        executor.run_tasks(tasks, &mut observed).await.expect("it was asked before");
+        executor.run_backup_tasks(tasks, &mut observed).await.expect("it was asked before");
         let failing = observed.backups.and_then(|it| it.latest?.failing);
         (methods.lock().expect("one thread").clone(), failing.map(|(_, why)| why))
     }

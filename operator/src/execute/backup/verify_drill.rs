@@ -8,7 +8,7 @@ use tracing::{debug, info};
 
 use crate::{
     api::{DrillStatus, EtcdBackup},
-    backup::finished_drill_status,
+    backup::status_for_finished_drill,
     error::error_chain_to_string,
     etcd::{EtcdCallError, KvHash, MemberClient},
     execute::Executor,
@@ -38,7 +38,7 @@ impl Executor<'_> {
         backup: &str,
     ) -> Option<DrillStatus> {
         let cluster = &self.desired.identity.name;
-        let found = self.compare_with_backup(observed, backup).await;
+        let found = self.compare_restored_hash_with_backup(observed, backup).await;
         let found = found.inspect_err(|why| {
             debug!(
                 cluster,
@@ -66,10 +66,10 @@ impl Executor<'_> {
             DrillHashComparison::Differs(how) => Err(how),
         };
         let now = self.backend.clock.now();
-        Some(finished_drill_status(DrillStatus::default(), backup, result, now))
+        Some(status_for_finished_drill(DrillStatus::default(), backup, result, now))
     }
 
-    async fn compare_with_backup(
+    async fn compare_restored_hash_with_backup(
         &self,
         observed: &Observed,
         backup: &str,

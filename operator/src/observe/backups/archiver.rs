@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod}
 use kube::ResourceExt;
 
 use crate::{
-    agent::protocol::{EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD},
+    agent::protocol::{EXIT_CODE_NEEDS_FULL_BACKUP, EXIT_NEEDS_NEW_POD},
     api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
     observe::views::unschedulable_message,
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::ARCHIVER_POD_HASH_ANNOTATION},
@@ -35,7 +35,7 @@ pub struct LogArchiverPodView {
     /// Set if the log archiver has exited with `EXIT_NEEDS_NEW_POD` to ask for a new pod. Holds the current pod's
     /// creation time, so that the operator can wait for the pod to reach a minimum age before recreating it.
     pub outdated_since: Option<Timestamp>,
-    /// When the log archiver requested a new full backup, which it does by exiting with `EXIT_NEEDS_BACKUP`.
+    /// When the log archiver requested a new full backup, which it does by exiting with `EXIT_CODE_NEEDS_FULL_BACKUP`.
     pub wants_backup: Option<Timestamp>,
     /// The pod's IP address, while the agent container is running.
     pub ip: Option<String>,
@@ -58,7 +58,8 @@ impl LogArchiverPodView {
             changed.0.duration_since(started.0) >= MIN_ARCHIVER_READY_PERIOD
         });
         let ended = own.and_then(last_termination).filter(|_| !is_storing && !was_ready);
-        let wants_backup = ended.filter(|it| it.exit_code == i32::from(EXIT_NEEDS_BACKUP));
+        let wants_backup =
+            ended.filter(|it| it.exit_code == i32::from(EXIT_CODE_NEEDS_FULL_BACKUP));
         let why = ended.and_then(|it| it.message.clone());
         Self {
             uid: pod.uid().unwrap_or_default(),

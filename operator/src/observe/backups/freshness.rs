@@ -17,15 +17,15 @@ const MEMBER_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// While an in-place restore waits for the member pods to terminate, the backup of the data that it will replace counts
 /// as recent enough up to this age.
-const BACKUP_AGE_LIMIT_WHILE_STOPPING: SignedDuration = SignedDuration::from_hours(2);
+const MAX_BACKUP_AGE_WHILE_PODS_STOP: SignedDuration = SignedDuration::from_hours(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::observe) struct BackupTimes {
+pub(in crate::observe) struct BackupCreationAndEndTimes {
     created: Timestamp,
     ended: Timestamp,
 }
 
-impl BackupTimes {
+impl BackupCreationAndEndTimes {
     pub(in crate::observe) fn from_backup(backup: &EtcdBackup) -> Option<Self> {
         let created = backup.creation_timestamp()?.0;
         let ended = backup.status.as_ref()?.completed.as_ref()?.0;
@@ -36,7 +36,7 @@ impl BackupTimes {
 /// Whether the newest of `backups` is recent enough that an in-place restore may replace the current data. Normally,
 /// that backup may be missing at most the last minute of writes. `backups` is sorted from oldest to newest.
 pub(in crate::observe) fn is_backup_fresh(
-    backups: &[BackupTimes],
+    backups: &[BackupCreationAndEndTimes],
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
@@ -48,7 +48,7 @@ pub(in crate::observe) fn is_backup_fresh(
     if observed.stateful_set_replicas() > 0 {
         // A slow backup is followed by a second one that has the writes made meanwhile. Accept the second even if it is
         // slow too: a third would be no faster.
-        let follows = |before: &BackupTimes| {
+        let follows = |before: &BackupCreationAndEndTimes| {
             last.created.duration_since(before.ended) < MAX_PRE_RESTORE_BACKUP_AGE
         };
         let is_second = backups.iter().rev().nth(1).is_some_and(follows);
@@ -57,7 +57,7 @@ pub(in crate::observe) fn is_backup_fresh(
             || silent.is_some_and(was_last);
     }
     let is_stopping =
-        !observed.pods.is_empty() && since(last.ended) < BACKUP_AGE_LIMIT_WHILE_STOPPING;
+        !observed.pods.is_empty() && since(last.ended) < MAX_BACKUP_AGE_WHILE_PODS_STOP;
     is_stopping || was_last(silent.unwrap_or(now))
 }
 
@@ -80,9 +80,9 @@ mod tests {
         Timestamp::UNIX_EPOCH + SignedDuration::from_mins(minute)
     }
 
-    fn backup(created: i64, ended: i64) -> BackupTimes {
+    fn backup(created: i64, ended: i64) -> BackupCreationAndEndTimes {
         let (created, ended) = (at(created), at(ended));
-        BackupTimes { created, ended }
+        BackupCreationAndEndTimes { created, ended }
     }
 
     fn cluster(replicas: u32, silent: Option<i64>) -> Observed {

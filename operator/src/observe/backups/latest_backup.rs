@@ -12,25 +12,27 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, runtime::watcher::Event};
 
-use super::{agents::is_agent_running, pre_restore_backup::BEFORE_RESTORE_ANNOTATION};
+use super::{agents::is_agent_running, pre_restore_backup::PRE_RESTORE_BACKUP_ANNOTATION};
 use crate::{
     api::EtcdBackup,
     cluster::identity::ClusterIdentity,
     k8s::indexed_store::IndexedStore,
     observe::LogArchiverPodView,
-    resources::backup::{agent_pod::cluster_of_backup, archiver_pod::archiver_backup_name_prefix},
+    resources::backup::{
+        agent_pod::source_cluster_of_backup_pod, archiver_pod::name_prefix_for_archiver_backups,
+    },
 };
 
 /// Annotation that marks the backup taken before a minor version change of etcd.
-pub const BEFORE_UPGRADE_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
+pub const PRE_UPGRADE_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
 
 /// Annotation that marks the backup taken before the operator removes external members. Those are the original members
 /// of an existing etcd cluster that is being migrated with `spec.bootstrap.join`.
-pub const BEFORE_REMOVAL_ANNOTATION: &str = "etcd.etcd.io/before-removal";
+pub const PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-removal";
 
 /// Returns the name of the cluster that `pod` backs up, or an empty string if the pod names none.
-pub(crate) fn cluster_of_backup_pod(pod: &Pod) -> String {
-    cluster_of_backup(pod).cloned().unwrap_or_default()
+pub(crate) fn cluster_name_of_backup_pod(pod: &Pod) -> String {
+    source_cluster_of_backup_pod(pod).cloned().unwrap_or_default()
 }
 
 /// Namespace and name of a cluster.
@@ -39,37 +41,39 @@ type NamespacedName = (String, String);
 /// Shared record of the latest backup of every cluster.
 #[derive(Clone, Default)]
 pub struct LatestBackupTracker {
-    known: Arc<Mutex<LatestBackupsState>>,
+    known: Arc<Mutex<BackupStateByCluster>>,
     pods: Arc<OnceLock<IndexedStore<Pod>>>,
 }
 
 #[derive(Default)]
-struct LatestBackupsState {
+struct BackupStateByCluster {
     clusters: BTreeMap<NamespacedName, LatestBackup>,
     /// Namespaces and names of the EtcdBackups seen so far in the current relist.
     listed: BTreeSet<NamespacedName>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<NamespacedName, (String, Timestamp)>,
     /// When each cluster's log archiver requested a full backup. The first time is from the node's clock. The second is
-    /// corrected for clock skew (see `clamp_backup_request_time`).
+    /// corrected for clock skew (see `correct_request_time_for_clock_skew`).
     requests: BTreeMap<NamespacedName, (Timestamp, Timestamp)>,
 }
 
 impl LatestBackupTracker {
     pub fn record_backup(&self, backup: &EtcdBackup) {
-        self.lock().cluster_entry(backup).record_backup(backup);
+        self.lock().entry_for_cluster_of_backup(backup).record_backup(backup);
     }
 
     pub fn apply_event(&self, event: &Event<EtcdBackup>) {
         let mut known = self.lock();
         match event {
-            Event::Apply(backup) => known.cluster_entry(backup).record_backup(backup),
-            Event::Delete(backup) => known.cluster_entry(backup).record_deletion(backup),
+            Event::Apply(backup) => known.entry_for_cluster_of_backup(backup).record_backup(backup),
+            Event::Delete(backup) => {
+                known.entry_for_cluster_of_backup(backup).record_deletion(backup)
+            }
             Event::Init => known.listed.clear(),
             Event::InitApply(backup) => {
                 let key = (backup.namespace().unwrap_or_default(), backup.name_any());
                 known.listed.insert(key);
-                known.cluster_entry(backup).record_backup(backup);
+                known.entry_for_cluster_of_backup(backup).record_backup(backup);
             }
             Event::InitDone => {
                 let listed = std::mem::take(&mut known.listed);
@@ -90,7 +94,7 @@ impl LatestBackupTracker {
     /// Whether a backup pod is reading or uploading a snapshot of this cluster.
     pub(in crate::observe) fn is_backup_running(&self, identity: &ClusterIdentity) -> bool {
         let pods =
-            self.pods.get().map(|it| it.objects_in_group(&identity.namespace, &identity.name));
+            self.pods.get().map(|it| it.objects_by_index_key(&identity.namespace, &identity.name));
         pods.iter().flatten().any(|pod| is_agent_running(pod))
     }
 
@@ -99,7 +103,7 @@ impl LatestBackupTracker {
     ///
     /// Without the correction, the backup taken for a request could look older than the request. The request would then
     /// seem unanswered, and could cause a second backup.
-    pub(super) fn clamp_backup_request_time(
+    pub(super) fn correct_request_time_for_clock_skew(
         &self,
         identity: &ClusterIdentity,
         node_time: Option<Timestamp>,
@@ -118,7 +122,7 @@ impl LatestBackupTracker {
 
     /// Returns the time at which the continuous backup stopped storing writes, or `None` if it works or is disabled.
     /// The time is remembered across calls, so that it is not reset when the log archiver `pod` is replaced.
-    pub(in crate::observe) fn track_archiver_stall(
+    pub(in crate::observe) fn update_and_get_archiver_stall_start(
         &self,
         identity: &ClusterIdentity,
         is_enabled: bool,
@@ -135,7 +139,7 @@ impl LatestBackupTracker {
         Some(since)
     }
 
-    fn lock(&self) -> MutexGuard<'_, LatestBackupsState> {
+    fn lock(&self) -> MutexGuard<'_, BackupStateByCluster> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -159,8 +163,8 @@ impl LatestBackupTracker {
     }
 }
 
-impl LatestBackupsState {
-    fn cluster_entry(&mut self, backup: &EtcdBackup) -> &mut LatestBackup {
+impl BackupStateByCluster {
+    fn entry_for_cluster_of_backup(&mut self, backup: &EtcdBackup) -> &mut LatestBackup {
         let cluster = backup.spec.cluster_ref.name.clone();
         let key = (backup.namespace().unwrap_or_default(), cluster);
         self.clusters.entry(key).or_default()
@@ -218,7 +222,7 @@ impl LatestBackup {
         let Some(status) = &backup.status else { return };
         let Some(created) = backup.creation_timestamp().map(|it| it.0) else { return };
         let name = backup.name_any();
-        if name.starts_with(&archiver_backup_name_prefix(&backup.spec.cluster_ref.name)) {
+        if name.starts_with(&name_prefix_for_archiver_backups(&backup.spec.cluster_ref.name)) {
             self.for_log.insert(created);
         } else if status.completed.is_some() {
             self.last_other = self.last_other.max(Some(created));
@@ -229,12 +233,12 @@ impl LatestBackup {
         } else {
             self.begun.take_if(|(begun, _)| *begun == name);
         }
-        if backup.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
+        if backup.annotations().contains_key(PRE_UPGRADE_BACKUP_ANNOTATION) {
             let is_complete = status.completed.is_some();
             let seen = PreUpgradeBackup { created, is_complete };
             self.upgrades.insert(backup.name_any(), seen);
         }
-        if backup.annotations().contains_key(BEFORE_REMOVAL_ANNOTATION) {
+        if backup.annotations().contains_key(PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION) {
             self.before_removal.insert(backup.name_any(), status.completed.is_some());
         }
         // An EtcdBackup that was recreated without its status may have completed long before its creation time.
@@ -251,7 +255,8 @@ impl LatestBackup {
                 self.name = backup.metadata.name.clone();
                 self.revision = status.revision;
                 self.has_own_store = backup.spec.store.is_some();
-                self.before_restore = backup.annotations().get(BEFORE_RESTORE_ANNOTATION).cloned();
+                self.before_restore =
+                    backup.annotations().get(PRE_RESTORE_BACKUP_ANNOTATION).cloned();
                 self.store_url = status.store.as_ref().map(|it| it.url(it.prefix()));
             }
         } else if let Some(message) = &status.message
@@ -340,7 +345,7 @@ mod tests {
         let made = |name: &str, status| {
             let mut made = backup(name, "2026-12-20T06:00:00Z", status);
             made.annotations_mut()
-                .insert(BEFORE_UPGRADE_ANNOTATION.to_owned(), "3.6.16".to_owned());
+                .insert(PRE_UPGRADE_BACKUP_ANNOTATION.to_owned(), "3.6.16".to_owned());
             made
         };
         let failed = made("failed", json!({"phase": "Failed", "message": "no bucket"}));
@@ -369,7 +374,7 @@ mod tests {
     #[test]
     fn backup_is_running_while_its_container_runs() {
         let identity = ClusterIdentity::example();
-        let (store, mut writer) = IndexedStore::with_writer(cluster_of_backup_pod);
+        let (store, mut writer) = IndexedStore::new_store_and_writer(cluster_name_of_backup_pod);
         let known = LatestBackupTracker::default();
         known.set_pod_cache(store);
         for (state, is_read) in [("waiting", false), ("running", true), ("terminated", false)] {
@@ -427,7 +432,10 @@ mod tests {
             (false, None, None),
             (true, silent(300), at(300)),
         ] {
-            assert_eq!(known.track_archiver_stall(&identity, is_enabled, pod.as_ref()), expected);
+            assert_eq!(
+                known.update_and_get_archiver_stall_start(&identity, is_enabled, pod.as_ref()),
+                expected
+            );
         }
     }
 
@@ -458,7 +466,8 @@ mod tests {
             (None, 210, None),
             (Some(340), 220, Some(220)),
         ] {
-            let clamped = known.clamp_backup_request_time(&identity, reported.map(at), at(now));
+            let clamped =
+                known.correct_request_time_for_clock_skew(&identity, reported.map(at), at(now));
             assert_eq!(clamped, expected.map(at));
         }
     }

@@ -22,7 +22,7 @@ use crate::{
 
 /// The observed state of a cluster's backups.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct BackupsView {
+pub struct ObservedBackupState {
     /// The cluster's `spec.backup`.
     pub options: BackupOptions,
     /// When the EtcdCluster was created. No backup of the cluster can be older than this.
@@ -37,7 +37,7 @@ pub struct BackupsView {
     pub log: ContinuousBackupView,
 }
 
-impl BackupsView {
+impl ObservedBackupState {
     /// Builds the backup state from the caches and the cluster's status. `None` if backups are not configured or the
     /// cluster is stopped.
     pub(crate) fn from_caches(
@@ -56,9 +56,10 @@ impl BackupsView {
         let mut archiver = stores.archiver_pod(identity).filter(|_| is_enabled);
         if let Some(archiver) = &mut archiver {
             archiver.wants_backup =
-                tracker.clamp_backup_request_time(identity, archiver.wants_backup, now);
+                tracker.correct_request_time_for_clock_skew(identity, archiver.wants_backup, now);
         }
-        let stalled_since = tracker.track_archiver_stall(identity, is_enabled, archiver.as_ref());
+        let stalled_since =
+            tracker.update_and_get_archiver_stall_start(identity, is_enabled, archiver.as_ref());
         let log = ContinuousBackupView::new(archiver, stalled_since, status);
         if is_stopped {
             // A stopped cluster's data does not change, and it has no member to back up.
@@ -85,7 +86,7 @@ impl BackupsView {
             options,
             since: created.map(|it| it.0),
             scheduled: known.and_then(|it| it.scheduled.as_ref()).map(|it| it.0),
-            before_upgrade: backup_blocking_upgrade(desired, status, latest.as_ref()),
+            before_upgrade: backup_required_before_version_change(desired, status, latest.as_ref()),
             latest,
             drill: known.and_then(|it| it.drill.clone()).unwrap_or_default(),
         })
@@ -93,24 +94,24 @@ impl BackupsView {
 }
 
 /// Returns the name of the backup that must complete before the first member moves to another minor release.
-fn backup_blocking_upgrade(
+fn backup_required_before_version_change(
     desired: &Desired,
     status: &EtcdClusterStatus,
     latest: Option<&LatestBackup>,
 ) -> Option<String> {
-    let runs = highest_managed_version(&desired.identity, status)?;
+    let runs = highest_version_of_managed_members(&desired.identity, status)?;
     let downgrade = desired.downgrade.as_ref().map(|it| it.to);
     let target = downgrade.unwrap_or(desired.version);
     let leaves = target.is_later_minor_than(runs) || downgrade.is_some();
     if !leaves {
         return None;
     }
-    awaited_backup_for_version(&desired.identity, target, &latest.cloned().unwrap_or_default())
+    pending_pre_upgrade_backup_name(&desired.identity, target, &latest.cloned().unwrap_or_default())
 }
 
 /// Returns the highest etcd version among the members that the operator runs. This can be lower than `status.version`,
 /// which also covers external members that the user may have upgraded first.
-fn highest_managed_version(
+fn highest_version_of_managed_members(
     identity: &ClusterIdentity,
     status: &EtcdClusterStatus,
 ) -> Option<EtcdVersion> {
@@ -126,7 +127,7 @@ fn highest_managed_version(
 /// Returns the name of the backup that must complete before the cluster changes to etcd version `target`, or `None`
 /// once that backup has completed. If the cluster has changed to `target` before, the backup from that time is not
 /// reused, because it lacks the later writes.
-fn awaited_backup_for_version(
+fn pending_pre_upgrade_backup_name(
     identity: &ClusterIdentity,
     target: EtcdVersion,
     latest: &LatestBackup,
@@ -164,7 +165,7 @@ mod tests {
                 members: [("demo-0", "3.5.26"), (upgraded_member, "3.6.16")].map(member).into(),
                 ..EtcdClusterStatus::default()
             };
-            let version = highest_managed_version(&ClusterIdentity::example(), &status);
+            let version = highest_version_of_managed_members(&ClusterIdentity::example(), &status);
             assert_eq!(version, expected.parse().ok(), "{upgraded_member}");
         }
     }
@@ -175,7 +176,8 @@ mod tests {
         let mut latest = LatestBackup::default();
         let (up, down) = ("3.6.17".parse(), "3.5.36".parse());
         let (up, down) = (up.expect("a version"), down.expect("a version"));
-        let awaited = |to, latest: &LatestBackup| awaited_backup_for_version(&identity, to, latest);
+        let awaited =
+            |to, latest: &LatestBackup| pending_pre_upgrade_backup_name(&identity, to, latest);
         let ways = [
             (up, "demo-to-3-6-ab12"),
             (down, "demo-to-3-5-ab12"),

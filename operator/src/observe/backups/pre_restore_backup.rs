@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use super::freshness::{BackupTimes, is_backup_fresh};
+use super::freshness::{BackupCreationAndEndTimes, is_backup_fresh};
 use crate::{
     api::{BackupPhase, BackupWaitReason, EtcdBackup, legacy_messages},
     cluster::desired::RestoreSource,
@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Annotation that marks the backup taken before an in-place restore. Its value identifies that restore.
-pub const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
+pub const PRE_RESTORE_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 /// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
 const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
@@ -23,7 +23,7 @@ const PRE_RESTORE_BACKUP_REUSE_PERIOD: SignedDuration = SignedDuration::from_min
 
 /// Progress of the backup that saves the cluster's current data before an in-place restore replaces that data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum PreRestoreBackup {
+pub enum PreRestoreBackupProgress {
     /// The backup is complete, not needed, or skipped at the user's request.
     #[default]
     Done,
@@ -37,20 +37,20 @@ pub enum PreRestoreBackup {
 /// Returns `CLUSTER_ID/BACKUP`, the annotation value that links a pre-restore backup to its restore.
 ///
 /// Every restore changes the etcd cluster ID, so a later restore cannot mistake this backup for its own.
-pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String {
+pub(crate) fn annotation_value_for_pre_restore_backup(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)
 }
 
-/// The parsed value of [`BEFORE_RESTORE_ANNOTATION`].
-pub(crate) struct BeforeRestoreAnnotation<'a> {
+/// The parsed value of [`PRE_RESTORE_BACKUP_ANNOTATION`].
+pub(crate) struct ParsedBeforeRestoreAnnotation<'a> {
     /// ID of the etcd cluster whose data the restore replaces.
     pub(crate) cluster_id: &'a str,
     /// The restore target: the name of a backup, or a point in time such as `@latest`.
     pub(crate) target: &'a str,
 }
 
-impl<'a> BeforeRestoreAnnotation<'a> {
+impl<'a> ParsedBeforeRestoreAnnotation<'a> {
     pub(crate) fn parse(value: &'a str) -> Option<Self> {
         let (cluster_id, target) = value.split_once('/')?;
         Some(Self { cluster_id, target })
@@ -58,7 +58,7 @@ impl<'a> BeforeRestoreAnnotation<'a> {
 
     /// Parses the annotation that marks `backup` as taken just before a restore. Returns `None` for any other backup.
     pub(crate) fn from_backup(backup: &'a EtcdBackup) -> Option<Self> {
-        Self::parse(backup.annotations().get(BEFORE_RESTORE_ANNOTATION)?)
+        Self::parse(backup.annotations().get(PRE_RESTORE_BACKUP_ANNOTATION)?)
     }
 }
 
@@ -70,27 +70,27 @@ pub(super) fn pre_restore_backup_state(
     source: &RestoreSource,
     observed: &Observed,
     (requested_at, now): (Timestamp, Timestamp),
-) -> (PreRestoreBackup, Option<BackupWaitReason>) {
-    let before = before_restore_annotation_value(source);
+) -> (PreRestoreBackupProgress, Option<BackupWaitReason>) {
+    let before = annotation_value_for_pre_restore_backup(source);
     let is_for_this = |it: &&EtcdBackup| {
-        it.annotations().get(BEFORE_RESTORE_ANNOTATION).is_some_and(|it| *it == before)
+        it.annotations().get(PRE_RESTORE_BACKUP_ANNOTATION).is_some_and(|it| *it == before)
     };
     let mut known: Vec<&EtcdBackup> = backups.iter().filter(is_for_this).collect();
     known.sort_by_key(|it| it.creation_timestamp().map(|it| it.0));
     let stamp = now.strftime("%Y%m%d%H%M%S");
-    let missing = PreRestoreBackup::Make(format!("{cluster_name}-{stamp}"));
+    let missing = PreRestoreBackupProgress::Make(format!("{cluster_name}-{stamp}"));
     let Some(latest) = known.last() else { return (missing, None) };
     let status = latest.status.clone().unwrap_or_default();
     let created = latest.creation_timestamp().map(|it| it.0);
-    let made: Vec<BackupTimes> =
-        known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
+    let made: Vec<BackupCreationAndEndTimes> =
+        known.iter().filter_map(|it| BackupCreationAndEndTimes::from_backup(it)).collect();
     let is_of_earlier_request =
         created.is_none_or(|it| requested_at.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
     let is_retry_due =
         created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
     match status.phase {
         BackupPhase::Completed if is_backup_fresh(&made, observed, now) => {
-            (PreRestoreBackup::Done, None)
+            (PreRestoreBackupProgress::Done, None)
         }
         BackupPhase::Completed => (missing, None),
         BackupPhase::Failed if is_of_earlier_request => (missing, None),
@@ -100,7 +100,7 @@ pub(super) fn pre_restore_backup_state(
             let legacy = status.message.as_deref().map(legacy_messages::infer_backup_wait_reason);
             let reason = status.reason.or(legacy);
             let (name, failed) = (latest.name_any(), phase == BackupPhase::Failed);
-            (PreRestoreBackup::Awaited { name, message: status.message, failed }, reason)
+            (PreRestoreBackupProgress::Awaited { name, message: status.message, failed }, reason)
         }
     }
 }

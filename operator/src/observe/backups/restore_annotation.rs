@@ -6,11 +6,11 @@ use crate::{cluster::identity::RESTORE_ANNOTATION, observe::parse_member_id};
 
 /// An optional suffix of the `restore` annotation's value. With it, the operator does not back up the current data
 /// before the restore.
-const SKIP_BACKUP_SUFFIX: &str = "anyway";
+const SKIP_PRE_RESTORE_BACKUP_SUFFIX: &str = "anyway";
 
 /// Prefix of the optional timestamp in the `restore` annotation. The timestamp is the start of a cluster outage. If it
 /// is given, the restore may run only during that outage.
-pub(crate) const OUTAGE_TIME_PREFIX: &str = "outage-";
+pub(crate) const OUTAGE_START_TIME_PREFIX: &str = "outage-";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ParsedRestoreAnnotation<'a> {
@@ -30,16 +30,16 @@ pub(super) fn parse_restore_annotation<'a>(
 ) -> Option<Result<ParsedRestoreAnnotation<'a>, String>> {
     let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
-    let time = |text: &str| text.strip_prefix(OUTAGE_TIME_PREFIX)?.parse::<Timestamp>().ok();
+    let time = |text: &str| text.strip_prefix(OUTAGE_START_TIME_PREFIX)?.parse::<Timestamp>().ok();
     match parts.as_slice() {
         [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster_id => None,
         [id, backup] if *id == cluster_id && !backup.is_empty() => {
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: false, outage: None }))
         }
-        [id, backup, SKIP_BACKUP_SUFFIX] if *id == cluster_id && !backup.is_empty() => {
+        [id, backup, SKIP_PRE_RESTORE_BACKUP_SUFFIX] if *id == cluster_id && !backup.is_empty() => {
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: None }))
         }
-        [id, backup, SKIP_BACKUP_SUFFIX, outage]
+        [id, backup, SKIP_PRE_RESTORE_BACKUP_SUFFIX, outage]
             if *id == cluster_id && !backup.is_empty() && time(outage).is_some() =>
         {
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: time(outage) }))

@@ -8,14 +8,14 @@ use jiff::Timestamp;
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
-    pre_restore_backup::{PreRestoreBackup, pre_restore_backup_state},
+    pre_restore_backup::{PreRestoreBackupProgress, pre_restore_backup_state},
     restore_annotation::{ParsedRestoreAnnotation, parse_restore_annotation},
     skip_backup::may_skip_pre_restore_backup,
 };
 use crate::{
     agent::protocol::{
-        CERTIFICATES_REQUIRED_MESSAGE, LATEST_BACKUP, LATEST_RESTORE_TARGET,
-        MISSING_DECRYPTION_KEY_MESSAGE, NO_AGENT_IMAGE_MESSAGE,
+        LATEST_BACKUP, LATEST_RESTORE_TARGET, MISSING_DECRYPTION_KEY_MESSAGE,
+        NO_AGENT_IMAGE_MESSAGE, RESTORE_NEEDS_CLIENT_CERTS_MESSAGE,
     },
     api::{
         BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
@@ -39,7 +39,7 @@ use crate::{
 pub(crate) fn has_member_0_been_restored(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let Some(claim) = observed.claims.get(&0).filter(|it| !it.terminating) else { return false };
     let (Some(replaces), Some(backup)) = (&claim.replaces, &claim.restored) else { return false };
-    let (_, member) = identity.restored_cluster_and_member_id(backup, Some(replaces));
+    let (_, member) = identity.cluster_and_member_id_after_restore(backup, Some(replaces));
     let mut files = observed.config.iter().flat_map(|files| files.values());
     observed.status.cluster_id.as_ref() == Some(replaces)
         && files.any(|file| member_config::member_id(file) == Some(member))
@@ -59,10 +59,13 @@ pub(crate) fn first_member_data_dir(
 
 /// Returns the old data directory that the last in-place restore left on member 0's volume. Returns `None` if that
 /// restore never finished, because the member then still uses the directory.
-fn pre_restore_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
+fn data_dir_left_over_from_last_restore(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> Option<String> {
     let claim = observed.claims.get(&0)?;
-    let (cluster, member) =
-        identity.restored_cluster_and_member_id(claim.restored.as_ref()?, claim.replaces.as_ref());
+    let (cluster, member) = identity
+        .cluster_and_member_id_after_restore(claim.restored.as_ref()?, claim.replaces.as_ref());
     let is_this = observed.status.cluster_id == Some(format!("{cluster:x}"));
     let in_use = [first_member_data_dir(identity, observed)?, format!("{member:016x}")];
     let folder = claim.backed_up.clone().filter(|_| is_this);
@@ -76,12 +79,12 @@ pub struct RestoreView {
     /// The pod that writes the backup to the volume of member 0.
     pub pod: Option<AgentPod>,
     /// Progress of the backup that saves the cluster's current data before an in-place restore replaces that data.
-    pub first: PreRestoreBackup,
+    pub first: PreRestoreBackupProgress,
 }
 
 /// A request for an in-place restore: the `restore` annotation, and the reasons why the restore has not started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RestoreRequest {
+pub struct InPlaceRestoreRequest {
     /// The raw value of the `restore` annotation.
     pub value: String,
     /// The start time of an outage, if the `restore` annotation includes one. The request is then valid only during
@@ -97,7 +100,7 @@ impl Observed {
     /// Returns the revision or time to restore to. If the restore source is unusable, reads the target from the
     /// `restore` annotation instead, so that the planner can reject a target in the future right away. Otherwise that
     /// target could be in the past, and look valid, by the time the user fixes the source.
-    pub(crate) fn restore_target(&self) -> Option<RestoreTarget> {
+    pub(crate) fn restore_target_revision_or_time(&self) -> Option<RestoreTarget> {
         if let Ok(source) = &self.restore.as_ref()?.source {
             return source.to;
         }
@@ -178,7 +181,7 @@ fn nearest_full_backup<'a>(
     before.max_by_key(completed).or_else(|| own.min_by_key(completed))
 }
 
-pub struct RestoreResolver<'a> {
+pub struct RestoreRequestResolver<'a> {
     pub kube: &'a Client,
     pub stores: &'a ObjectCaches,
     pub cluster: &'a EtcdCluster,
@@ -187,7 +190,7 @@ pub struct RestoreResolver<'a> {
     pub has_image: bool,
 }
 
-impl RestoreResolver<'_> {
+impl RestoreRequestResolver<'_> {
     /// Returns the requested restore, if any.
     pub async fn observe_restore(
         &self,
@@ -205,11 +208,11 @@ impl RestoreResolver<'_> {
         &self,
         observed: &Observed,
         now: Timestamp,
-    ) -> (Option<RestoreView>, Option<RestoreRequest>) {
+    ) -> (Option<RestoreView>, Option<InPlaceRestoreRequest>) {
         let Some(id) = &observed.status.cluster_id else {
             let source = self.resolve_bootstrap_source().await;
             return (
-                source.map(|it| self.build_restore_view(it, PreRestoreBackup::Done, now)),
+                source.map(|it| self.build_restore_view(it, PreRestoreBackupProgress::Done, now)),
                 None,
             );
         };
@@ -217,8 +220,11 @@ impl RestoreResolver<'_> {
         let parsed = value.and_then(|it| parse_restore_annotation(it, id));
         let Some((value, parsed)) = value.zip(parsed) else { return (None, None) };
         let outage = parsed.as_ref().ok().and_then(|it| it.outage);
-        let mut request =
-            RestoreRequest { value: value.clone(), outage, ..RestoreRequest::default() };
+        let mut request = InPlaceRestoreRequest {
+            value: value.clone(),
+            outage,
+            ..InPlaceRestoreRequest::default()
+        };
         let recorded =
             observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(value));
         if recorded.is_some_and(|it| it.phase == RestorePhase::Rejected) {
@@ -232,7 +238,7 @@ impl RestoreResolver<'_> {
             }
             Err(error) => {
                 request.is_source_unknown = matches!(error, RestoreSourceError::Transient(_));
-                self.build_restore_view(Err(error), PreRestoreBackup::Done, now)
+                self.build_restore_view(Err(error), PreRestoreBackupProgress::Done, now)
             }
         };
         (Some(view), Some(request))
@@ -241,7 +247,7 @@ impl RestoreResolver<'_> {
     fn build_restore_view(
         &self,
         source: Result<RestoreSource, RestoreSourceError>,
-        pre_restore_backup: PreRestoreBackup,
+        pre_restore_backup: PreRestoreBackupProgress,
         now: Timestamp,
     ) -> RestoreView {
         let is_too_old = self.version_after_restore() < MIN_ETCD_VERSION_FOR_RESTORE;
@@ -254,7 +260,7 @@ impl RestoreResolver<'_> {
             )),
             source => source.map_err(RestoreSourceError::into_message),
         };
-        let pod = self.stores.restore_pod_view(&self.desired.identity, now);
+        let pod = self.stores.observe_restore_pod(&self.desired.identity, now);
         RestoreView { source, pod, first: pre_restore_backup }
     }
 
@@ -292,7 +298,7 @@ impl RestoreResolver<'_> {
             }
         };
         let exact = self.is_restore_test_cluster();
-        let to = restore.restore_target();
+        let to = restore.parse_restore_target();
         let keys = restore.identity_secret_ref.clone().or_else(|| self.decryption_secret());
         let found =
             found.and_then(|it| Ok(with_decryption_keys(it, keys, "spec.bootstrap.restore")?));
@@ -313,12 +319,14 @@ impl RestoreResolver<'_> {
         parsed: Result<ParsedRestoreAnnotation<'_>, String>,
         observed: &Observed,
         (requested_at, now): (Timestamp, Timestamp),
-    ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError>
-    {
+    ) -> Result<
+        (RestoreSource, PreRestoreBackupProgress, Option<BackupWaitReason>),
+        RestoreSourceError,
+    > {
         let parsed = parsed?;
         let source = RestoreSource {
             replaces: Some(cluster_id.to_owned()),
-            backed_up: pre_restore_data_dir(&self.desired.identity, observed),
+            backed_up: data_dir_left_over_from_last_restore(&self.desired.identity, observed),
             ..match parsed.backup.strip_prefix(RESTORE_TARGET_PREFIX) {
                 Some(target) => self.resolve_point_in_time(target, parsed.backup).await?,
                 None => self.resolve_backup(parsed.backup).await?,
@@ -326,18 +334,18 @@ impl RestoreResolver<'_> {
         };
         if has_member_0_been_restored(&self.desired.identity, observed) {
             // The old data is no longer served, so it cannot be backed up.
-            return Ok((source, PreRestoreBackup::Done, None));
+            return Ok((source, PreRestoreBackupProgress::Done, None));
         }
         let source = with_decryption_keys(source, self.decryption_secret(), "spec.backup")?;
-        let first = self.list_managed_backups().await.map(|backups| {
+        let first = self.list_backups_created_by_operator().await.map(|backups| {
             let name = &self.desired.identity.name;
             pre_restore_backup_state(&backups, name, &source, observed, (requested_at, now))
         });
-        let is_saved = matches!(first, Ok((PreRestoreBackup::Done, _)));
+        let is_saved = matches!(first, Ok((PreRestoreBackupProgress::Done, _)));
         let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
         if parsed.anyway && may_skip_pre_restore_backup(is_saved, reason, &source, observed) {
             let source = RestoreSource { unsaved: !is_saved, ..source };
-            return Ok((source, PreRestoreBackup::Done, None));
+            return Ok((source, PreRestoreBackupProgress::Done, None));
         }
         Ok((source, first?.0, reason))
     }
@@ -360,7 +368,7 @@ impl RestoreResolver<'_> {
             let why = "point-in-time recovery needs a backup store. Set spec.backup.store";
             return Err(why.to_owned().into());
         };
-        let backups = self.list_managed_backups().await?;
+        let backups = self.list_backups_created_by_operator().await?;
         let base = nearest_full_backup(&backups, &self.desired.identity, to);
         let mut statuses = backups.iter().filter_map(|it| it.status.as_ref());
         let encrypts = options.encryption.is_some() || options.identity_secret_ref.is_some();
@@ -377,16 +385,18 @@ impl RestoreResolver<'_> {
     }
 
     /// Lists the EtcdBackups that the operator created for clusters with this name.
-    async fn list_managed_backups(&self) -> Result<Vec<EtcdBackup>, RestoreSourceError> {
+    async fn list_backups_created_by_operator(
+        &self,
+    ) -> Result<Vec<EtcdBackup>, RestoreSourceError> {
         let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
-        let known = self.backup_api().list(&ListParams::default().labels(&label)).await;
+        let known = self.etcd_backup_api().list(&ListParams::default().labels(&label)).await;
         let known = known.map_err(|it| RestoreSourceError::from_api_error("list EtcdBackups", &it));
         Ok(known?.items)
     }
 
     async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, RestoreSourceError> {
         let namespace = &self.desired.identity.namespace;
-        let found = find_by_name(&self.backup_api(), name).await;
+        let found = find_by_name(&self.etcd_backup_api(), name).await;
         let found = found.map_err(|error| {
             RestoreSourceError::from_api_error(&format!("read EtcdBackup {name}"), &error)
         })?;
@@ -400,7 +410,7 @@ impl RestoreResolver<'_> {
         let is_unknown = status.attempts == 0 && status.store.is_none();
         if is_unknown
             && !self.cluster.is_bootstrapped()
-            && let Some(found) = self.resolve_backup_without_status(name, spec).await?
+            && let Some(found) = self.source_from_backup_without_status(name, spec).await?
         {
             return Ok(found);
         }
@@ -469,7 +479,7 @@ impl RestoreResolver<'_> {
     ///
     /// Returns `None` if the EtcdBackup refers to another cluster that is bootstrapped, because that backup may still
     /// be pending.
-    async fn resolve_backup_without_status(
+    async fn source_from_backup_without_status(
         &self,
         name: &str,
         spec: EtcdBackupSpec,
@@ -508,7 +518,7 @@ impl RestoreResolver<'_> {
             return Err(format!("EtcdBackup {name} {why}. Set spec.version to {}", why.made));
         }
         if status.authentication == Some(true) && !self.desired.can_operator_log_in() {
-            return Err(format!("EtcdBackup {name} {CERTIFICATES_REQUIRED_MESSAGE}"));
+            return Err(format!("EtcdBackup {name} {RESTORE_NEEDS_CLIENT_CERTS_MESSAGE}"));
         }
         Ok(())
     }
@@ -519,7 +529,7 @@ impl RestoreResolver<'_> {
         self.desired.version.max(self.desired.postponed_version.unwrap_or(self.desired.version))
     }
 
-    fn backup_api(&self) -> Api<EtcdBackup> {
+    fn etcd_backup_api(&self) -> Api<EtcdBackup> {
         Api::namespaced(self.kube.clone(), &self.desired.identity.namespace)
     }
 }

@@ -9,14 +9,14 @@ use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 use crate::{
     api::Continuous,
     cluster::desired::Desired,
-    observe::{BackupsView, LatestBackup, LogArchiverPodView, Observed},
+    observe::{LatestBackup, LogArchiverPodView, Observed, ObservedBackupState},
     plan::{BackupReason, Task},
-    resources::backup::archiver_pod::{archiver_backup_name_prefix, archiver_pod_name},
+    resources::backup::archiver_pod::{archiver_pod_name, name_prefix_for_archiver_backups},
 };
 
 /// How long an archiver pod may keep terminating after its deletion deadline. After that, its node is assumed to be
 /// unreachable and the pod is force-deleted. This is safe, because two archivers can run at once without harm.
-const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const ARCHIVER_POD_FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// Minimum age of a log archiver pod before the operator recreates it because the pod started without its cloud
 /// workload identity credentials.
@@ -32,12 +32,12 @@ const MAX_BACKUP_REQUESTS_BEFORE_BACKOFF: usize = 2;
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// How far back the log archiver's full backups are counted when computing the delay before the next one.
-const BACKOFF_HISTORY_WINDOW: SignedDuration = SignedDuration::from_hours(24);
+const FULL_BACKUP_BACKOFF_LOOKBACK_PERIOD: SignedDuration = SignedDuration::from_hours(24);
 /// Full backups that the log archiver requests in a row are delayed by a growing back-off. A backup does not add to
 /// that back-off if the archiver then ran for at least this long before it stalled again.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
-pub(in crate::plan) fn archiver_task(
+pub(in crate::plan) fn task_to_start_or_stop_archiver(
     desired: &Desired,
     observed: &Observed,
     is_restoring: bool,
@@ -45,7 +45,8 @@ pub(in crate::plan) fn archiver_task(
 ) -> Option<Task> {
     let pod = archiver_pod_name(&desired.identity);
     let end = |it: &LogArchiverPodView| {
-        let is_lost = it.gone_by.is_some_and(|by| now.duration_since(by) >= FORCE_DELETE_DELAY);
+        let is_lost =
+            it.gone_by.is_some_and(|by| now.duration_since(by) >= ARCHIVER_POD_FORCE_DELETE_DELAY);
         let task = || Task::EndFollower { pod: pod.clone(), uid: it.uid.clone(), is_lost };
         (is_lost || it.gone_by.is_none()).then(task)
     };
@@ -53,7 +54,7 @@ pub(in crate::plan) fn archiver_task(
         return end(unwanted);
     }
     let backups = observed.backups.as_ref().filter(|it| it.options.continuous.is_some())?;
-    let may_archive = observed.status.has_started() && !is_restoring;
+    let may_archive = observed.status.has_cluster_started() && !is_restoring;
     let made_from = backups.log.made_from.as_ref();
     let is_old_enough = |since: Timestamp| now.duration_since(since) >= ARCHIVER_POD_RECREATE_DELAY;
     match &backups.log.follower {
@@ -63,15 +64,18 @@ pub(in crate::plan) fn archiver_task(
         Some(it) if it.outdated_since.is_some_and(is_old_enough) => end(it),
         // The kubelet's back-off lasts up to five minutes, and a busy cluster is too far ahead by then. A running agent
         // finds the backup by itself.
-        Some(it) if is_backup_request_fulfilled(backups, it) && it.ip.is_none() => end(it),
+        Some(it) if has_requested_backup_completed(backups, it) && it.ip.is_none() => end(it),
         Some(it) => {
-            let lost = || infer_backup_request_time(observed, backups, it, now);
+            let lost = || estimate_start_of_wait_for_backup(observed, backups, it, now);
             request_full_backup(desired, backups, it, it.wants_backup.or_else(lost)?, now)
         }
     }
 }
 
-fn is_backup_request_fulfilled(backups: &BackupsView, archiver: &LogArchiverPodView) -> bool {
+fn has_requested_backup_completed(
+    backups: &ObservedBackupState,
+    archiver: &LogArchiverPodView,
+) -> bool {
     let made = backups.latest.as_ref().and_then(|it| it.completed);
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
@@ -81,9 +85,9 @@ fn is_backup_request_fulfilled(backups: &BackupsView, archiver: &LogArchiverPodV
 ///
 /// An estimate is needed because the archiver's own backup request can be lost when its pod is replaced. If the pod
 /// stays unready although etcd has quorum, the wait is assumed to have begun when the pod became unready.
-fn infer_backup_request_time(
+fn estimate_start_of_wait_for_backup(
     observed: &Observed,
-    backups: &BackupsView,
+    backups: &ObservedBackupState,
     archiver: &LogArchiverPodView,
     now: Timestamp,
 ) -> Option<Timestamp> {
@@ -96,7 +100,7 @@ fn infer_backup_request_time(
     (is_waiting && !is_answered).then_some(since)
 }
 
-fn archiver_ready_timeout(backups: &BackupsView) -> SignedDuration {
+fn archiver_ready_timeout(backups: &ObservedBackupState) -> SignedDuration {
     let interval = backups.options.continuous.as_ref().and_then(Continuous::interval_seconds);
     ARCHIVER_READY_BASE_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default())
 }
@@ -107,22 +111,22 @@ fn archiver_ready_timeout(backups: &BackupsView) -> SignedDuration {
 /// or if the archiver has requested too many backups in a row.
 fn request_full_backup(
     desired: &Desired,
-    backups: &BackupsView,
+    backups: &ObservedBackupState,
     archiver: &LogArchiverPodView,
     requested_at: Timestamp,
     now: Timestamp,
 ) -> Option<Task> {
     let is_held = |latest: &LatestBackup| {
         latest.begun.is_some()
-            || is_backup_request_fulfilled(backups, archiver)
-                && may_resume_from_latest_backup(backups, latest, requested_at, now)
-            || is_full_backup_backing_off(backups, latest, now)
+            || has_requested_backup_completed(backups, archiver)
+                && may_latest_backup_let_archiver_resume(backups, latest, requested_at, now)
+            || is_full_backup_delayed_by_backoff(backups, latest, now)
     };
     if backups.latest.as_ref().is_some_and(is_held) {
         return None;
     }
     let stamp = requested_at.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M%S");
-    let name = format!("{}{stamp}", archiver_backup_name_prefix(&desired.identity.name));
+    let name = format!("{}{stamp}", name_prefix_for_archiver_backups(&desired.identity.name));
     Some(Task::BackUp { name, why: BackupReason::Log(requested_at) })
 }
 
@@ -130,8 +134,8 @@ fn request_full_backup(
 ///
 /// True if the backup began at or after `requested_at`, when the archiver asked for one. Also true if the backup has
 /// only just completed, because the archiver may not have tried to resume from it yet.
-fn may_resume_from_latest_backup(
-    backups: &BackupsView,
+fn may_latest_backup_let_archiver_resume(
+    backups: &ObservedBackupState,
     latest: &LatestBackup,
     requested_at: Timestamp,
     now: Timestamp,
@@ -141,8 +145,8 @@ fn may_resume_from_latest_backup(
 }
 
 /// Whether the log archiver has requested so many full backups in a row that the next one has to wait.
-fn is_full_backup_backing_off(
-    backups: &BackupsView,
+fn is_full_backup_delayed_by_backoff(
+    backups: &ObservedBackupState,
     latest: &LatestBackup,
     now: Timestamp,
 ) -> bool {
@@ -150,7 +154,7 @@ fn is_full_backup_backing_off(
     let counts = |&&created: &&Timestamp| {
         let has_helped =
             stalled.is_some_and(|it| it.duration_since(created) >= BACKOFF_RESET_PERIOD);
-        let is_recent = now.duration_since(created) < BACKOFF_HISTORY_WINDOW;
+        let is_recent = now.duration_since(created) < FULL_BACKUP_BACKOFF_LOOKBACK_PERIOD;
         Some(created) >= backups.since && is_recent && !has_helped
     };
     let in_a_row = latest.for_log.iter().filter(counts).count();

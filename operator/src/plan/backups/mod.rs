@@ -9,25 +9,25 @@ use jiff::Timestamp;
 
 use super::{
     BackupReason, Plan, Task, Waiting,
-    membership::{external_members::runs_other_minor_version, removal_backup},
+    membership::{external_members::is_any_external_member_on_other_minor, removal_backup},
     must_defer_maintenance,
     restore::lost_data,
 };
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
-    backup::{DrillStep, due_backup, plan_drill},
-    observe::{BackupsView, Membership, Observed, PreRestoreBackup, RestoreView},
+    backup::{DrillStep, find_due_scheduled_backup, plan_drill},
+    observe::{Membership, Observed, ObservedBackupState, PreRestoreBackupProgress, RestoreView},
     validate::Desired,
 };
 
-pub(super) fn backup_tasks(
+pub(super) fn plan_backup_tasks(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
     now: Timestamp,
 ) -> Vec<Task> {
     // There is nothing to back up before the cluster has started.
-    let backups = observed.backups.as_ref().filter(|_| observed.status.has_started());
+    let backups = observed.backups.as_ref().filter(|_| observed.status.has_cluster_started());
     // A backup requested during a restore would be taken from the restored cluster instead.
     let is_restoring = matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     // A scheduled backup prunes the store, which could delete the source of a pending restore.
@@ -39,49 +39,49 @@ pub(super) fn backup_tasks(
     let is_pinned = is_restoring || has_source && (!is_blocked || is_recorded());
     let is_deferred = || {
         must_defer_maintenance(desired, observed, now)
-            || runs_other_minor_version(desired, observed)
+            || is_any_external_member_on_other_minor(desired, observed)
     };
     let all = [
-        restore_test_task(desired, observed, plan, now),
-        stop_restore_task(observed),
-        discard_restored_data_task(desired, observed),
-        pre_restore_backup(desired, observed, plan),
-        removal_backup::backup_task(desired, observed),
+        next_restore_drill_task(desired, observed, plan, now),
+        task_to_stop_restore(observed),
+        task_to_discard_restored_data(desired, observed),
+        pre_restore_backup_task(desired, observed, plan),
+        removal_backup::pre_removal_backup_task(desired, observed),
         // A pre-upgrade backup taken now would be stale by the time the upgrade may start.
-        backups.filter(|_| !is_deferred()).and_then(pre_upgrade_backup),
-        backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),
-        archiver::archiver_task(desired, observed, is_restoring, now),
-        restore_test_comparison_task(observed, plan),
+        backups.filter(|_| !is_deferred()).and_then(pre_upgrade_backup_task),
+        backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup_task(desired, it, now)),
+        archiver::task_to_start_or_stop_archiver(desired, observed, is_restoring, now),
+        task_to_compare_drill_with_backup(observed, plan),
     ];
     all.into_iter().flatten().collect()
 }
 
 /// Returns the task that stops the restore pod, if the user has withdrawn the restore request.
-fn stop_restore_task(observed: &Observed) -> Option<Task> {
+fn task_to_stop_restore(observed: &Observed) -> Option<Task> {
     let pod = observed.unwanted_restore.as_ref().filter(|pod| !pod.terminating)?;
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
 /// Returns the task that discards unusable restored data, so that the next restore downloads the backup again. The data
 /// is unusable if it is damaged, or if it is left over from a cancelled restore of the latest state (`@latest`).
-fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<Task> {
+fn task_to_discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {
         Membership::Known { cluster_id, .. } => {
             claim.restored.as_deref() == Some(LATEST_RESTORE_TARGET)
                 && claim.replaces == Some(format!("{cluster_id:x}"))
         }
-        _ => !desired.paused && lost_data::is_retry_approved(desired, observed),
+        _ => !desired.paused && lost_data::is_restore_retry_approved(desired, observed),
     };
     is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }
 
 /// Returns the task that backs up the current data before an in-place restore. The new backup goes to the store that
 /// the restore reads from.
-fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
+fn pre_restore_backup_task(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
     let cannot = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     match observed.restore.as_ref().filter(|_| !cannot && desired.size > 0)? {
-        RestoreView { source: Ok(source), first: PreRestoreBackup::Make(name), .. } => {
+        RestoreView { source: Ok(source), first: PreRestoreBackupProgress::Make(name), .. } => {
             let why = BackupReason::Restore(Box::new(source.clone()));
             Some(Task::BackUp { name: name.clone(), why })
         }
@@ -89,22 +89,26 @@ fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Op
     }
 }
 
-fn pre_upgrade_backup(backups: &BackupsView) -> Option<Task> {
+fn pre_upgrade_backup_task(backups: &ObservedBackupState) -> Option<Task> {
     let latest = backups.latest.as_ref();
     let exists = |name: &&String| latest.is_some_and(|it| it.upgrades.contains_key(*name));
     let name = backups.before_upgrade.as_ref().filter(|name| !exists(name))?;
     Some(Task::BackUp { name: name.clone(), why: BackupReason::Upgrade })
 }
 
-fn scheduled_backup(desired: &Desired, backups: &BackupsView, now: Timestamp) -> Option<Task> {
-    let due = due_backup(&desired.identity.name, backups, now)?;
+fn scheduled_backup_task(
+    desired: &Desired,
+    backups: &ObservedBackupState,
+    now: Timestamp,
+) -> Option<Task> {
+    let due = find_due_scheduled_backup(&desired.identity.name, backups, now)?;
     Some(Task::BackUp { name: due.name, why: BackupReason::Schedule(due.time) })
 }
 
 /// Returns the next task of a drill (restore test). A drill starts only after this cluster's pods run the etcd image in
 /// the spec, which proves that the image can be pulled. Otherwise a drill could fail to pull the image, and the backup
 /// would be reported as bad.
-fn restore_test_task(
+fn next_restore_drill_task(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -137,7 +141,7 @@ fn restore_test_task(
 
 /// In a cluster that was created for a drill (restore test), returns the task that compares the restored keys with the
 /// backup. Returns `None` until the cluster serves requests, and once the status has the result.
-fn restore_test_comparison_task(observed: &Observed, plan: &Plan) -> Option<Task> {
+fn task_to_compare_drill_with_backup(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_reported = observed.status.backup.is_some();
     let backup = observed.proves.as_ref().filter(|_| serves && !is_reported)?;

@@ -4,18 +4,21 @@
 //! from the PVCs. The user's approval works only once, because an adopted PVC no longer belongs to the deleted cluster.
 
 use crate::{
-    api::version::{EtcdVersion, RunningVersions},
+    api::version::{EtcdVersion, RunningVersionRange},
     observe::Observed,
     plan::{Plan, RestoreStep, Waiting},
     validate::Desired,
 };
 
 /// Plans the adoption of the next PVC, or reports what blocks it. Returns `None` if there is nothing to adopt.
-pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
+pub(in crate::plan) fn plan_volume_adoption(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Plan> {
     let (ordinal, next) = observed.left.first_key_value()?;
     let name = desired.identity.name.clone();
     let wait = |why| Plan::wait(Waiting::VolumesNotTaken { name, why });
-    if let Some(why) = adoption_blocker(desired, observed) {
+    if let Some(why) = why_volumes_cannot_be_adopted(desired, observed) {
         return Some(wait(why));
     }
     let step = RestoreStep::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
@@ -23,7 +26,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
     Some(Plan { restoring: Some(step), ..waiting })
 }
 
-fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
+fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Option<String> {
     let identity = &desired.identity;
     let doomed = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
     if let Some((ordinal, _)) = doomed {
@@ -68,7 +71,7 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
             Some(_) => {}
         }
     }
-    check_version_compatible(desired, observed)
+    why_version_is_incompatible(desired, observed)
 }
 
 const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name. In \
@@ -77,13 +80,14 @@ const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.
-fn check_version_compatible(desired: &Desired, observed: &Observed) -> Option<String> {
+fn why_version_is_incompatible(desired: &Desired, observed: &Observed) -> Option<String> {
     let data = observed.left.values().filter_map(|it| it.data_of.as_ref());
     let versions: Vec<EtcdVersion> = data.filter_map(|it| it.version.parse().ok()).collect();
     let latest = versions.iter().copied().max()?;
-    let running = RunningVersions { latest, earliest: versions.into_iter().min()? };
+    let running = RunningVersionRange { latest, earliest: versions.into_iter().min()? };
     let target = desired.version;
-    let is_refused = running.is_minor_downgrade(target) || running.check_change_to(target).is_err();
+    let is_refused =
+        running.is_minor_downgrade(target) || running.check_version_change_to(target).is_err();
     is_refused.then(|| {
         format!("that cluster's members ran etcd {latest}. Set spec.version to that version first")
     })

@@ -6,13 +6,13 @@
 
 use std::net::IpAddr;
 
-use super::join_security::{client_access_problem, peer_access_problem};
+use super::join_security::{find_client_access_problem, why_peer_is_inaccessible};
 use crate::{
     api::version::EtcdVersion,
     cluster::defaults::{database_capacity_bytes, required_volume_bytes},
     etcd::Member,
     k8s::quantity,
-    observe::{JoinTargetCluster, JoinTargetMember, Observed},
+    observe::{JoinTargetCluster, MemberOfClusterToJoin, Observed},
     plan::{Plan, Waiting, bootstrap},
     validate::Desired,
 };
@@ -21,26 +21,29 @@ use crate::{
 ///
 /// In older versions a learner passes the readiness probe, and so receives client requests that it cannot serve. That
 /// can last long in a join, because the learner's promotion may need the user's approval.
-const MIN_JOINABLE_3_5_PATCH: u16 = 19;
+const MIN_ETCD_3_5_PATCH_FOR_JOIN: u16 = 19;
 
 /// The error message if the operator cannot read an external voter's metrics. Follows the name of that voter.
 ///
 /// Before it promotes a learner, the operator checks in the leader's metrics that the learner is connected. Any voter
 /// may become the leader, so all voters must serve metrics.
-pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "does not serve /metrics to the operator, \
+pub(in crate::plan) const METRICS_UNREADABLE_MESSAGE: &str = "does not serve /metrics to the operator, \
     which needs the metrics to promote new members safely. The flag --listen-client-http-urls \
     moves /metrics away from the client URL";
 
 /// Returns a plan that accepts or rejects the request to join an external etcd cluster (`spec.bootstrap.join`). Returns
 /// `None` if there is no such request.
-pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
+pub(in crate::plan) fn plan_join_if_requested(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Plan> {
     let host = observed.others.host.as_ref()?;
-    if let Some(earlier) = bootstrap::leftover_pvcs_wait_reason(desired, observed) {
+    if let Some(earlier) = bootstrap::wait_reason_for_leftover_pvcs(desired, observed) {
         return Some(Plan::wait(earlier));
     }
     let found = host.found.as_ref().map_err(Clone::clone);
     let checked =
-        found.and_then(|it| join_blocker(desired, &host.endpoints, it).map_or(Ok(it), Err));
+        found.and_then(|it| why_cannot_join(desired, &host.endpoints, it).map_or(Ok(it), Err));
     Some(Plan::wait(match checked {
         Ok(it) => Waiting::Joining { cluster: it.id, others: comma_separated_names(&it.members) },
         Err(why) => Waiting::JoinRefused { endpoints: host.endpoints.join(", "), why },
@@ -55,31 +58,31 @@ fn member_name_or_id(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
 }
 
-fn join_blocker(
+fn why_cannot_join(
     desired: &Desired,
     endpoints: &[String],
     target: &JoinTargetCluster,
 ) -> Option<String> {
-    if let Some(why) = client_access_problem(desired, endpoints, target) {
+    if let Some(why) = find_client_access_problem(desired, endpoints, target) {
         return Some(why);
     }
     let EtcdVersion { major, minor, patch } = desired.version;
-    if (major, minor) == (3, 5) && patch < MIN_JOINABLE_3_5_PATCH {
+    if (major, minor) == (3, 5) && patch < MIN_ETCD_3_5_PATCH_FOR_JOIN {
         return Some(format!(
             "in etcd 3.5.{patch}, a member that is still joining passes the readiness probe, so \
              clients would reach a member that cannot serve them. Set spec.version to \
-             3.5.{MIN_JOINABLE_3_5_PATCH} or later"
+             3.5.{MIN_ETCD_3_5_PATCH_FOR_JOIN} or later"
         ));
     }
     let of_members = target.members.iter().find_map(|member| {
-        let why = member_join_blocker(desired, target, member)?;
+        let why = why_member_blocks_join(desired, target, member)?;
         Some(format!("member {} {why}", member_name_or_id(member)))
     });
-    of_members.or_else(|| capacity_problem(desired, target))
+    of_members.or_else(|| find_quota_or_volume_size_problem(desired, target))
 }
 
 /// Returns why `member` prevents the join, for example "has no leader". The caller prepends "member NAME".
-fn member_join_blocker(
+fn why_member_blocks_join(
     desired: &Desired,
     target: &JoinTargetCluster,
     member: &Member,
@@ -108,7 +111,7 @@ fn member_join_blocker(
             that learner first";
         return Some(why.to_owned());
     }
-    let JoinTargetMember { report, serves_metrics, .. } = match target.says.get(&member.id) {
+    let MemberOfClusterToJoin { report, serves_metrics, .. } = match target.says.get(&member.id) {
         Some(Ok(details)) => details,
         Some(Err(why)) => {
             return Some(format!(
@@ -129,12 +132,12 @@ fn member_join_blocker(
     }
     if !serves_metrics {
         return Some(format!(
-            "{NEEDS_METRICS_MESSAGE}, so run the member without that flag. Alternatively, restore \
+            "{METRICS_UNREADABLE_MESSAGE}, so run the member without that flag. Alternatively, restore \
              a snapshot instead of joining"
         ));
     }
-    version_join_blocker(desired, &report.version)
-        .or_else(|| peer_access_problem(desired, target, member))
+    why_version_blocks_join(desired, &report.version)
+        .or_else(|| why_peer_is_inaccessible(desired, target, member))
 }
 
 fn describe_member_error(error: &str) -> String {
@@ -147,7 +150,7 @@ fn describe_member_error(error: &str) -> String {
     )
 }
 
-fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {
+fn why_version_blocks_join(desired: &Desired, version: &str) -> Option<String> {
     let Ok(runs) = version.parse::<EtcdVersion>() else {
         let why = format!("reports the version {version:?}, which is not a valid etcd version");
         return Some(why);
@@ -180,7 +183,10 @@ fn is_loopback_url(url: &str) -> bool {
 
 /// Returns an error message if the new members' quota or volumes are too small for the database of the cluster that
 /// they join. Joining anyway would raise a `NOSPACE` alarm, which blocks writes in the whole cluster.
-fn capacity_problem(desired: &Desired, target: &JoinTargetCluster) -> Option<String> {
+fn find_quota_or_volume_size_problem(
+    desired: &Desired,
+    target: &JoinTargetCluster,
+) -> Option<String> {
     let details = || target.says.values().flatten();
     let is_explicit = desired.options.quota_backend_bytes.is_some();
     if !is_explicit && details().any(|it| it.quota.is_none()) {
@@ -199,7 +205,7 @@ fn capacity_problem(desired: &Desired, target: &JoinTargetCluster) -> Option<Str
             ours >> 20
         ));
     }
-    let room = database_capacity_bytes(quantity::to_whole_units(&desired.storage_size)?);
+    let room = database_capacity_bytes(quantity::parse_as_whole_units(&desired.storage_size)?);
     (room < 2 * i128::from(size)).then(|| {
         let mebibytes = (required_volume_bytes(size) >> 20) + 1;
         format!(

@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// Returns an error message if TLS or authentication settings would lock out the operator or clients in a join.
-pub(super) fn client_access_problem(
+pub(super) fn find_client_access_problem(
     desired: &Desired,
     endpoints: &[String],
     target: &JoinTargetCluster,
@@ -23,11 +23,11 @@ pub(super) fn client_access_problem(
         "authentication is enabled in that cluster, and will also apply to the members that this \
          EtcdCluster adds. The operator logs in to those members with a client certificate, so \
          set spec.tls.clientCertificates to true"
-    } else if target.access.issues_jwt == Some(true) && !issues_jwt(desired) {
+    } else if target.access.issues_jwt == Some(true) && !uses_jwt_auth_tokens(desired) {
         // A member with simple tokens would also register each login there as a token that anyone can guess.
         "the existing members issue JWTs, which the new members would reject. Copy the existing \
          --auth-token flag to spec.options.flags, and mount the same key in the new members"
-    } else if target.access.issues_jwt == Some(false) && issues_jwt(desired) {
+    } else if target.access.issues_jwt == Some(false) && uses_jwt_auth_tokens(desired) {
         "the existing members issue simple tokens (--auth-token=simple), but the new members \
          would accept only JWTs. Remove auth-token from spec.options.flags until the existing \
          members have left"
@@ -41,14 +41,14 @@ pub(super) fn client_access_problem(
 }
 
 /// Whether the `auth-token` flag in the spec makes etcd issue JWTs. Accepts both `auth-token` and `--auth-token`.
-fn issues_jwt(desired: &Desired) -> bool {
+fn uses_jwt_auth_tokens(desired: &Desired) -> bool {
     let mut flags = desired.options.flags.iter();
     flags
         .any(|(name, value)| name.trim().ends_with("auth-token") && value.trim().starts_with("jwt"))
 }
 
 /// Returns why a new member could not connect to `member`. The caller prepends "member NAME" to the text.
-pub(super) fn peer_access_problem(
+pub(super) fn why_peer_is_inaccessible(
     desired: &Desired,
     target: &JoinTargetCluster,
     member: &Member,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Plan, Task, Waiting, first_pod_problem, names};
+use super::{Plan, Task, Waiting, describe_first_pod_problem, names};
 use crate::{
     api::{AVAILABLE, MAX_CLUSTER_SIZE},
     cluster::identity::ClusterIdentity,
@@ -19,24 +19,25 @@ use crate::{
 };
 
 /// The maximum time that the kubelet takes to refresh a mounted ConfigMap by itself.
-pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
+pub(super) const KUBELET_CONFIG_MAP_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
 
 /// Whether the cluster has been bootstrapped: the status has a cluster ID, or a member is configured with
 /// `initial-cluster-state: existing`.
 pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
     // A restored member is configured with `existing` from the start, so in a restore the setting proves nothing.
     observed.status.cluster_id.is_some()
-        || (restored_backup_name(observed).is_none() && has_existing_cluster_config(observed))
+        || (bootstrap_backup_name(observed).is_none()
+            && has_config_joining_existing_cluster(observed))
 }
 
-fn has_existing_cluster_config(observed: &Observed) -> bool {
+fn has_config_joining_existing_cluster(observed: &Observed) -> bool {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
-    files.any(|file| member_config::joins_existing_cluster(file))
+    files.any(|file| member_config::is_config_for_existing_cluster(file))
 }
 
 /// Returns the name of the backup that a new cluster is starting from, as recorded on the first member's PVC. Returns
 /// `None` once the cluster has an ID.
-pub(super) fn restored_backup_name(observed: &Observed) -> Option<&String> {
+pub(super) fn bootstrap_backup_name(observed: &Observed) -> Option<&String> {
     let files = observed.config.as_ref().map_or(0, |files| files.len());
     let is_new = observed.status.cluster_id.is_none() && files <= 1;
     observed.claims.get(&0).filter(|_| is_new)?.restored.as_ref()
@@ -44,7 +45,10 @@ pub(super) fn restored_backup_name(observed: &Observed) -> Option<&String> {
 
 /// Returns a reason to delay the bootstrap if a deleted cluster with this name left PVCs behind. Those PVCs may hold
 /// the newest data, so the user must first choose to adopt or ignore them.
-pub(super) fn leftover_pvcs_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+pub(super) fn wait_reason_for_leftover_pvcs(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Waiting> {
     let earlier = observed.earlier.clone();
     let earlier = earlier.filter(|_| observed.stateful_set.is_none())?;
     let ClusterIdentity { name, namespace, .. } = desired.identity.clone();
@@ -54,18 +58,18 @@ pub(super) fn leftover_pvcs_wait_reason(desired: &Desired, observed: &Observed) 
 
 /// The next step for a cluster that starts empty and has no ID yet.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    let started = legacy_bootstrap_size(desired, observed);
+    let started = member_count_of_legacy_bootstrap(desired, observed);
     if started.is_none() && desired.size == 0 {
         return Plan::default();
     }
-    match (leftover_pvcs_wait_reason(desired, observed), started) {
+    match (wait_reason_for_leftover_pvcs(desired, observed), started) {
         (Some(earlier), _) => Plan::wait(earlier),
         (None, Some(first)) => continue_legacy_bootstrap(desired, observed, first),
-        (None, None) => seed::plan(desired, observed, now),
+        (None, None) => seed::plan_next_bootstrap_step(desired, observed, now),
     }
 }
 
-pub(super) fn needs_seed_pods(plan: &Plan, observed: &Observed) -> bool {
+pub(super) fn needs_pods_to_seed_data_dirs(plan: &Plan, observed: &Observed) -> bool {
     let has_members = observed.status.cluster_id.is_some() || plan.replicas.is_some();
     !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))
 }
@@ -82,11 +86,11 @@ pub(super) fn report_startup_instead_of_outage(
         return plan;
     }
     let wanted = u32::try_from(observed.status.members.len()).unwrap_or(MAX_CLUSTER_SIZE);
-    Plan { waiting: Some(initial_members_wait_reason(desired, observed, wanted)), ..plan }
+    Plan { waiting: Some(waiting_for_initial_members(desired, observed, wanted)), ..plan }
         .with_rule(names::BEGIN)
 }
 
-fn initial_members_wait_reason(
+fn waiting_for_initial_members(
     desired: &Desired,
     observed: &Observed,
     initial_size: u32,
@@ -95,7 +99,7 @@ fn initial_members_wait_reason(
     Waiting::FirstMembers {
         answering,
         wanted: initial_size,
-        trouble: first_pod_problem(desired, observed),
+        trouble: describe_first_pod_problem(desired, observed),
     }
 }
 
@@ -108,13 +112,13 @@ fn continue_legacy_bootstrap(desired: &Desired, observed: &Observed, initial_siz
         config: Some(member_config::bootstrap_config_files(desired, &ids)),
         replicas: Some(initial_size),
         protected_voters: initial_size,
-        ..Plan::wait(initial_members_wait_reason(desired, observed, initial_size))
+        ..Plan::wait(waiting_for_initial_members(desired, observed, initial_size))
     }
 }
 
 /// Returns the number of initial members if an earlier operator release began this cluster's bootstrap. Returns `None`
 /// otherwise.
-fn legacy_bootstrap_size(desired: &Desired, observed: &Observed) -> Option<u32> {
+fn member_count_of_legacy_bootstrap(desired: &Desired, observed: &Observed) -> Option<u32> {
     let files = observed.config.iter().flat_map(BTreeMap::keys);
     let files = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
     let configured = u32::try_from(files.count()).unwrap_or(MAX_CLUSTER_SIZE);
@@ -127,27 +131,28 @@ fn legacy_bootstrap_size(desired: &Desired, observed: &Observed) -> Option<u32> 
 ///
 /// This is needed only in a one-member cluster whose member created its own data directory. Its mounted file still says
 /// `initial-cluster-state: new`. If the volume were emptied before the refresh, the member would bootstrap again.
-pub(super) fn refresh_bootstrap_config(
+pub(super) fn task_to_refresh_config_after_bootstrap(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Task> {
     let (identity, pod, report) =
-        (&desired.identity, observed.pods.get(&0)?, observed.report_by_ordinal(0)?);
+        (&desired.identity, observed.pods.get(&0)?, observed.status_response_by_ordinal(0)?);
     let claim = observed.claims.get(&0)?;
     let is_unseeded = claim.first_seed.is_none()
         && claim.restored.is_none()
-        && identity.is_single_member_bootstrap(report.member_id, report.cluster_id);
+        && identity.are_ids_from_single_member_bootstrap(report.member_id, report.cluster_id);
     let mut conditions = observed.status.conditions.iter();
     let available = conditions.find(|it| it.type_ == AVAILABLE && it.status == "True");
-    let is_recent = available
-        .is_none_or(|it| now.duration_since(it.last_transition_time.0) <= CONFIG_REFRESH_PERIOD);
+    let is_recent = available.is_none_or(|it| {
+        now.duration_since(it.last_transition_time.0) <= KUBELET_CONFIG_MAP_REFRESH_PERIOD
+    });
     // A later term without a container restart means a later pod, which never had that file.
     let is_first_pod = report.term <= 2 || pod.restarts > 0;
     let file = observed.config.as_ref()?.get(&member_config::file_name(identity, 0))?;
     let is_due = is_recent && is_first_pod && !pod.refreshed && !pod.terminating;
-    let is_joining =
-        member_config::joins_existing_cluster(file) && !member_config::forces_new_cluster(file);
+    let is_joining = member_config::is_config_for_existing_cluster(file)
+        && !member_config::forces_new_cluster(file);
     (is_unseeded && is_due && is_joining)
         .then(|| Task::RefreshConfig { pod: identity.member_name(0), uid: pod.uid.clone() })
 }

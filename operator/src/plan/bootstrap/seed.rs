@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, fmt};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    observe::{ClaimView, Observed, SeedPodView},
+    observe::{ClaimView, DataDirSeedPodView, Observed},
     plan::{Plan, Waiting, pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size},
     resources::seed_pod::{InitialCluster, seed_pod_name},
     validate::Desired,
@@ -21,7 +21,7 @@ use crate::{
 
 /// How long bootstrap waits for a seed pod (which creates a data directory) that is scheduled but has not finished.
 /// After that, the cluster starts with only the members that have data, if they are a majority.
-const STARTING_SEED_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+const SEED_POD_COMPLETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How long bootstrap waits for seed pods (which create the data directories) that are unschedulable, rejected or
 /// failed. After that, the cluster starts with only the members that have data, if they are a majority.
 const STUCK_SEED_POD_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
@@ -33,7 +33,7 @@ const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 /// How much longer than for a member pod the operator waits before it makes the kubelet retry mounting the volume of a
 /// seed pod (which initializes that volume). It waits longer because a needless retry makes the seed pod's deletion
 /// take a second longer.
-const SEED_POD_EXTRA_START_TIME: SignedDuration = SignedDuration::from_secs(1);
+const SEED_POD_EXTRA_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long a seed pod (which initializes a volume) may stay Terminating after its grace period. After that, the
 /// operator assumes that the pod's node is unreachable, and force-deletes the pod.
@@ -41,7 +41,7 @@ const SEED_POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(3
 
 /// The next step in the bootstrap of an empty cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SeedStep {
+pub enum EmptyClusterBootstrapStep {
     /// Create the missing objects for these ordinals: first the PVC, then the seed pod.
     Create { cluster: InitialCluster, ordinals: Vec<u32> },
     /// Annotate a seed pod, so that the kubelet notices that its PVC is bound.
@@ -66,7 +66,7 @@ pub enum SeedPodDeletionMode {
     Forced,
 }
 
-impl fmt::Display for SeedStep {
+impl fmt::Display for EmptyClusterBootstrapStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create { cluster, .. } if cluster.members == 1 => f.write_str(
@@ -99,14 +99,18 @@ impl fmt::Display for SeedStep {
 }
 
 /// Plans the next bootstrap step for a cluster that has neither an ID nor a StatefulSet.
-pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+pub(in crate::plan) fn plan_next_bootstrap_step(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Plan {
     let annotations = observed.claims.values().map(|claim| claim.first_seed.as_deref());
     let limit = observed.claims.get(&0).and_then(|claim| claim.seed_limit.as_deref());
     let cluster = InitialCluster::new(desired, annotations, limit);
-    let first = SeedPlanner { desired, observed, cluster, now };
+    let first = VolumeSeedingPlanner { desired, observed, cluster, now };
     let (wanted, seeded) = (first.cluster.members, first.seed_pods_with_data().count());
     let progress = format!("{seeded} of {wanted} volumes are initialized");
-    let trouble = Some(match first.first_volume_init_problem() {
+    let trouble = Some(match first.find_volume_init_problem() {
         Some(trouble) => format!("{progress}. {trouble}"),
         None => progress,
     });
@@ -114,50 +118,56 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
     Plan { seeding: first.next_step(), ..Plan::wait(waiting) }
 }
 
-pub(in crate::plan) fn delete_all_seed_pods(observed: &Observed) -> Option<SeedStep> {
+pub(in crate::plan) fn delete_all_seed_pods(
+    observed: &Observed,
+) -> Option<EmptyClusterBootstrapStep> {
     let seeds = observed.seeds.iter();
     if observed.status.cluster_id.is_some() {
-        return delete_seed_pods(seeds, SeedPodDeletionMode::ForMembers);
+        return plan_seed_pod_deletion(seeds, SeedPodDeletionMode::ForMembers);
     }
-    delete_seed_pods(seeds.filter(|(_, it)| !it.pod.terminating), SeedPodDeletionMode::Graceful)
+    plan_seed_pod_deletion(
+        seeds.filter(|(_, it)| !it.pod.terminating),
+        SeedPodDeletionMode::Graceful,
+    )
 }
 
-fn delete_seed_pods<'a>(
-    seeds: impl Iterator<Item = (&'a u32, &'a SeedPodView)>,
+fn plan_seed_pod_deletion<'a>(
+    seeds: impl Iterator<Item = (&'a u32, &'a DataDirSeedPodView)>,
     mode: SeedPodDeletionMode,
-) -> Option<SeedStep> {
+) -> Option<EmptyClusterBootstrapStep> {
     let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
-    (!pods.is_empty()).then_some(SeedStep::Delete { pods, how: mode })
+    (!pods.is_empty()).then_some(EmptyClusterBootstrapStep::Delete { pods, how: mode })
 }
 
-struct SeedPlanner<'a> {
+struct VolumeSeedingPlanner<'a> {
     desired: &'a Desired,
     observed: &'a Observed,
     cluster: InitialCluster,
     now: Timestamp,
 }
 
-impl SeedPlanner<'_> {
-    fn next_step(&self) -> Option<SeedStep> {
+impl VolumeSeedingPlanner<'_> {
+    fn next_step(&self) -> Option<EmptyClusterBootstrapStep> {
         let seeds = self.observed.seeds.iter();
         let useless =
             seeds.clone().filter(|(ordinal, seed)| self.should_delete_seed_pod(**ordinal, seed));
         let is_overdue = |by| self.now.duration_since(by) >= SEED_POD_TERMINATION_TIMEOUT;
         let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
-        self.record_cluster_if_volumes_ready()
-            .or_else(|| self.reduce_initial_member_count())
-            .or_else(|| delete_seed_pods(useless, SeedPodDeletionMode::Graceful))
-            .or_else(|| delete_seed_pods(stuck, SeedPodDeletionMode::Forced))
-            .or_else(|| self.plan_kubelet_retry())
-            .or_else(|| self.create_missing_seed_pods())
+        self.record_step_if_volumes_ready()
+            .or_else(|| self.plan_bootstrap_with_fewer_members())
+            .or_else(|| plan_seed_pod_deletion(useless, SeedPodDeletionMode::Graceful))
+            .or_else(|| plan_seed_pod_deletion(stuck, SeedPodDeletionMode::Forced))
+            .or_else(|| self.plan_resync_of_stuck_seed_pod())
+            .or_else(|| self.plan_creating_missing_seed_pods())
     }
 
-    fn record_cluster_if_volumes_ready(&self) -> Option<SeedStep> {
+    fn record_step_if_volumes_ready(&self) -> Option<EmptyClusterBootstrapStep> {
         let volume = |ordinal| Some((ordinal, self.non_terminating_pvc(ordinal)?.uid.clone()));
         let volumes: BTreeMap<_, _> =
             self.seed_pods_with_data().filter_map(|(it, _)| volume(it)).collect();
         let is_complete = u32::try_from(volumes.len()) == Ok(self.cluster.members);
-        is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
+        is_complete
+            .then(|| EmptyClusterBootstrapStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
     /// Returns the step that bootstraps the cluster with fewer members, if a majority of the members' volumes are
@@ -165,36 +175,38 @@ impl SeedPlanner<'_> {
     ///
     /// The other members are added after the bootstrap. Starting their pods now is unsafe, because those pods could
     /// occupy the only nodes that can mount the initialized volumes.
-    fn reduce_initial_member_count(&self) -> Option<SeedStep> {
-        let seeded: BTreeMap<u32, &SeedPodView> = self.seed_pods_with_data().collect();
+    fn plan_bootstrap_with_fewer_members(&self) -> Option<EmptyClusterBootstrapStep> {
+        let seeded: BTreeMap<u32, &DataDirSeedPodView> = self.seed_pods_with_data().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
         let is_starting = unseeded.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
-        let timeout = if is_starting { STARTING_SEED_POD_TIMEOUT } else { STUCK_SEED_POD_TIMEOUT };
+        let timeout =
+            if is_starting { SEED_POD_COMPLETION_TIMEOUT } else { STUCK_SEED_POD_TIMEOUT };
         let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
         let is_majority = seeded.len() >= quorum_size(usize::try_from(self.desired.size).ok()?);
         let members = u32::try_from(seeded.len()).ok()?;
         let can_be_recorded = self.non_terminating_pvc(0).is_some();
         (is_majority && can_be_recorded && self.now.duration_since(latest) >= timeout)
-            .then_some(SeedStep::Limit { members })
+            .then_some(EmptyClusterBootstrapStep::Limit { members })
     }
 
-    fn plan_kubelet_retry(&self) -> Option<SeedStep> {
+    fn plan_resync_of_stuck_seed_pod(&self) -> Option<EmptyClusterBootstrapStep> {
         let mut seeds = self.observed.seeds.iter();
-        let now = self.now - SEED_POD_EXTRA_START_TIME;
+        let now = self.now - SEED_POD_EXTRA_RETRY_DELAY;
         let stuck = seeds
             .find(|(it, seed)| is_stuck_in_volume_backoff(self.observed, **it, &seed.pod, now));
-        stuck.map(|(ordinal, _)| SeedStep::Resync { ordinal: *ordinal })
+        stuck.map(|(ordinal, _)| EmptyClusterBootstrapStep::Resync { ordinal: *ordinal })
     }
 
-    fn create_missing_seed_pods(&self) -> Option<SeedStep> {
+    fn plan_creating_missing_seed_pods(&self) -> Option<EmptyClusterBootstrapStep> {
         let Observed { seeds, claims, .. } = self.observed;
         let is_blocked =
             |it: &u32| seeds.contains_key(it) || claims.get(it).is_some_and(|it| it.terminating);
         let ordinals: Vec<u32> = (0..self.cluster.members).filter(|it| !is_blocked(it)).collect();
-        (!ordinals.is_empty()).then(|| SeedStep::Create { cluster: self.cluster.clone(), ordinals })
+        (!ordinals.is_empty())
+            .then(|| EmptyClusterBootstrapStep::Create { cluster: self.cluster.clone(), ordinals })
     }
 
-    fn seed_pods_with_data(&self) -> impl Iterator<Item = (u32, &SeedPodView)> {
+    fn seed_pods_with_data(&self) -> impl Iterator<Item = (u32, &DataDirSeedPodView)> {
         let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
         seeds.filter(|(ordinal, seed)| {
             seed.has_data && !seed.pod.terminating && self.is_seed_pod_up_to_date(*ordinal, seed)
@@ -207,22 +219,23 @@ impl SeedPlanner<'_> {
         claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
     }
 
-    fn is_seed_pod_up_to_date(&self, ordinal: u32, seed: &SeedPodView) -> bool {
+    fn is_seed_pod_up_to_date(&self, ordinal: u32, seed: &DataDirSeedPodView) -> bool {
         let claim = self.non_terminating_pvc(ordinal);
         let inputs =
-            claim.map(|it| self.cluster.seed_inputs_annotation_value(self.desired, &it.uid));
+            claim.map(|it| self.cluster.cluster_id_and_pvc_uid_annotation(self.desired, &it.uid));
         inputs.is_some() && seed.inputs == inputs
     }
 
-    fn should_delete_seed_pod(&self, ordinal: u32, seed: &SeedPodView) -> bool {
+    fn should_delete_seed_pod(&self, ordinal: u32, seed: &DataDirSeedPodView) -> bool {
         let is_outdated = seed.inputs.is_some() && !self.is_seed_pod_up_to_date(ordinal, seed);
-        let has_failed = seed.failure.is_some() && self.may_retry_seed_pod(ordinal, seed);
+        let has_failed =
+            seed.failure.is_some() && self.has_seed_pod_retry_delay_passed(ordinal, seed);
         (is_outdated || has_failed) && !seed.pod.terminating
     }
 
     /// Whether a failed seed pod has waited long enough to be retried. The longer the bootstrap has already taken, the
     /// longer the wait.
-    fn may_retry_seed_pod(&self, ordinal: u32, seed: &SeedPodView) -> bool {
+    fn has_seed_pod_retry_delay_passed(&self, ordinal: u32, seed: &DataDirSeedPodView) -> bool {
         let Some(ended) = seed.ended.max(seed.pod.created) else { return true };
         let began =
             self.non_terminating_pvc(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
@@ -230,18 +243,18 @@ impl SeedPlanner<'_> {
         self.now.duration_since(ended) >= pause
     }
 
-    fn first_volume_init_problem(&self) -> Option<String> {
+    fn find_volume_init_problem(&self) -> Option<String> {
         let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
         let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {
             let why = seed.failure.as_ref()?;
             Some(format!("Initialization failed in pod {}: {why}", name(*ordinal)))
         });
         failure.or_else(|| {
-            (0..self.cluster.members).find_map(|it| self.volume_init_blocked_reason(it))
+            (0..self.cluster.members).find_map(|it| self.why_volume_init_is_blocked(it))
         })
     }
 
-    fn volume_init_blocked_reason(&self, ordinal: u32) -> Option<String> {
+    fn why_volume_init_is_blocked(&self, ordinal: u32) -> Option<String> {
         let identity = &self.desired.identity;
         let (claim, claim_name) = (self.observed.claims.get(&ordinal)?, identity.pvc_name(ordinal));
         if claim.terminating {
@@ -260,7 +273,7 @@ impl SeedPlanner<'_> {
                  volume, reports \"{why}\"",
                 wanted.unwrap_or_default()
             ),
-            _ => unbound_claim_message(&claim_name, claim.class.as_deref(), why)
+            _ => describe_unbound_pvc(&claim_name, claim.class.as_deref(), why)
                 .unwrap_or_else(|| format!("Initialization is held up in pod {name}: {why}")),
         })
     }
@@ -279,7 +292,7 @@ fn may_be_wrong_storage_class(
 
 /// Returns advice on the PVC's StorageClass if the scheduler reports an unbound PVC in `pod_message`. The scheduler's
 /// own text is not enough: it is the same for a missing StorageClass and for a slow provisioner.
-fn unbound_claim_message(claim: &str, class: Option<&str>, pod_message: &str) -> Option<String> {
+fn describe_unbound_pvc(claim: &str, class: Option<&str>, pod_message: &str) -> Option<String> {
     let advice = match class.filter(|it| !it.is_empty()) {
         Some(class) => format!("Check that StorageClass {class} exists and can provision volumes"),
         None => "The PVC has no StorageClass, so it needs a default StorageClass or a matching \
@@ -293,16 +306,16 @@ fn unbound_claim_message(claim: &str, class: Option<&str>, pod_message: &str) ->
 
 #[cfg(test)]
 mod tests {
-    use super::{may_be_wrong_storage_class, unbound_claim_message};
+    use super::{describe_unbound_pvc, may_be_wrong_storage_class};
 
     #[test]
     fn an_unbound_pvc_is_reported_with_its_storage_class() {
         let why = "Unschedulable: pod has unbound immediate PersistentVolumeClaims";
-        let message = |class| unbound_claim_message("data-0", class, why).expect("a message");
+        let message = |class| describe_unbound_pvc("data-0", class, why).expect("a message");
         let headline = "PVC data-0 is not bound yet. Check that StorageClass fast exists";
         assert!(message(Some("fast")).starts_with(headline));
         assert!(message(None).contains("has no StorageClass"));
-        assert_eq!(unbound_claim_message("data-0", Some("fast"), "Insufficient memory"), None);
+        assert_eq!(describe_unbound_pvc("data-0", Some("fast"), "Insufficient memory"), None);
         assert!(may_be_wrong_storage_class("typo", Some("fast"), why));
         assert!(!may_be_wrong_storage_class("typo", Some("fast"), "Insufficient memory"));
         assert!(!may_be_wrong_storage_class("standard", None, why));

@@ -6,51 +6,54 @@ use crate::{
     etcd::MemberStatusResponse,
     observe::CorruptionVerdict,
     plan::{
-        Action, Cluster, DataLoss, RemovalReason, Waiting, outcome::RuleOutcome, recovery::recover,
+        Action, ClusterWithKnownMembers, DataLossEvidence, RemovalReason, Waiting,
+        outcome::PlannerRuleOutcome, recovery::recover,
     },
 };
 
 /// Blocks a membership change (`action`) during a `CORRUPT` alarm if the change could alter which data the majority
 /// has. Adding a voter could give the corrupt data a majority, and a planned removal could delete the only intact copy.
-pub(in crate::plan) fn block_scaling_during_alarm(
-    cluster: &Cluster<'_>,
+pub(in crate::plan) fn block_scaling_during_corrupt_alarm(
+    cluster: &ClusterWithKnownMembers<'_>,
     action: Action,
 ) -> Result<Action, Waiting> {
-    let Cluster { desired, observed, .. } = cluster;
+    let ClusterWithKnownMembers { desired, observed, .. } = cluster;
     let has_alarm = observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm);
-    if !has_alarm || !could_change_majority(cluster, &action) {
+    if !has_alarm || !could_change_voter_majority(cluster, &action) {
         return Ok(action);
     }
     // A member whose PVC was deleted cannot be replaced now, and an eviction would destroy its copy.
     recover::retain_volume_of_deleted_pvc(desired, observed, None).ok_or(Waiting::CorruptAlarm)
 }
 
-fn could_change_majority(cluster: &Cluster<'_>, action: &Action) -> bool {
+fn could_change_voter_majority(cluster: &ClusterWithKnownMembers<'_>, action: &Action) -> bool {
     use RemovalReason::{DataLost, ScaleDown, VolumeOutdated};
     let voters = || cluster.voters().map(|(_, voter)| voter).chain(cluster.external_voters());
     let is_voter = |id| voters().any(|it| it.id == id);
     // Replacing a corrupt member waits for voters that are down, so those must stay removable.
-    let responds = |id| cluster.observed.report_by_id(id).is_some();
+    let responds = |id| cluster.observed.status_response_by_member_id(id).is_some();
     match *action {
         Action::AddLearner { .. } | Action::Promote { .. } => true,
         Action::RemoveMember { id, why: ScaleDown | VolumeOutdated, .. } => {
             is_voter(id) && (responds(id) || corrupt_ordinals(cluster).is_empty())
         }
-        Action::RemoveMember { id, why: DataLost(DataLoss::VolumeGoing), .. }
+        Action::RemoveMember { id, why: DataLost(DataLossEvidence::VolumeGoing), .. }
         | Action::RemoveOther { id, .. } => is_voter(id) && responds(id),
         _ => false,
     }
 }
 
 /// Returns the managed members whose data differs from the majority's, by ordinal.
-fn corrupt_ordinals(cluster: &Cluster<'_>) -> Vec<u32> {
+fn corrupt_ordinals(cluster: &ClusterWithKnownMembers<'_>) -> Vec<u32> {
     let is_corrupt = |id| cluster.observed.corruption.is_member_corrupt(id);
     cluster.voters().filter(|(_, it)| is_corrupt(it.id)).map(|(ordinal, _)| ordinal).collect()
 }
 
 /// Returns an action that retains the volume of one member whose hash differs from the majority's. Such a member may
 /// hold the only intact data, because a corrupt leader sends its database to every new or lagging member.
-pub(super) fn retain_minority_volume(cluster: &Cluster<'_>) -> Option<Action> {
+pub(super) fn retain_next_diverged_member_volume(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Action> {
     corrupt_ordinals(cluster).into_iter().find_map(|ordinal| {
         let claim = cluster.observed.claims.get(&ordinal)?;
         (claim.bound && claim.kept.is_none()).then(|| recover::retain_volume(ordinal, claim))
@@ -61,9 +64,11 @@ pub(super) fn retain_minority_volume(cluster: &Cluster<'_>) -> Option<Action> {
 /// member that it names was removed, or if no member is corrupt.
 ///
 /// Does nothing while any current member is known to be corrupt.
-pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn clear_corrupt_alarm(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
     if !corrupt_ordinals(cluster).is_empty() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     let reports = cluster.observed.all_reports();
     let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
@@ -71,13 +76,15 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
     let mut alarmed = reports.flat_map(MemberStatusResponse::corrupt_alarm_member_ids);
     let gone = alarmed.find(|id| nobody_is || is_gone(*id));
-    let Some(id) = gone else { return RuleOutcome::Settled };
-    RuleOutcome::Act(remove_unverified_learner(cluster).unwrap_or(Action::DisarmAlarm { id }))
+    let Some(id) = gone else { return PlannerRuleOutcome::Settled };
+    PlannerRuleOutcome::Act(
+        remove_possibly_corrupt_learner(cluster).unwrap_or(Action::DisarmAlarm { id }),
+    )
 }
 
 /// Returns the next step in removing a learner, if there is one, before a `CORRUPT` alarm is disarmed. The learner may
 /// be corrupt, because the corruption check compares only the voters' data.
-fn remove_unverified_learner(cluster: &Cluster<'_>) -> Option<Action> {
+fn remove_possibly_corrupt_learner(cluster: &ClusterWithKnownMembers<'_>) -> Option<Action> {
     let (ordinal, learner) = cluster.learners().next()?;
     // A single voter may itself be the corrupt member.
     let may_be_only_intact_copy = cluster.gate.voter_count() == 1 && learner.has_started();

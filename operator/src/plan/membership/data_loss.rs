@@ -21,7 +21,7 @@ const VOLUME_MOUNT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The evidence that a member's data is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DataLoss {
+pub enum DataLossEvidence {
     /// The PVC is missing, or is not the one on which the member last responded.
     VolumeReplaced,
     /// The member's PVC is terminating. If the member still serves from that PVC, the operator adds a replacement
@@ -40,7 +40,7 @@ pub enum DataLoss {
     BegunAgain,
 }
 
-impl fmt::Display for DataLoss {
+impl fmt::Display for DataLossEvidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::VolumeReplaced => "the volume with its data is gone",
@@ -55,7 +55,7 @@ impl fmt::Display for DataLoss {
     }
 }
 
-impl DataLoss {
+impl DataLossEvidence {
     /// Whether this evidence (a lost or corrupt log, or a corrupt database) proves that the member once had data.
     ///
     /// Such a member has lost log entries that it acknowledged, so it cannot restart under the same ID. It must be
@@ -71,9 +71,9 @@ pub(in crate::plan) fn detect_data_loss(
     ordinal: u32,
     id: u64,
     now: Timestamp,
-) -> Option<DataLoss> {
-    if observed.report_by_id(id).is_some() {
-        return observed.corruption.is_member_corrupt(id).then_some(DataLoss::Corrupt);
+) -> Option<DataLossEvidence> {
+    if observed.status_response_by_member_id(id).is_some() {
+        return observed.corruption.is_member_corrupt(id).then_some(DataLossEvidence::Corrupt);
     }
     let claim = observed.claims.get(&ordinal);
     let before = observed.member_status_by_id(id);
@@ -87,17 +87,17 @@ pub(in crate::plan) fn detect_data_loss(
     };
     let held = observed.pods.get(&ordinal).is_some_and(blocks_pvc_deletion);
     if claim.is_some_and(|claim| claim.terminating) && !held {
-        return Some(DataLoss::VolumeGoing);
+        return Some(DataLossEvidence::VolumeGoing);
     }
     let known = before.and_then(|member| member.volume.as_ref());
     // The record can be wrong: it may come from a stale PVC cache.
     let has_data = is_running_from_current_pvc(observed, ordinal);
     if !has_data && known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known)) {
-        return Some(DataLoss::VolumeReplaced);
+        return Some(DataLossEvidence::VolumeReplaced);
     }
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
     if is_volume_unmountable(pod, claim) && silent(VOLUME_MOUNT_TIMEOUT) {
-        return Some(DataLoss::VolumeUnreachable);
+        return Some(DataLossEvidence::VolumeUnreachable);
     }
     // The last exit is irrelevant once the container runs again.
     if pod.running {
@@ -106,10 +106,9 @@ pub(in crate::plan) fn detect_data_loss(
     // A single failure may be a disk that was mounted late. The next start then finds its data.
     let again = pod.restarts > 0 || is_crash_looping(pod);
     match last_exit_cause(pod).filter(|_| again)? {
-        ExitCause::LeftBehind => {
-            runs_newest_minor_version(observed, pod).then_some(DataLoss::NewerFormat)
-        }
-        cause => cause.is_data_loss().then_some(DataLoss::Said(cause)),
+        ExitCause::LeftBehind => runs_newest_etcd_minor_in_cluster(observed, pod)
+            .then_some(DataLossEvidence::NewerFormat),
+        cause => cause.is_data_loss().then_some(DataLossEvidence::Said(cause)),
     }
 }
 
@@ -117,7 +116,7 @@ pub(in crate::plan) fn detect_data_loss(
 ///
 /// If such a pod exits with the error that its etcd version is too old, no peer can be the cause, because none is
 /// newer. So the data on its volume must have been written by a newer etcd.
-fn runs_newest_minor_version(observed: &Observed, pod: &PodView) -> bool {
+fn runs_newest_etcd_minor_in_cluster(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberStatusResponse| {
         it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))

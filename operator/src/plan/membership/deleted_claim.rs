@@ -23,7 +23,7 @@ pub(in crate::plan) fn would_pod_deletion_lose_data(
     is_claim_deleted(observed, ordinal, records.next())
 }
 
-pub(crate) fn member_name_with_deleted_pvc(
+pub(crate) fn name_of_member_with_deleted_pvc(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<String> {
@@ -50,27 +50,29 @@ pub(super) fn is_claim_deleted(
 ) -> bool {
     let known = member.and_then(|member| member.volume.as_ref());
     let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_running_and_not_deleted);
-    let serves = runs && observed.report_by_ordinal(ordinal).is_some();
+    let serves = runs && observed.status_response_by_ordinal(ordinal).is_some();
     let is_mounted = || is_running_from_current_pvc(observed, ordinal);
     match (observed.claims.get(&ordinal), known) {
         (Some(claim), _) if claim.terminating && is_mounted() => true,
         (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
         // The status has no UID to compare yet. An unbound PVC under a serving member must have been recreated.
-        (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
+        (Some(claim), None) => serves && (claim.terminating || !claim.has_persistent_volume()),
         _ => serves,
     }
 }
 
 /// Whether the PVC on which the member last responded is gone or already replaced.
-pub(super) fn has_lost_its_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
+pub(super) fn has_member_lost_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
     let claim = observed.claims.get(&ordinal);
     let record = observed.member_status_by_id(id);
     let known = record.and_then(|record| record.volume.as_ref());
-    claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
+    claim.is_none_or(|claim| {
+        !claim.has_persistent_volume() || known.is_some_and(|known| claim.uid != *known)
+    })
 }
 
 /// Whether the PVC `claim` is terminating and its volume is not retained. The data is then lost as soon as the pod that
 /// mounts the PVC is deleted.
-pub(in crate::plan) fn is_volume_at_risk(claim: &ClaimView) -> bool {
+pub(in crate::plan) fn is_deleted_without_retaining_volume(claim: &ClaimView) -> bool {
     claim.terminating && claim.bound && claim.kept.is_none()
 }

@@ -5,7 +5,7 @@
 
 use super::{
     deleted_claim::{
-        has_lost_its_volume, is_claim_deleted, member_name_with_deleted_pvc,
+        has_member_lost_volume, is_claim_deleted, name_of_member_with_deleted_pvc,
         would_pod_deletion_lose_data,
     },
     steps,
@@ -14,8 +14,8 @@ use crate::{
     etcd::Member,
     observe::{Observed, PodView},
     plan::{
-        Action, Cluster, DataLoss, RemovalReason, RestartReason, Waiting,
-        outcome::RuleOutcome,
+        Action, ClusterWithKnownMembers, DataLossEvidence, RemovalReason, RestartReason, Waiting,
+        outcome::PlannerRuleOutcome,
         pods::{fence, lost_ca},
         recovery::advice,
     },
@@ -23,55 +23,57 @@ use crate::{
 };
 
 /// Replaces a member whose PVC was deleted: adds a new member, then removes the old one once the new one is a voter.
-pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
-    let Some((ordinal, member)) = next_voter_to_replace(cluster) else {
-        return RuleOutcome::Settled;
+pub(in crate::plan) fn replace_member_whose_pvc_was_deleted(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
+    let Some((ordinal, member)) = next_deleted_pvc_voter_to_replace(cluster) else {
+        return PlannerRuleOutcome::Settled;
     };
     // Let a joining learner finish first.
     if cluster.has_learners() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
-    if let Some(waiting) = steps::wait_if_external_voter_is_down(cluster) {
-        return RuleOutcome::Wait(waiting);
+    if let Some(waiting) = steps::why_external_voter_blocks_member_add(cluster) {
+        return PlannerRuleOutcome::Wait(waiting);
     }
     let name = cluster.desired.identity.member_name(ordinal);
     let is_safe = cluster.voters().any(|voter| is_serving_from_intact_pvc(cluster, voter));
     if cluster.voter_count() <= cluster.desired.size || !is_safe {
         // etcd rejects new members while a voter is unreachable.
         return match cluster.gate.unhealthy_voters().next() {
-            Some(_) => RuleOutcome::Wait(Waiting::VolumeGoing { member: name }),
-            None => steps::add_learner(cluster),
+            Some(_) => PlannerRuleOutcome::Wait(Waiting::VolumeGoing { member: name }),
+            None => steps::plan_adding_learner(cluster),
         };
     }
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
-        let step = format!("replace {name} ({})", DataLoss::VolumeGoing);
-        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
+        let step = format!("replace {name} ({})", DataLossEvidence::VolumeGoing);
+        return PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
     let leads = cluster.observed.leader() == Some(member.id);
-    let handover = leads.then(|| steps::transfer_leadership(cluster, ordinal, member.id));
-    let why = RemovalReason::DataLost(DataLoss::VolumeGoing);
+    let handover = leads.then(|| steps::leadership_transfer_action(cluster, ordinal, member.id));
+    let why = RemovalReason::DataLost(DataLossEvidence::VolumeGoing);
     let removal = Action::RemoveMember { ordinal, id: member.id, why };
-    RuleOutcome::Act(handover.flatten().unwrap_or(removal))
+    PlannerRuleOutcome::Act(handover.flatten().unwrap_or(removal))
 }
 
-pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
-    next_voter_to_replace(cluster).is_some()
+pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &ClusterWithKnownMembers<'_>) -> bool {
+    next_deleted_pvc_voter_to_replace(cluster).is_some()
 }
 
 /// Whether the PVC of every voter is terminating or gone. If so, at most a learner or a former member has a durable
 /// copy of the data. A voter counts even if its pod is terminating, because it can still commit a membership change.
-pub(super) fn are_all_voter_pvcs_deleted(cluster: &Cluster<'_>) -> bool {
+pub(super) fn are_all_voter_pvcs_deleted(cluster: &ClusterWithKnownMembers<'_>) -> bool {
     let observed = cluster.observed;
     cluster.external_voters().next().is_none()
         && cluster.voters().all(|(ordinal, member)| {
             observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
-                || has_lost_its_volume(observed, ordinal, member.id)
+                || has_member_lost_volume(observed, ordinal, member.id)
         })
 }
 
 /// Whether a learner beyond the desired size is needed to replace a voter whose PVC was deleted. The cluster may have
 /// one extra member per such voter.
-pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool {
+pub(in crate::plan) fn needs_replacement_learner(cluster: &ClusterWithKnownMembers<'_>) -> bool {
     // One voter needs an intact PVC even while a scale-down to 0 waits.
     let size = usize::try_from(cluster.desired.size.max(1)).unwrap_or(usize::MAX);
     // Includes unresponsive voters, because their PVCs may also have been deleted.
@@ -89,7 +91,7 @@ pub(in crate::plan) fn postpone_scale_to_zero(
     if desired.size > 0 {
         return None;
     }
-    member_name_with_deleted_pvc(desired, observed)?;
+    name_of_member_with_deleted_pvc(desired, observed)?;
     let members = observed.membership.members().unwrap_or_default().iter();
     let is_ours = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_some();
     if members.clone().any(|it| !it.learner && !is_ours(it)) {
@@ -108,7 +110,9 @@ pub(in crate::plan) fn postpone_scale_to_zero(
 
 /// Returns the next voter to replace because its PVC was deleted. Prefers a voter whose PVC is already gone, and then
 /// the highest ordinal, because a later scale-down would remove that member anyway.
-fn next_voter_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
+fn next_deleted_pvc_voter_to_replace<'a>(
+    cluster: &ClusterWithKnownMembers<'a>,
+) -> Option<(u32, &'a Member)> {
     // The external members take over, so the scale-down needs no replacements.
     if cluster.desired.size == 0 && cluster.external_voters().count() >= cluster.voters().count() {
         return None;
@@ -120,22 +124,25 @@ fn next_voter_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)>
             is_serving_from_deleted_pvc(cluster, *ordinal, member) == Some(true)
         })
         .max_by_key(|(ordinal, member)| {
-            (has_lost_its_volume(observed, *ordinal, member.id), *ordinal)
+            (has_member_lost_volume(observed, *ordinal, member.id), *ordinal)
         })
 }
 
-fn is_serving_from_intact_pvc(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member)) -> bool {
+fn is_serving_from_intact_pvc(
+    cluster: &ClusterWithKnownMembers<'_>,
+    (ordinal, member): (u32, &Member),
+) -> bool {
     is_serving_from_deleted_pvc(cluster, ordinal, member) == Some(false)
 }
 
 /// Whether a member serves from a deleted PVC. `None` if it does not respond.
 fn is_serving_from_deleted_pvc(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     ordinal: u32,
     member: &Member,
 ) -> Option<bool> {
     let observed = cluster.observed;
-    observed.report_by_id(member.id)?;
+    observed.status_response_by_member_id(member.id)?;
     Some(is_claim_deleted(observed, ordinal, observed.member_status_by_id(member.id)))
 }
 
@@ -143,7 +150,7 @@ fn is_serving_from_deleted_pvc(
 ///
 /// If `action` is such a restart, returns a reason to wait. If the pod's container is stopped and its image is
 /// outdated, may return an in-place image update instead. Any other `action` is returned unchanged.
-pub(in crate::plan) fn prevent_data_loss_on_restart(
+pub(in crate::plan) fn replace_restart_that_would_lose_data(
     desired: &Desired,
     observed: &Observed,
     action: Action,
@@ -165,46 +172,47 @@ pub(in crate::plan) fn prevent_data_loss_on_restart(
 }
 
 pub(crate) fn deleted_pvc_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
-    let replaceable =
-        || Some(Waiting::VolumeGoing { member: member_name_with_deleted_pvc(desired, observed)? });
-    manual_repair_advice(desired, observed).or_else(replaceable)
+    let replaceable = || {
+        Some(Waiting::VolumeGoing { member: name_of_member_with_deleted_pvc(desired, observed)? })
+    };
+    advice_if_restart_would_lose_data(desired, observed).or_else(replaceable)
 }
 
 /// After this many container restarts, the operator assumes that only recreating the pod can repair the member.
-const MAX_CONTAINER_RESTARTS: u32 = 3;
+const RESTARTS_BEFORE_POD_RECREATION: u32 = 3;
 
 /// Returns advice for the user if a member whose PVC was deleted needs a restart before its replacement can join. The
 /// operator leaves that restart to the user, because deleting the pod destroys the member's copy of the data.
-pub(in crate::plan) fn manual_repair_advice(
+pub(in crate::plan) fn advice_if_restart_would_lose_data(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Waiting> {
     observed.membership.members()?;
     let (ordinal, why) = observed.pods.iter().rev().find_map(|(&ordinal, pod)| {
-        let why = required_restart_reason(desired, observed, ordinal, pod)?;
+        let why = why_pod_needs_restart(desired, observed, ordinal, pod)?;
         (!pod.terminating && would_pod_deletion_lose_data(desired, observed, ordinal))
             .then_some((ordinal, why))
     })?;
-    let advice = advice::save_data_advice(desired, observed, ordinal);
+    let advice = advice::advice_for_saving_member_data(desired, observed, ordinal);
     let member = desired.identity.member_name(ordinal);
     Some(Waiting::VoterUnhealthy { member, why: format!("{why}. However, {advice}") })
 }
 
-fn required_restart_reason(
+fn why_pod_needs_restart(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
     pod: &PodView,
 ) -> Option<&'static str> {
-    if lost_ca::trusts_only_lost_cas(observed, pod) {
+    if lost_ca::pod_trusts_only_lost_authorities(observed, pod) {
         return Some(
             "it trusts only a CA whose private key was lost, so no replacement member can connect \
              until the member's pod is recreated",
         );
     }
     let keeps_exiting = !pod.running
-        && observed.report_by_ordinal(ordinal).is_none()
-        && pod.restarts >= MAX_CONTAINER_RESTARTS
-        && !fence::is_config_fenced(desired, observed, ordinal);
+        && observed.status_response_by_ordinal(ordinal).is_none()
+        && pod.restarts >= RESTARTS_BEFORE_POD_RECREATION
+        && !fence::is_member_fenced_in_config(desired, observed, ordinal);
     keeps_exiting.then_some("its container keeps exiting")
 }

@@ -7,32 +7,39 @@
 //!   the operator's members, or if the EtcdCluster is deleted.
 
 use super::{
-    external_removal::{removal_command, voter_removal_approval},
+    external_removal::{command_to_approve_member_removal, unapproved_voter_names_and_approval},
     removal_backup, steps,
 };
 use crate::{
     cluster::identity::ClusterIdentity,
     etcd::Member,
     observe::Observed,
-    plan::{Action, Cluster, Waiting, outcome::RuleOutcome, quorum_size, recovery::advice::Advice},
+    plan::{
+        Action, ClusterWithKnownMembers, Waiting, outcome::PlannerRuleOutcome, quorum_size,
+        recovery::advice::RecoveryAdvice,
+    },
     validate::Desired,
 };
 
 /// Returns the external members whose removal the user has not approved.
-fn external_members_to_keep<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
+fn external_members_to_keep<'a>(
+    cluster: &ClusterWithKnownMembers<'a>,
+) -> impl Iterator<Item = &'a Member> {
     let named = &cluster.observed.others.dismissed;
     cluster.external_members.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
 /// Whether the healthy external members form a quorum on their own. Those approved for removal do not count.
-pub(in crate::plan) fn external_members_have_quorum(cluster: &Cluster<'_>) -> bool {
+pub(in crate::plan) fn external_members_have_quorum(cluster: &ClusterWithKnownMembers<'_>) -> bool {
     let healthy = external_members_to_keep(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     healthy.count() >= quorum_size(cluster.gate.voter_count())
 }
 
 /// Whether the healthy external voters would be short of a majority if the operator added one more voter of its own.
 /// Always false unless this EtcdCluster has joined an existing etcd cluster.
-pub(in crate::plan) fn would_external_members_lose_quorum(cluster: &Cluster<'_>) -> bool {
+pub(in crate::plan) fn would_external_members_lose_quorum(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> bool {
     let healthy = external_members_to_keep(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     let is_guest =
         cluster.observed.status.guest && external_members_to_keep(cluster).next().is_some();
@@ -44,19 +51,23 @@ pub(in crate::plan) fn would_external_members_lose_quorum(cluster: &Cluster<'_>)
 ///
 /// Afterwards, neither the external nor the managed voters would have quorum on their own. The operator ends that
 /// fragile state by removing the external voters, which it may do only after a successful backup.
-pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(super) fn why_promotion_must_wait_for_backup(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Waiting> {
     let (others, voters) = (cluster.external_voters().count(), cluster.gate.voter_count());
     let ends_majority = others >= quorum_size(voters) && others < quorum_size(voters + 1);
     let is_approved = external_members_to_keep(cluster).next().is_none();
     // The first promotion never waits, because the backup must be taken from a managed voter.
     let has_source = cluster.voters().next().is_some();
-    removal_backup::wait_for_pre_removal_backup(cluster)
+    removal_backup::why_removal_must_wait_for_backup(cluster)
         .filter(|_| ends_majority && is_approved && has_source)
 }
 
 /// Removes the next external member whose removal the user has approved. Unhealthy members go first and the leader
 /// last. A healthy member is removed only while all managed voters are healthy.
-pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn remove_external_member_if_approved(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let approved = cluster.external_members.iter().filter(|it| named.contains(&it.id));
     // A member that only the operator cannot query, for example after a failed login, may be serving.
@@ -65,44 +76,46 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
         (cluster.gate.is_healthy(it.id), may_serve(it.id), Some(it.id) == leader, it.id)
     });
     let Some(member) = next.filter(|_| cluster.desired.size > 0) else {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     };
     let (name, is_healthy) = (cluster.member_name(member.id), cluster.gate.is_healthy(member.id));
     // If all external members are leaving, the healthy ones stay until any resize has finished.
     if is_healthy && external_members_to_keep(cluster).next().is_none() && cluster.is_resizing() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     let mut ours = cluster.voters();
     if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
-        let reason = cluster.unhealthy_reason(voter.id);
+        let reason = cluster.why_member_is_unhealthy(voter.id);
         let why = format!(
             "{reason}. You approved the removal of external member {name}, but the operator waits \
              until all of this EtcdCluster's own voters are healthy"
         );
         let member = cluster.member_name(voter.id);
-        return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
+        return PlannerRuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
     if let Some(waiting) =
-        removal_backup::wait_for_pre_removal_backup(cluster).filter(|_| may_serve(member.id))
+        removal_backup::why_removal_must_wait_for_backup(cluster).filter(|_| may_serve(member.id))
     {
-        return RuleOutcome::Wait(waiting);
+        return PlannerRuleOutcome::Wait(waiting);
     }
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
         let step = format!("remove {name}");
-        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
+        return PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
     if Some(member.id) == leader
-        && let Some((to, id)) = steps::next_leader(cluster, member.id)
+        && let Some((to, id)) = steps::next_leader_ordinal_and_id(cluster, member.id)
     {
         let to = cluster.desired.identity.member_name(to);
-        return RuleOutcome::Act(Action::PassLeadership { from: name, to, id });
+        return PlannerRuleOutcome::Act(Action::PassLeadership { from: name, to, id });
     }
-    RuleOutcome::Act(Action::RemoveOther { id: member.id, name })
+    PlannerRuleOutcome::Act(Action::RemoveOther { id: member.id, name })
 }
 
 /// Returns a reason to postpone a scale-down to 0 while the managed voters outnumber the external voters. For example,
 /// with three managed voters and one external voter, the scale-down would leave a single copy of the data.
-pub(in crate::plan) fn wait_if_too_few_external_voters(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(in crate::plan) fn why_external_voters_block_scale_to_zero(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
     let is_too_few = cluster.desired.size == 0 && others < ours;
     is_too_few.then_some(Waiting::OthersTooFew { others, ours })
@@ -125,22 +138,27 @@ pub(in crate::plan) fn external_members_formed_new_cluster(
 
 /// Returns a reason to delay a version change while an external member's minor version differs from the spec's. The
 /// cluster would otherwise run two minor versions, and members on the older version could no longer restart.
-pub(in crate::plan) fn wait_if_minor_version_differs(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(in crate::plan) fn why_version_change_must_wait(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Waiting> {
     let is_blocked = !cluster.external_members.is_empty()
-        && runs_other_minor_version(cluster.desired, cluster.observed);
+        && is_any_external_member_on_other_minor(cluster.desired, cluster.observed);
     is_blocked.then(|| Waiting::RemovalBeforeRollout {
         members: external_member_names(cluster),
         // Unless this cluster joined them, the external members may be the destination of a migration.
-        command: (cluster.observed.status.guest && !is_any_removal_approved(cluster))
-            .then(|| removal_command(cluster, &cluster.external_members)),
+        command: (cluster.observed.status.guest && !is_any_external_removal_approved(cluster))
+            .then(|| command_to_approve_member_removal(cluster, &cluster.external_members)),
     })
 }
 
 /// Whether an external member's minor version differs from the spec's. The versions in the status count too, so that
 /// the result does not change while the external members are unreachable.
-pub(in crate::plan) fn runs_other_minor_version(desired: &Desired, observed: &Observed) -> bool {
+pub(in crate::plan) fn is_any_external_member_on_other_minor(
+    desired: &Desired,
+    observed: &Observed,
+) -> bool {
     let recorded =
-        observed.recorded_external_members(&desired.identity).filter_map(|it| it.version.as_ref());
+        observed.external_members_in_status(&desired.identity).filter_map(|it| it.version.as_ref());
     let reported = observed.others.reports().map(|it| &it.version);
     let mut versions = recorded.chain(reported).filter_map(|it| it.parse().ok());
     versions.any(|it| {
@@ -148,18 +166,22 @@ pub(in crate::plan) fn runs_other_minor_version(desired: &Desired, observed: &Ob
     })
 }
 
-fn is_any_removal_approved(cluster: &Cluster<'_>) -> bool {
+fn is_any_external_removal_approved(cluster: &ClusterWithKnownMembers<'_>) -> bool {
     cluster.external_members.iter().any(|it| cluster.observed.others.dismissed.contains(&it.id))
 }
 
 /// Reports the external members and how to remove them, unless a removal is already approved.
-pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOutcome {
-    if cluster.external_members.is_empty() || is_any_removal_approved(cluster) {
-        return RuleOutcome::Settled;
+pub(in crate::plan) fn report_external_members(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
+    if cluster.external_members.is_empty() || is_any_external_removal_approved(cluster) {
+        return PlannerRuleOutcome::Settled;
     }
-    let (others, word) =
-        (external_member_names(cluster), removal_command(cluster, &cluster.external_members));
-    RuleOutcome::Wait(if cluster.observed.status.guest {
+    let (others, word) = (
+        external_member_names(cluster),
+        command_to_approve_member_removal(cluster, &cluster.external_members),
+    );
+    PlannerRuleOutcome::Wait(if cluster.observed.status.guest {
         let votes = cluster.voters().next().is_some();
         let alone = external_members_have_quorum(cluster);
         Waiting::OthersStay { others, word, votes, alone }
@@ -168,7 +190,7 @@ pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOut
     })
 }
 
-fn external_member_names(cluster: &Cluster<'_>) -> String {
+fn external_member_names(cluster: &ClusterWithKnownMembers<'_>) -> String {
     let names = cluster.external_members.iter().map(|it| cluster.member_name(it.id));
     names.collect::<Vec<_>>().join(", ")
 }
@@ -178,12 +200,12 @@ fn external_member_names(cluster: &Cluster<'_>) -> String {
 ///
 /// The advice does not suggest a quorum recovery, because the external members may still be serving, and would shut
 /// down once they reached the recovered cluster.
-pub(in crate::plan) fn partition_advice(
+pub(in crate::plan) fn advice_on_possible_network_partition(
     identity: &ClusterIdentity,
     observed: &Observed,
-) -> Option<Advice> {
-    let (names, approval) =
-        voter_removal_approval(identity, observed).filter(|_| observed.status.guest)?;
+) -> Option<RecoveryAdvice> {
+    let (names, approval) = unapproved_voter_names_and_approval(identity, observed)
+        .filter(|_| observed.status.guest)?;
     let command = approval.kubectl_command(identity);
     let message = format!(
         "the external members ({names}) may still be serving, with a network partition between \
@@ -191,5 +213,5 @@ pub(in crate::plan) fn partition_advice(
          needed. Only if you are certain that the external members will never start again, run \
          this command as is to let the operator drop them from the cluster: {command}"
     );
-    Some(Advice { message, approvals: vec![approval] })
+    Some(RecoveryAdvice { message, approvals: vec![approval] })
 }

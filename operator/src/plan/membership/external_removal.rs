@@ -3,11 +3,11 @@
 use crate::{
     cluster::identity::{ClusterIdentity, REMOVE_MEMBERS_ANNOTATION},
     etcd::Member,
-    observe::{Observed, SKIP_BACKUP_ANNOTATION_SUFFIX},
-    plan::{Approval, Cluster, Waiting},
+    observe::{Observed, SKIP_BACKUP_ANNOTATION_VALUE_SUFFIX},
+    plan::{Approval, ClusterWithKnownMembers, Waiting},
 };
 
-fn approval_to_remove_ids(
+fn approval_to_remove_member_ids(
     identity: &ClusterIdentity,
     ids: impl Iterator<Item = String>,
 ) -> Approval {
@@ -15,28 +15,34 @@ fn approval_to_remove_ids(
     Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
 }
 
-fn approval_to_remove_members(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
+fn approval_to_remove_members(
+    cluster: &ClusterWithKnownMembers<'_>,
+    members: &[&Member],
+) -> Approval {
     let ids = members.iter().map(|it| format!("{:x}", it.id));
-    approval_to_remove_ids(&cluster.desired.identity, ids)
+    approval_to_remove_member_ids(&cluster.desired.identity, ids)
 }
 
 /// Returns the approval that removes external members without a backup first: the current value of the `remove-members`
 /// annotation, with `/anyway` appended.
-pub(super) fn approval_to_remove_without_backup(cluster: &Cluster<'_>) -> Approval {
+pub(super) fn approval_to_remove_without_backup(cluster: &ClusterWithKnownMembers<'_>) -> Approval {
     let ids = cluster.observed.others.dismissed.iter().map(|id| format!("{id:x}"));
-    let mut approval = approval_to_remove_ids(&cluster.desired.identity, ids);
-    approval.value += SKIP_BACKUP_ANNOTATION_SUFFIX;
+    let mut approval = approval_to_remove_member_ids(&cluster.desired.identity, ids);
+    approval.value += SKIP_BACKUP_ANNOTATION_VALUE_SUFFIX;
     approval
 }
 
-pub(super) fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> String {
+pub(super) fn command_to_approve_member_removal(
+    cluster: &ClusterWithKnownMembers<'_>,
+    members: &[&Member],
+) -> String {
     approval_to_remove_members(cluster, members).kubectl_command(&cluster.desired.identity)
 }
 
 /// If the status message for the wait reason `waiting` asks the user to set the `remove-members` annotation, returns
 /// that annotation.
 pub(in crate::plan) fn suggested_removal_approval(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     waiting: &Waiting,
 ) -> Option<Approval> {
     match waiting {
@@ -58,21 +64,24 @@ pub(in crate::plan) fn suggested_removal_approval(
     }
 }
 
-pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
+pub(in crate::plan) fn advice_to_remove_external_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+    id: u64,
+) -> Option<String> {
     let member = cluster.external_members.iter().find(|it| it.id == id)?;
-    let command = removal_command(cluster, &[member]);
+    let command = command_to_approve_member_removal(cluster, &[member]);
     Some(format!("If this external member is permanently gone, remove it: {command}"))
 }
 
 /// Returns the names of the external voters whose removal the user has not approved yet, and an annotation that gives
 /// this approval. The annotation lists the already approved voters too, because it overwrites the previous value.
-pub(in crate::plan) fn voter_removal_approval(
+pub(in crate::plan) fn unapproved_voter_names_and_approval(
     identity: &ClusterIdentity,
     observed: &Observed,
 ) -> Option<(String, Approval)> {
-    let voters = || observed.recorded_external_members(identity).filter(|it| !it.learner);
+    let voters = || observed.external_members_in_status(identity).filter(|it| !it.learner);
     let unapproved = voters().filter(|it| !observed.others.is_removal_approved(it));
     let names: Vec<&str> = unapproved.map(|it| it.name.as_str()).collect();
-    let approval = approval_to_remove_ids(identity, voters().map(|it| it.id.clone()));
+    let approval = approval_to_remove_member_ids(identity, voters().map(|it| it.id.clone()));
     (!names.is_empty()).then(|| (names.join(", "), approval))
 }

@@ -10,15 +10,16 @@ use crate::{
     api::version::EtcdVersion,
     etcd::Member,
     plan::{
-        Action, Cluster, RemovalReason, Waiting, bootstrap::join, cluster::MAX_LAG_ENTRIES,
-        outcome::RuleOutcome, pods::fence, storage::database_format,
+        Action, ClusterWithKnownMembers, RemovalReason, Waiting, bootstrap::join,
+        cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER, outcome::PlannerRuleOutcome, pods::fence,
+        storage::database_format,
     },
     validate::Desired,
 };
 
 /// How long a learner may make no progress before it is removed and added again. A limit is needed because a stuck
 /// learner blocks all other membership changes.
-pub(crate) const LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+pub(crate) const LEARNER_NO_PROGRESS_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed from the cluster";
 
@@ -30,37 +31,41 @@ const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 const ADD_SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Promotes a learner that has caught up, or removes one that has timed out or is no longer needed. Otherwise waits.
-pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+pub(in crate::plan) fn reconcile_learners(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
     let desired = cluster.desired;
     let mut first_wait = None;
     for (ordinal, member) in cluster.learners() {
         let is_needed = ordinal < desired.size
             || evacuate::needs_replacement_learner(cluster)
             || evacuate::are_all_voter_pvcs_deleted(cluster)
-            || replace_volumes::needs_spare_member(cluster, now);
+            || replace_volumes::should_keep_extra_member(cluster, now);
         if !is_needed {
             return remove_learner(ordinal, member, RemovalReason::ScaleDown);
         }
-        if let Some(second) = add_second_learner(desired, cluster, now) {
-            return RuleOutcome::Act(second);
+        if let Some(second) = plan_adding_second_learner(desired, cluster, now) {
+            return PlannerRuleOutcome::Act(second);
         }
         match promote_learner_if_ready(cluster, ordinal, member, now) {
-            RuleOutcome::Wait(waiting) => first_wait = first_wait.or(Some(waiting)),
+            PlannerRuleOutcome::Wait(waiting) => first_wait = first_wait.or(Some(waiting)),
             decided => return decided,
         }
     }
-    first_wait.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
+    first_wait.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
 }
 
 fn promote_learner_if_ready(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     ordinal: u32,
     member: &Member,
     now: Timestamp,
-) -> RuleOutcome {
+) -> PlannerRuleOutcome {
     let name = cluster.desired.identity.member_name(ordinal);
     // With external members, a caught-up learner may have to wait for the user's approval.
-    let (others, serves) = (&cluster.observed.others, cluster.observed.report_by_id(member.id));
+    let (others, serves) =
+        (&cluster.observed.others, cluster.observed.status_response_by_member_id(member.id));
     let is_reached = !others.unreached.contains(&member.id);
     let waits = member.has_started()
         && serves.is_some()
@@ -69,35 +74,37 @@ fn promote_learner_if_ready(
     if has_learner_timed_out(cluster, ordinal, member.id, now) && !waits {
         return remove_learner(ordinal, member, RemovalReason::LearnerLate);
     }
-    if has_stale_member_id(cluster, ordinal, member) {
+    if has_learner_taken_removed_member_id(cluster, ordinal, member) {
         return remove_learner(ordinal, member, RemovalReason::LearnerMisled);
     }
     // A learner still answers during its `preStop` hook, but would be a voter that is down.
-    let is_stopping = cluster.is_terminating(ordinal);
-    let report = match cluster.observed.report_by_id(member.id) {
+    let is_stopping = cluster.is_pod_terminating(ordinal);
+    let report = match cluster.observed.status_response_by_member_id(member.id) {
         Some(report) if member.has_started() && !is_stopping => report,
-        _ => return promote_unresponsive_learner(cluster, ordinal, member),
+        _ => return promote_learner_not_yet_serving(cluster, ordinal, member),
     };
-    let leader = cluster.observed.leader().and_then(|id| cluster.observed.report_by_id(id));
+    let leader =
+        cluster.observed.leader().and_then(|id| cluster.observed.status_response_by_member_id(id));
     let behind = leader.map_or(0, |leader| leader.raft_index.saturating_sub(report.applied_index));
-    if behind > MAX_LAG_ENTRIES {
-        return RuleOutcome::Wait(Waiting::LearnerBehind { member: name, entries: behind });
+    if behind > MAX_RAFT_ENTRIES_BEHIND_LEADER {
+        return PlannerRuleOutcome::Wait(Waiting::LearnerBehind { member: name, entries: behind });
     }
     let trouble = learner_unreachable_reason(cluster, ordinal, member.id, now);
     if trouble.is_some() {
-        return RuleOutcome::Wait(Waiting::LearnerStarting { member: name, trouble });
+        return PlannerRuleOutcome::Wait(Waiting::LearnerStarting { member: name, trouble });
     }
     if external_members::would_external_members_lose_quorum(cluster) {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
-    if let Some(waiting) = external_members::wait_for_backup_before_promotion(cluster) {
-        return RuleOutcome::Wait(waiting);
+    if let Some(waiting) = external_members::why_promotion_must_wait_for_backup(cluster) {
+        return PlannerRuleOutcome::Wait(waiting);
     }
     match cluster.gate.check_promotion() {
-        Ok(()) => RuleOutcome::Act(Action::Promote { ordinal, id: member.id }),
-        Err(refusal) => {
-            RuleOutcome::Wait(Waiting::QuorumAtRisk { step: format!("promote {name}"), refusal })
-        }
+        Ok(()) => PlannerRuleOutcome::Act(Action::Promote { ordinal, id: member.id }),
+        Err(refusal) => PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk {
+            step: format!("promote {name}"),
+            refusal,
+        }),
     }
 }
 
@@ -108,7 +115,7 @@ const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 /// Returns a reason to delay a promotion if the leader may be unable to connect to the learner. The operator must check
 /// this, because etcd would promote a learner that can open connections but cannot accept them.
 fn learner_unreachable_reason(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     ordinal: u32,
     id: u64,
     now: Timestamp,
@@ -124,7 +131,7 @@ fn learner_unreachable_reason(
         let name = cluster.member_name(leader.id);
         return Some(format!(
             "the leader, external member {name}, {}, so run {name} without that flag",
-            join::NEEDS_METRICS_MESSAGE
+            join::METRICS_UNREADABLE_MESSAGE
         ));
     }
     let started = cluster.observed.pods.get(&ordinal).and_then(|pod| pod.started);
@@ -135,26 +142,35 @@ fn learner_unreachable_reason(
     })
 }
 
-/// Whether the learner has been waiting for promotion for longer than `LEARNER_TIMEOUT`. If the time at which it was
+/// Whether the learner has been waiting for promotion for longer than `LEARNER_NO_PROGRESS_TIMEOUT`. If the time at which it was
 /// added is unknown, its pod's age is used. Always false while the learner is receiving a snapshot or its pod is
 /// unschedulable, because removing and re-adding the learner would not help.
-fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> bool {
+fn has_learner_timed_out(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+    id: u64,
+    now: Timestamp,
+) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
     let waits = waits.is_some_and(|trouble| trouble.starts_with("Unschedulable"));
     let since = learner_added_at(cluster, id).or_else(|| pod?.created);
-    let long = since.is_some_and(|since| now.duration_since(since) > LEARNER_TIMEOUT);
+    let long = since.is_some_and(|since| now.duration_since(since) > LEARNER_NO_PROGRESS_TIMEOUT);
     long && !waits && !cluster.observed.receiving.contains(&ordinal)
 }
 
-fn learner_added_at(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
+fn learner_added_at(cluster: &ClusterWithKnownMembers<'_>, id: u64) -> Option<Timestamp> {
     Some(cluster.observed.member_status_by_id(id)?.learner_since.as_ref()?.0)
 }
 
 /// Whether the learner wrongly took the ID of a removed member with the same peer URL. This happens if it reads its ID
 /// from a peer with a stale member list (`GetClusterFromRemotePeers` in etcd's `cluster_util.go`). The learner stores
 /// the wrong ID and then exits on every start.
-fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> bool {
+fn has_learner_taken_removed_member_id(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+    member: &Member,
+) -> bool {
     let pod = cluster.observed.pods.get(&ordinal).filter(|pod| !pod.running);
     let exit = pod.and_then(|pod| pod.last_exit.as_ref());
     let was_removed = exit.is_some_and(|exit| exit.message.contains(MEMBER_REMOVED_MESSAGE));
@@ -174,27 +190,36 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
 /// publishes its URLs. If it catches up from a snapshot, it can miss that entry, and must time out and publish again.
 /// This is common since etcd 3.6, which sends a snapshot once the log has over 100 entries (`compactRaftLog` and
 /// `memorySnapshotCount` in `server.go`).
-fn promote_unresponsive_learner(
-    cluster: &Cluster<'_>,
+fn promote_learner_not_yet_serving(
+    cluster: &ClusterWithKnownMembers<'_>,
     ordinal: u32,
     member: &Member,
-) -> RuleOutcome {
+) -> PlannerRuleOutcome {
     let is_alone = cluster.external_members.is_empty();
-    let keeps_quorum = cluster.gate.check_unresponsive_learner_promotion().is_ok();
-    if is_alone && cluster.is_running(ordinal) && keeps_quorum {
-        return RuleOutcome::Act(Action::Promote { ordinal, id: member.id });
+    let keeps_quorum = cluster.gate.check_can_promote_unresponsive_learner().is_ok();
+    if is_alone && cluster.is_member_running_and_joined(ordinal) && keeps_quorum {
+        return PlannerRuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
     let member = cluster.desired.identity.member_name(ordinal);
-    RuleOutcome::Wait(Waiting::LearnerStarting { member, trouble: cluster.pod_problem(ordinal) })
+    PlannerRuleOutcome::Wait(Waiting::LearnerStarting {
+        member,
+        trouble: cluster.pod_problem(ordinal),
+    })
 }
 
 /// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. The first must
 /// join beforehand, because two learners that start together each wait for the other to publish its member name.
-fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
+fn plan_adding_second_learner(
+    desired: &Desired,
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> Option<Action> {
     let learners: Vec<_> = cluster.learners().collect();
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     let fits = learners.len() < learner_limit(desired, cluster) && cluster.members.len() < size;
-    let first_joined = learners.iter().all(|(at, it)| it.has_started() || cluster.is_running(*at));
+    let first_joined = learners
+        .iter()
+        .all(|(at, it)| it.has_started() || cluster.is_member_running_and_joined(*at));
     let first_is_young = learners.iter().all(|(ordinal, _)| {
         let created = cluster.observed.pods.get(ordinal).and_then(|pod| pod.created);
         created.is_none_or(|created| now.duration_since(created) <= ADD_SECOND_LEARNER_TIMEOUT)
@@ -203,12 +228,12 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     {
         return None;
     }
-    steps::add_learner(cluster).into_action()
+    steps::plan_adding_learner(cluster).into_action()
 }
 
 /// Returns how many learners may exist at once. Each etcd version has its own limit, and the lowest among the voters
 /// applies. The limit is 1 if a version is unknown or the cluster has external members.
-fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
+fn learner_limit(desired: &Desired, cluster: &ClusterWithKnownMembers<'_>) -> usize {
     if !cluster.external_members.is_empty() {
         return 1;
     }
@@ -217,7 +242,7 @@ fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
     let back_to = desired.downgrade.as_ref().map(|it| it.to);
     let back_to = back_to.or_else(|| database_format::downgrade_target(cluster.observed));
     let of_voter = |member: &Member| {
-        let report = cluster.observed.report_by_id(member.id)?;
+        let report = cluster.observed.status_response_by_member_id(member.id)?;
         let version: EtcdVersion = report.version.parse().ok()?;
         Some(version.learner_limit())
     };
@@ -228,23 +253,29 @@ fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
 }
 
 /// Adds the next missing member if no other membership change is in progress.
-pub(in crate::plan) fn add_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn add_next_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
     let desired = cluster.desired;
     let complete = (0..desired.size).all(|ordinal| cluster.members.contains_key(&ordinal));
     let too_many = cluster.voter_count() > desired.size;
     if complete || too_many || cluster.has_learners() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
-    if let Some(waiting) = fence::wait_while_fenced(cluster) {
-        return RuleOutcome::Wait(waiting);
+    if let Some(waiting) = fence::why_fence_delays_scaling(cluster) {
+        return PlannerRuleOutcome::Wait(waiting);
     }
     if !cluster.gate.has_quorum() {
         let why = "too few voters are healthy".to_owned();
-        return RuleOutcome::Wait(Waiting::MembershipUnknown { why, trouble: None, advice: None });
+        return PlannerRuleOutcome::Wait(Waiting::MembershipUnknown {
+            why,
+            trouble: None,
+            advice: None,
+        });
     }
-    steps::add_learner(cluster)
+    steps::plan_adding_learner(cluster)
 }
 
-fn remove_learner(ordinal: u32, member: &Member, why: RemovalReason) -> RuleOutcome {
-    RuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why })
+fn remove_learner(ordinal: u32, member: &Member, why: RemovalReason) -> PlannerRuleOutcome {
+    PlannerRuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why })
 }

@@ -3,7 +3,7 @@
 //! The operator deletes that member's PVC at once, but Kubernetes keeps the volume until the member's pod is gone. The
 //! voters can lose their volumes in between.
 
-use super::deleted_claim::{has_lost_its_volume, is_volume_at_risk};
+use super::deleted_claim::{has_member_lost_volume, is_deleted_without_retaining_volume};
 use crate::{
     observe::{ClaimView, Observed},
     plan::{Action, Plan, recovery::recover},
@@ -11,16 +11,19 @@ use crate::{
 
 /// Returns `plan` unchanged, unless it deletes a pod whose Terminating PVC holds the last durable copy of the data. In
 /// that case, returns a plan that marks the volume as retained instead. A later reconcile deletes the pod.
-pub(in crate::plan) fn retain_before_pod_deletion(plan: Plan, observed: &Observed) -> Plan {
+pub(in crate::plan) fn retain_last_copy_before_pod_deletion(
+    plan: Plan,
+    observed: &Observed,
+) -> Plan {
     let deletes_pod = |pod: u32| {
         matches!(plan.action, Some(Action::RestartPod { ordinal, .. }) if ordinal == pod)
             || plan.replicas.is_some_and(|it| (it..observed.stateful_set_replicas()).contains(&pod))
     };
     let mut claims = observed.claims.iter();
     let released = claims.find(|(ordinal, claim)| {
-        deletes_pod(**ordinal) && is_deleted_claim_of_removed_member(observed, claim)
+        deletes_pod(**ordinal) && is_terminating_pvc_of_removed_member(observed, claim)
     });
-    match released.filter(|_| !has_durable_copy(observed)) {
+    match released.filter(|_| !has_voter_with_durable_data(observed)) {
         Some((ordinal, claim)) => {
             Plan { action: Some(recover::retain_volume(*ordinal, claim)), replicas: None, ..plan }
         }
@@ -30,39 +33,43 @@ pub(in crate::plan) fn retain_before_pod_deletion(plan: Plan, observed: &Observe
 
 /// Returns the ordinal of a voter with a durable copy of the data, if deleting the pod at `ordinal` would release a
 /// removed member's volume. The deletion is safe only while that voter keeps its PVC.
-pub(in crate::plan) fn voter_needed_for_pod_deletion(
+pub(in crate::plan) fn voter_making_pod_deletion_safe(
     observed: &Observed,
     ordinal: u32,
 ) -> Option<u32> {
-    observed.claims.get(&ordinal).filter(|it| is_deleted_claim_of_removed_member(observed, it))?;
-    voter_with_durable_copy(observed)
+    observed
+        .claims
+        .get(&ordinal)
+        .filter(|it| is_terminating_pvc_of_removed_member(observed, it))?;
+    ordinal_of_voter_with_intact_pvc(observed)
 }
 
 /// Whether `claim` is a terminating PVC that holds the data of a former member of this cluster, and the operator has
 /// not yet retained its volume.
-fn is_deleted_claim_of_removed_member(observed: &Observed, claim: &ClaimView) -> bool {
+fn is_terminating_pvc_of_removed_member(observed: &Observed, claim: &ClaimView) -> bool {
     let Some(data) = &claim.data_of else { return false };
     let is_member = || match observed.membership.members() {
         Some(members) => members.iter().any(|it| format!("{:x}", it.id) == data.member),
         None => observed.status.members.iter().any(|it| it.id == data.member),
     };
-    is_volume_at_risk(claim)
+    is_deleted_without_retaining_volume(claim)
         && observed.status.cluster_id.as_ref() == Some(&data.cluster)
         && !is_member()
 }
 
 /// Whether some responding voter has a durable copy of the data: it is an external member, or its PVC was not deleted.
-pub(super) fn has_durable_copy(observed: &Observed) -> bool {
-    voter_with_durable_copy(observed).is_some()
+pub(super) fn has_voter_with_durable_data(observed: &Observed) -> bool {
+    ordinal_of_voter_with_intact_pvc(observed).is_some()
         || observed.others.reports().any(|it| is_voter(observed, it.member_id))
 }
 
 /// Returns the ordinal of a responding voter that still has the PVC on which it last responded.
-fn voter_with_durable_copy(observed: &Observed) -> Option<u32> {
+fn ordinal_of_voter_with_intact_pvc(observed: &Observed) -> Option<u32> {
     observed.claims.iter().find_map(|(&ordinal, claim)| {
-        let voter =
-            observed.report_by_ordinal(ordinal).filter(|it| is_voter(observed, it.member_id))?;
-        (!claim.terminating && !has_lost_its_volume(observed, ordinal, voter.member_id))
+        let voter = observed
+            .status_response_by_ordinal(ordinal)
+            .filter(|it| is_voter(observed, it.member_id))?;
+        (!claim.terminating && !has_member_lost_volume(observed, ordinal, voter.member_id))
             .then_some(ordinal)
     })
 }

@@ -5,48 +5,54 @@
 //! `rafthttp`), so no messages are lost.
 
 use crate::{
-    cluster::desired::PeerListeners,
+    cluster::desired::PeerListenerTlsMode,
     etcd::Member,
-    plan::{Action, Cluster, Waiting, outcome::RuleOutcome},
+    plan::{Action, ClusterWithKnownMembers, Waiting, outcome::PlannerRuleOutcome},
 };
 
 /// Switches the peer URL of the next member to or from TLS. The leader goes last.
-pub(in crate::plan) fn update_peer_url(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn update_peer_url(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.external_members.is_empty() {
         // External members cannot follow a change of scheme.
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     let leader = observed.leader();
     let next = members_with_outdated_url(cluster).min_by_key(|(_, it)| Some(it.id) == leader);
     // Before 3.5.31 and 3.6.12, updating a learner's peer URL turns it into a voter.
     let Some((ordinal, member)) = next.filter(|_| cluster.learners().next().is_none()) else {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     };
     let has_started = members_with_outdated_url(cluster).count() < cluster.members.len();
     let listens = |ordinal: &u32| {
         let pod = observed.pods.get(ordinal);
-        pod.is_some_and(|pod| pod.is_running_and_not_deleted() && pod.peers == PeerListeners::Both)
+        pod.is_some_and(|pod| {
+            pod.is_running_and_not_deleted() && pod.peers == PeerListenerTlsMode::Both
+        })
     };
     let all_listen = cluster.members.iter().all(|(ordinal, _)| listens(ordinal));
     let may_start = all_listen && cluster.gate.unhealthy_voters().next().is_none();
     if !has_started && !may_start {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     let secure = desired.tls.is_some();
-    RuleOutcome::Act(Action::UpdatePeerUrl { ordinal, id: member.id, secure })
+    PlannerRuleOutcome::Act(Action::UpdatePeerUrl { ordinal, id: member.id, secure })
 }
 
 /// Reports the rollout as unfinished while any peer URL still has to switch to or from TLS. The URLs switch between two
 /// rounds of restarts. At that point every pod is up to date, so the rollout would otherwise look complete.
-pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn wait_for_peer_url_updates(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
     let next =
         members_with_outdated_url(cluster).next().filter(|_| cluster.external_members.is_empty());
     let Some((next, _)) = next else {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     };
     let total = cluster.members.len();
-    RuleOutcome::Wait(Waiting::Rollout {
+    PlannerRuleOutcome::Wait(Waiting::Rollout {
         change: None,
         done: total - members_with_outdated_url(cluster).count(),
         total,
@@ -57,7 +63,7 @@ pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcom
 }
 
 fn members_with_outdated_url<'a>(
-    cluster: &'a Cluster<'_>,
+    cluster: &'a ClusterWithKnownMembers<'_>,
 ) -> impl Iterator<Item = (u32, &'a Member)> {
     let secure = cluster.desired.tls.is_some();
     let members = cluster.members.iter().map(|(ordinal, it)| (*ordinal, *it));

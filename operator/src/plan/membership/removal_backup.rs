@@ -6,7 +6,7 @@
 use super::external_removal;
 use crate::{
     observe::Observed,
-    plan::{BackupReason, Cluster, Task, Waiting},
+    plan::{BackupReason, ClusterWithKnownMembers, Task, Waiting},
     validate::Desired,
 };
 
@@ -19,33 +19,39 @@ fn needs_pre_removal_backup(desired: &Desired, observed: &Observed) -> bool {
 /// Whether the `remove-members` annotation names a current external member, and the operator must take a backup before
 /// it removes that member.
 pub(crate) fn is_pre_removal_backup_due(desired: &Desired, observed: &Observed) -> bool {
-    let mut external = observed.recorded_external_members(&desired.identity);
+    let mut external = observed.external_members_in_status(&desired.identity);
     needs_pre_removal_backup(desired, observed)
         && external.any(|it| observed.others.is_removal_approved(it))
 }
 
-fn backup_name(desired: &Desired, observed: &Observed) -> Option<String> {
+fn pre_removal_backup_name(desired: &Desired, observed: &Observed) -> Option<String> {
     let time = observed.status.join.removal_approved_at.as_ref()?.0;
     Some(format!("{}-joined-{}", desired.identity.name, time.strftime("%Y%m%d-%H%M%S")))
 }
 
 /// Returns whether the backup is complete, or `None` if its EtcdBackup has not been seen.
-fn is_backup_complete(observed: &Observed, name: &str) -> Option<bool> {
+fn is_backup_complete_if_observed(observed: &Observed, name: &str) -> Option<bool> {
     observed.backups.as_ref()?.latest.as_ref()?.before_removal.get(name).copied()
 }
 
-pub(in crate::plan) fn backup_task(desired: &Desired, observed: &Observed) -> Option<Task> {
-    let name =
-        backup_name(desired, observed).filter(|_| is_pre_removal_backup_due(desired, observed))?;
-    let is_missing = is_backup_complete(observed, &name).is_none();
+pub(in crate::plan) fn pre_removal_backup_task(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Task> {
+    let name = pre_removal_backup_name(desired, observed)
+        .filter(|_| is_pre_removal_backup_due(desired, observed))?;
+    let is_missing = is_backup_complete_if_observed(observed, &name).is_none();
     is_missing.then_some(Task::BackUp { name, why: BackupReason::Removal })
 }
 
 /// Returns a reason to wait if removing the external members requires a backup that is not complete yet.
-pub(super) fn wait_for_pre_removal_backup(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(super) fn why_removal_must_wait_for_backup(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Waiting> {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let backup = backup_name(desired, observed);
-    let is_complete = backup.as_ref().and_then(|name| is_backup_complete(observed, name));
+    let backup = pre_removal_backup_name(desired, observed);
+    let is_complete =
+        backup.as_ref().and_then(|name| is_backup_complete_if_observed(observed, name));
     if !needs_pre_removal_backup(desired, observed) || is_complete == Some(true) {
         return None;
     }

@@ -12,7 +12,8 @@ use crate::{
     etcd::exit_cause::ExitCause,
     observe::{ClaimView, Observed, PodView},
     plan::{
-        Action, Cluster, RemovalReason, RestartReason, Waiting, outcome::RuleOutcome, pods::restart,
+        Action, ClusterWithKnownMembers, RemovalReason, RestartReason, Waiting,
+        outcome::PlannerRuleOutcome, pods::restart,
     },
     validate::Desired,
 };
@@ -23,14 +24,14 @@ const POD_STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(5);
 /// Plans the removal of a member that has lost its data. All such members are removed before any is added, because etcd
 /// rejects new members while a voter is unreachable.
 pub(in crate::plan) fn remove_member_with_lost_data(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
-) -> RuleOutcome {
-    let answers = |id| cluster.observed.report_by_id(id).is_some();
+) -> PlannerRuleOutcome {
+    let answers = |id| cluster.observed.status_response_by_member_id(id).is_some();
     let lost = cluster.members.iter().filter_map(|(ordinal, member)| {
         let loss = data_loss::detect_data_loss(cluster.observed, *ordinal, member.id, now)?;
         let had_data = member.has_started()
-            || cluster.is_voter_with_recorded_volume(member)
+            || cluster.is_voter_with_volume_in_status(member)
             || (!member.learner && answers(member.id))
             || loss.proves_member_had_data();
         had_data.then_some((*ordinal, *member, loss))
@@ -43,27 +44,30 @@ pub(in crate::plan) fn remove_member_with_lost_data(
             waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
             continue;
         }
-        if let Some(retain) = corruption::retain_minority_volume(cluster) {
-            return RuleOutcome::Act(retain);
+        if let Some(retain) = corruption::retain_next_diverged_member_volume(cluster) {
+            return PlannerRuleOutcome::Act(retain);
         }
         if cluster.observed.leader() == Some(member.id)
-            && let Some(handover) = steps::transfer_leadership(cluster, ordinal, member.id)
+            && let Some(handover) = steps::leadership_transfer_action(cluster, ordinal, member.id)
         {
-            return RuleOutcome::Act(handover);
+            return PlannerRuleOutcome::Act(handover);
         }
         let why = RemovalReason::DataLost(loss);
-        return RuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
+        return PlannerRuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
     }
-    waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
+    waiting.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
 }
 
 /// Restarts a pod in which etcd can never start. There are three cases: the PVC was deleted before the pod ran; a new
 /// member's pod still mounts the previous member's volume; or a new member's pod has no configuration file.
-pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+pub(in crate::plan) fn restart_pod_that_cannot_start_etcd(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
     let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
         let observed = cluster.observed;
         if will_never_get_volume(observed, *ordinal, now) {
-            return restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone);
+            return restart::action_to_restart_pod(observed, *ordinal, RestartReason::VolumeGone);
         }
         let pod = observed.pods.get(ordinal).filter(|pod| !pod.terminating)?;
         if member.has_started() {
@@ -75,21 +79,21 @@ pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestam
             && data_loss::last_exit_cause(pod) == Some(ExitCause::NoConfiguration);
         let unusable = holds_old_volume || lacks_file;
         unusable.then(|| {
-            restart::restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
+            restart::action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
         })?
     });
-    unusable.map_or(RuleOutcome::Settled, RuleOutcome::Act)
+    unusable.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Act)
 }
 
 /// Restarts a pod that will never get its volume. Safe even without quorum, because etcd cannot be running in that pod.
-pub(in crate::plan) fn restart_unusable_pod_without_quorum(
+pub(in crate::plan) fn plan_restart_of_pod_with_lost_volume(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Action> {
     let mut pods = observed.pods.keys().filter(|_| desired.size > 0);
     let ordinal = pods.find(|ordinal| will_never_get_volume(observed, **ordinal, now))?;
-    restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
+    restart::action_to_restart_pod(observed, *ordinal, RestartReason::VolumeGone)
 }
 
 /// Whether a stuck pod will never get a volume, because its PVC is missing or was recreated after the pod was
@@ -97,15 +101,16 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
 fn will_never_get_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck_starting(pod, now));
     let claim = observed.claims.get(&ordinal);
-    let has_no_volume = |pod| claim.is_none_or(|claim| was_recreated_after_scheduling(claim, pod));
+    let has_no_volume =
+        |pod| claim.is_none_or(|claim| is_claim_recreated_after_pod_scheduled(claim, pod));
     // A member that responds is running, even if the kubelet has not reported that yet.
-    observed.report_by_ordinal(ordinal).is_none() && pod.is_some_and(has_no_volume)
+    observed.status_response_by_ordinal(ordinal).is_none() && pod.is_some_and(has_no_volume)
 }
 
 /// Whether the PVC was recreated after its pod was scheduled. With `WaitForFirstConsumer`, such a PVC never gets a
 /// volume: only the scheduler triggers provisioning, and the scheduler ignores pods that are already scheduled.
-fn was_recreated_after_scheduling(claim: &ClaimView, pod: &PodView) -> bool {
-    let is_pending = !claim.has_volume() && !claim.terminating;
+fn is_claim_recreated_after_pod_scheduled(claim: &ClaimView, pod: &PodView) -> bool {
+    let is_pending = !claim.has_persistent_volume() && !claim.terminating;
     is_pending && claim.created >= pod.created && pod.node.is_some() && !pod.has_run()
 }
 

@@ -13,36 +13,36 @@ use super::{evacuate, steps};
 use crate::{
     etcd::{Member, MemberStatusResponse},
     plan::{
-        Action, Cluster, RemovalReason, Waiting,
+        Action, ClusterWithKnownMembers, RemovalReason, Waiting,
         cluster::DEAD_MEMBER_TIMEOUT,
         effective_spec,
-        outcome::RuleOutcome,
+        outcome::PlannerRuleOutcome,
         pods::{fence, maintenance, rollout},
         storage::outdated_volumes as volumes,
     },
 };
 
 pub(in crate::plan) fn replace_outdated_volumes(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
-) -> RuleOutcome {
-    let Cluster { desired, observed, .. } = *cluster;
+) -> PlannerRuleOutcome {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
     if let Some(action) = remove_learner_on_old_storage_class(cluster) {
-        return RuleOutcome::Act(action);
+        return PlannerRuleOutcome::Act(action);
     }
-    if !is_replacement_needed(cluster, now)
+    if !should_replace_outdated_pvc(cluster, now)
         || evacuate::has_voter_on_deleted_pvc(cluster)
         || cluster.gate.unhealthy_voters().next().is_some()
     {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     if maintenance::is_outside_maintenance_window(desired, now) {
         let what = "replacing the members' volumes".to_owned();
-        let waiting = maintenance::wait_for_window(desired, observed, now, what);
-        return waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait);
+        let waiting = maintenance::why_waiting_for_maintenance_window(desired, observed, now, what);
+        return waiting.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait);
     }
     if volumes::is_claim_template_outdated(desired, observed) {
-        return postpone_replacement(
+        return postpone_volume_replacement(
             cluster,
             "the StatefulSet has the new volume claim template".to_owned(),
         );
@@ -52,12 +52,12 @@ pub(in crate::plan) fn replace_outdated_volumes(
     if cluster.has_learners()
         || !(has_spare || is_complete && cluster.voter_count() == desired.size)
     {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
-    match rollout::disruption_blocker(cluster) {
-        Some(why) => postpone_replacement(cluster, why),
+    match rollout::describe_wait_before_disruption(cluster) {
+        Some(why) => postpone_volume_replacement(cluster, why),
         None if has_spare => remove_voter_with_outdated_pvc(cluster),
-        None => steps::add_learner(cluster),
+        None => steps::plan_adding_learner(cluster),
     }
 }
 
@@ -65,7 +65,10 @@ pub(in crate::plan) fn replace_outdated_volumes(
 ///
 /// False once a voter has been down for `DEAD_MEMBER_TIMEOUT`. The extra member does not help then: four voters, for
 /// example, tolerate no more failures than three.
-pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp) -> bool {
+pub(in crate::plan) fn should_keep_extra_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> bool {
     let is_down_for_long = |(ordinal, member): (u32, &Member)| {
         let status = cluster.observed.member_status_by_id(member.id);
         let since = status.and_then(|it| Some(it.last_seen.as_ref()?.0));
@@ -73,7 +76,7 @@ pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp)
         let is_new = status.is_none_or(|it| it.version.is_none());
         let since =
             since.or_else(|| cluster.observed.pods.get(&ordinal)?.created.filter(|_| is_new));
-        cluster.observed.report_by_id(member.id).is_none()
+        cluster.observed.status_response_by_member_id(member.id).is_none()
             && since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
     };
     // An extra member on an outdated PVC does not wait for the claim template, whose update a policy may forbid.
@@ -83,26 +86,28 @@ pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp)
     u32::try_from(cluster.members.len()) == Ok(cluster.desired.size + 1)
         && !is_surplus
         && !evacuate::has_voter_on_deleted_pvc(cluster)
-        && is_replacement_needed(cluster, now)
+        && should_replace_outdated_pvc(cluster, now)
         && !maintenance::is_outside_maintenance_window(cluster.desired, now)
         && !cluster.voters().any(is_down_for_long)
 }
 
-fn voters_with_outdated_pvc<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = (u32, &'a Member)> {
+fn voters_with_outdated_pvc<'a>(
+    cluster: &ClusterWithKnownMembers<'a>,
+) -> impl Iterator<Item = (u32, &'a Member)> {
     cluster.voters().filter(|(ordinal, _)| volumes::has_outdated_volume(cluster, *ordinal))
 }
 
 /// Whether a voter's PVC must be replaced and nothing blocks that, such as an invalid spec or a `NOSPACE` alarm.
-fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
-    let Cluster { desired, observed, .. } = *cluster;
+fn should_replace_outdated_pvc(cluster: &ClusterWithKnownMembers<'_>, now: Timestamp) -> bool {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
     voters_with_outdated_pvc(cluster).next().is_some()
         && desired.refused.is_none()
         && !(volumes::is_claim_template_outdated(desired, observed)
             && is_stateful_set_recreation_blocked(cluster, now))
         && cluster.external_members.is_empty()
-        && volumes::database_size_if_too_large(desired, observed).is_none()
+        && volumes::database_size_if_too_large_to_shrink(desired, observed).is_none()
         && !observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
-        && fence::wait_while_fenced(cluster).is_none()
+        && fence::why_fence_delays_scaling(cluster).is_none()
 }
 
 /// Whether recreating the StatefulSet is blocked by a pending pre-upgrade backup, a rejected etcd version, or a pod
@@ -110,18 +115,21 @@ fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
 ///
 /// Because these blockers can last indefinitely, the operator does not keep the extra member that it added to replace
 /// volumes. The status reports the blocker.
-fn is_stateful_set_recreation_blocked(cluster: &Cluster<'_>, now: Timestamp) -> bool {
-    let Cluster { desired, observed, .. } = *cluster;
+fn is_stateful_set_recreation_blocked(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> bool {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
     let awaits_upgrade_backup = !maintenance::is_outside_maintenance_window(desired, now)
-        && effective_spec::keeps_current_pod_template(desired, observed, now);
+        && effective_spec::must_keep_current_pod_template(desired, observed, now);
     awaits_upgrade_backup
         || desired.version_refused.is_some()
         || rollout::is_rendered_by_newer_operator(observed)
 }
 
 /// Removes a learner that waits for a volume of a StorageClass that the user no longer asks for.
-fn remove_learner_on_old_storage_class(cluster: &Cluster<'_>) -> Option<Action> {
-    let Cluster { desired, observed, .. } = *cluster;
+fn remove_learner_on_old_storage_class(cluster: &ClusterWithKnownMembers<'_>) -> Option<Action> {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
     let (ordinal, learner) = cluster.learners().find(|(ordinal, learner)| {
         let claim = observed.claims.get(ordinal).filter(|_| !learner.has_started());
         claim.is_some_and(|it| volumes::is_unbound_with_old_storage_class(desired, observed, it))
@@ -133,12 +141,12 @@ fn remove_learner_on_old_storage_class(cluster: &Cluster<'_>) -> Option<Action> 
 ///
 /// The change normally waits for the maintenance window, because volumes are replaced afterwards. It does not wait if
 /// it only corrects an unusable StorageClass or size in the template, because no volumes are replaced then.
-pub(in crate::plan) fn update_claim_template(
-    cluster: &Cluster<'_>,
+pub(in crate::plan) fn plan_claim_template_update(
+    cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
 ) -> Option<Action> {
-    let Cluster { desired, observed, .. } = *cluster;
-    let is_due = is_replacement_needed(cluster, now)
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    let is_due = should_replace_outdated_pvc(cluster, now)
         && !maintenance::is_outside_maintenance_window(desired, now)
         && volumes::is_claim_template_outdated(desired, observed);
     let set = observed.stateful_set.as_ref().filter(|set| !set.terminating)?;
@@ -152,25 +160,28 @@ pub(in crate::plan) fn update_claim_template(
 }
 
 /// Removes a voter with an outdated PVC. The leader goes last, so that leadership moves only once.
-fn remove_voter_with_outdated_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
+fn remove_voter_with_outdated_pvc(cluster: &ClusterWithKnownMembers<'_>) -> PlannerRuleOutcome {
     let is_follower = |member: &Member| cluster.observed.leader() != Some(member.id);
     let next =
         voters_with_outdated_pvc(cluster).max_by_key(|(ordinal, it)| (is_follower(it), *ordinal));
-    let Some((ordinal, member)) = next else { return RuleOutcome::Settled };
+    let Some((ordinal, member)) = next else { return PlannerRuleOutcome::Settled };
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
-        return postpone_replacement(cluster, format!("that is safe. Right now, {refusal}"));
+        return postpone_volume_replacement(cluster, format!("that is safe. Right now, {refusal}"));
     }
     if is_follower(member) {
         let why = RemovalReason::VolumeOutdated;
-        return RuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
+        return PlannerRuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
     }
     let why = "another voter can take over leadership".to_owned();
-    let transfer = steps::transfer_leadership(cluster, ordinal, member.id);
-    transfer.map_or_else(|| postpone_replacement(cluster, why), RuleOutcome::Act)
+    let transfer = steps::leadership_transfer_action(cluster, ordinal, member.id);
+    transfer.map_or_else(|| postpone_volume_replacement(cluster, why), PlannerRuleOutcome::Act)
 }
 
-fn postpone_replacement(cluster: &Cluster<'_>, blocker: String) -> RuleOutcome {
-    RuleOutcome::Wait(Waiting::VolumeReplacement {
+fn postpone_volume_replacement(
+    cluster: &ClusterWithKnownMembers<'_>,
+    blocker: String,
+) -> PlannerRuleOutcome {
+    PlannerRuleOutcome::Wait(Waiting::VolumeReplacement {
         left: voters_with_outdated_pvc(cluster).count(),
         why: blocker,
     })

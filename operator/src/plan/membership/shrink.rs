@@ -10,8 +10,8 @@ use crate::{
     etcd::Member,
     observe::{ClaimView, DroppedMemberDataRetention, PodView},
     plan::{
-        Action, Cluster, RemovalReason, Waiting, cluster::DEAD_MEMBER_TIMEOUT, drain,
-        outcome::RuleOutcome, pods::fence, quorum_size, recovery::recover,
+        Action, ClusterWithKnownMembers, RemovalReason, Waiting, cluster::DEAD_MEMBER_TIMEOUT,
+        drain, outcome::PlannerRuleOutcome, pods::fence, quorum_size, recovery::recover,
         storage::outdated_volumes,
     },
     validate::Desired,
@@ -19,57 +19,60 @@ use crate::{
 
 /// Plans the removal of one member if there are more voters than the desired size. If the chosen member is the leader,
 /// plans a leadership transfer first.
-pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+pub(in crate::plan) fn remove_surplus_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
     let desired = cluster.desired;
     // The rules that replace a deleted or outdated PVC remove the surplus member themselves.
     let is_replacing = evacuate::has_voter_on_deleted_pvc(cluster)
-        || replace_volumes::needs_spare_member(cluster, now);
+        || replace_volumes::should_keep_extra_member(cluster, now);
     if cluster.voter_count() <= desired.size || is_replacing {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
-    let fenced = fence::wait_while_fenced(cluster);
+    let fenced = fence::why_fence_delays_scaling(cluster);
     if let Some(waiting) =
-        fenced.or_else(|| external_members::wait_if_too_few_external_voters(cluster))
+        fenced.or_else(|| external_members::why_external_voters_block_scale_to_zero(cluster))
     {
-        return RuleOutcome::Wait(waiting);
+        return PlannerRuleOutcome::Wait(waiting);
     }
     let (ordinal, victim) = match choose_member_to_remove(desired, cluster, now) {
         Ok(Some(leaving)) => leaving,
-        Ok(None) => return RuleOutcome::Settled,
-        Err(waiting) => return RuleOutcome::Wait(waiting),
+        Ok(None) => return PlannerRuleOutcome::Settled,
+        Err(waiting) => return PlannerRuleOutcome::Wait(waiting),
     };
     let name = cluster.desired.identity.member_name(ordinal);
     if let Err(refusal) = cluster.gate.check_removal(victim.id) {
         let step = format!("remove {name}");
-        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
+        return PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
-    if let Some(waiting) = wait_for_another_ready_pod(cluster, ordinal) {
-        return RuleOutcome::Wait(waiting);
+    if let Some(waiting) = reason_to_wait_for_another_ready_pod(cluster, ordinal) {
+        return PlannerRuleOutcome::Wait(waiting);
     }
-    // Volumes outlive a move to external members (see `delete_leftover_claim`), even if their PVCs were deleted.
+    // Volumes outlive a move to external members (see `delete_pvc_of_removed_member`), even if their PVCs were deleted.
     if !cluster.external_members.is_empty()
         && let Some(retain) = recover::retain_volume_of_deleted_pvc(desired, cluster.observed, None)
     {
-        return RuleOutcome::Act(retain);
+        return PlannerRuleOutcome::Act(retain);
     }
     if cluster.observed.leader() != Some(victim.id) {
         let why = RemovalReason::ScaleDown;
-        return RuleOutcome::Act(Action::RemoveMember { ordinal, id: victim.id, why });
+        return PlannerRuleOutcome::Act(Action::RemoveMember { ordinal, id: victim.id, why });
     }
-    match steps::transfer_leadership(cluster, ordinal, victim.id) {
-        Some(handover) => RuleOutcome::Act(handover),
+    match steps::leadership_transfer_action(cluster, ordinal, victim.id) {
+        Some(handover) => PlannerRuleOutcome::Act(handover),
         None => {
             let successor = cluster.voters().map(|it| it.1.id).find(|id| *id != victim.id);
             let reason = successor.map_or_else(
                 || "it cannot transfer leadership".to_owned(),
-                |id| cluster.unhealthy_reason(id),
+                |id| cluster.why_member_is_unhealthy(id),
             );
             let why = format!(
                 "{reason}. The operator is scaling the cluster down, and will remove the leader \
                  {name} once another voter is healthy enough to lead"
             );
             let member = successor.map_or(name, |id| cluster.member_name(id));
-            RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })
+            PlannerRuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })
         }
     }
 }
@@ -77,8 +80,11 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
 /// Returns a reason to delay removing the member with ordinal `leaving`, if it is the client Service's only endpoint
 /// and a healthy voter that stays is not ready yet. That happens just after a learner is promoted, because its pod
 /// becomes ready only at the next readiness probe.
-fn wait_for_another_ready_pod(cluster: &Cluster<'_>, leaving: u32) -> Option<Waiting> {
-    let Cluster { desired, observed, .. } = *cluster;
+fn reason_to_wait_for_another_ready_pod(
+    cluster: &ClusterWithKnownMembers<'_>,
+    leaving: u32,
+) -> Option<Waiting> {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
     if !drain::is_only_serving_pod(observed, leaving) {
         return None;
     }
@@ -102,13 +108,14 @@ fn wait_for_another_ready_pod(cluster: &Cluster<'_>, leaving: u32) -> Option<Wai
 /// its node may only be rebooting.
 fn choose_member_to_remove<'a>(
     desired: &Desired,
-    cluster: &Cluster<'a>,
+    cluster: &ClusterWithKnownMembers<'a>,
     now: Timestamp,
 ) -> Result<Option<(u32, &'a Member)>, Waiting> {
     // A member whose pod is terminating may still respond, but is about to stop.
     let is_silent = |ordinal: u32, member: &Member| {
         let pod = cluster.observed.pods.get(&ordinal);
-        cluster.observed.report_by_id(member.id).is_none() || pod.is_some_and(|pod| pod.terminating)
+        cluster.observed.status_response_by_member_id(member.id).is_none()
+            || pod.is_some_and(|pod| pod.terminating)
     };
     let silent: Vec<_> = cluster.voters().filter(|it| is_silent(it.0, it.1)).collect();
     let highest = cluster.voters().last();
@@ -118,10 +125,11 @@ fn choose_member_to_remove<'a>(
         if u32::try_from(responding).is_ok_and(|it| it >= desired.size) {
             return Ok(Some(last));
         }
-    } else if !would_lose_fault_tolerance(cluster) && !would_leave_too_few_copies(cluster) {
+    } else if !would_lose_fault_tolerance(cluster) && !would_leave_too_few_healthy_members(cluster)
+    {
         return Ok(highest);
     }
-    if let Some(dead) = silent.into_iter().rfind(|it| is_dead(cluster, *it, now)) {
+    if let Some(dead) = silent.into_iter().rfind(|it| is_member_dead(cluster, *it, now)) {
         return Ok(Some(dead));
     }
     Err(Waiting::VoterUnhealthy {
@@ -129,7 +137,7 @@ fn choose_member_to_remove<'a>(
         why: format!(
             "{}. The operator is scaling the cluster down, and first waits for this member to \
              recover. If the member stays down, the operator removes it rather than a healthy one",
-            cluster.unhealthy_reason(last.1.id)
+            cluster.why_member_is_unhealthy(last.1.id)
         ),
     })
 }
@@ -139,22 +147,26 @@ fn choose_member_to_remove<'a>(
 /// If the status records no response from the member, the time counts from its pod's creation or from the oldest status
 /// condition, whichever is later (the status may have been lost and rebuilt). If such a member has no pod, it is dead
 /// only if its ordinal is beyond the desired size.
-fn is_dead(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member), now: Timestamp) -> bool {
+fn is_member_dead(
+    cluster: &ClusterWithKnownMembers<'_>,
+    (ordinal, member): (u32, &Member),
+    now: Timestamp,
+) -> bool {
     let Some(status) = cluster.observed.member_status_by_id(member.id) else { return false };
     let since = match (&status.last_seen, &status.version, cluster.observed.pods.get(&ordinal)) {
         (Some(last_seen), ..) => Some(last_seen.0),
         (None, Some(_), _) => None,
-        (None, None, Some(pod)) => pod.created.max(oldest_condition_time(cluster)),
+        (None, None, Some(pod)) => pod.created.max(oldest_condition_transition_time(cluster)),
         (None, None, None) => return ordinal >= cluster.desired.size,
     };
     since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
 }
 
-fn oldest_condition_time(cluster: &Cluster<'_>) -> Option<Timestamp> {
+fn oldest_condition_transition_time(cluster: &ClusterWithKnownMembers<'_>) -> Option<Timestamp> {
     cluster.observed.status.conditions.iter().map(|it| it.last_transition_time.0).min()
 }
 
-fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
+fn would_lose_fault_tolerance(cluster: &ClusterWithKnownMembers<'_>) -> bool {
     let (healthy, voters) = (cluster.gate.healthy_count(), cluster.gate.voter_count());
     let margin = |healthy: usize, voters: usize| healthy.saturating_sub(quorum_size(voters));
     margin(healthy, voters) > 0 && margin(healthy - 1, voters - 1) == 0
@@ -162,21 +174,21 @@ fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
 
 /// Whether removing a healthy member would leave fewer healthy members than the desired size. Unreachable members do
 /// not count as copies of the data, because they may have lost it.
-fn would_leave_too_few_copies(cluster: &Cluster<'_>) -> bool {
+fn would_leave_too_few_healthy_members(cluster: &ClusterWithKnownMembers<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     cluster.gate.healthy_count() <= size
 }
 
 /// The longest expected time between the creation of a PVC and the creation of its pod. The StatefulSet controller
 /// creates the two in quick succession, so an older PVC is assumed to be left over from an earlier pod.
-const MAX_PVC_AGE_AT_POD_CREATION: SignedDuration = SignedDuration::from_secs(2);
+const MAX_PVC_TO_POD_CREATION_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Whether `claim` holds no data: it was created for `pod`, and that pod has never run. Deleting such a PVC is
 /// pointless, because the StatefulSet controller would create it again.
-fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
+fn is_pvc_new_and_unused(claim: &ClaimView, pod: &PodView) -> bool {
     let made = claim.created.zip(pod.created);
     let for_it =
-        made.is_some_and(|(claim, pod)| pod.duration_since(claim) <= MAX_PVC_AGE_AT_POD_CREATION);
+        made.is_some_and(|(claim, pod)| pod.duration_since(claim) <= MAX_PVC_TO_POD_CREATION_DELAY);
     for_it && !pod.has_run() && !pod.terminating
 }
 
@@ -185,9 +197,11 @@ fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
 /// - PVC 5 (above the highest member) is deleted once its pod is terminating or gone.
 /// - PVC 1 (a gap that a new member will fill) is deleted immediately. Its volume is freed when that member is added.
 /// - PVC 3 (a gap that no member will fill) is deleted only after member 4 and pod 3 are gone.
-pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutcome {
-    if let Some(keep) = recover::retain_leftover_volume(cluster) {
-        return RuleOutcome::Act(keep);
+pub(in crate::plan) fn delete_pvc_of_removed_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
+    if let Some(keep) = recover::action_to_retain_leftover_volume(cluster) {
+        return PlannerRuleOutcome::Act(keep);
     }
     let highest = cluster.highest_ordinal();
     let stale = cluster.observed.claims.iter().find(|(ordinal, claim)| {
@@ -196,9 +210,9 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
             && !claim.terminating
             && claim.kept != Some(DroppedMemberDataRetention::Claim)
             && if highest.is_some_and(|highest| **ordinal < highest) {
-                let Cluster { desired, observed, .. } = cluster;
+                let ClusterWithKnownMembers { desired, observed, .. } = cluster;
                 **ordinal < desired.size
-                    && (!pod.is_some_and(|pod| is_claim_unused(claim, pod))
+                    && (!pod.is_some_and(|pod| is_pvc_new_and_unused(claim, pod))
                         || outdated_volumes::is_unbound_with_old_storage_class(
                             desired, observed, claim,
                         ))
@@ -206,11 +220,11 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
                 pod.is_none_or(|pod| pod.terminating)
             }
     });
-    let Some((&ordinal, claim)) = stale else { return RuleOutcome::Settled };
-    let may_be_last_copy = !last_copy::has_durable_copy(cluster.observed);
+    let Some((&ordinal, claim)) = stale else { return PlannerRuleOutcome::Settled };
+    let may_be_last_copy = !last_copy::has_voter_with_durable_data(cluster.observed);
     // Without a healthy quorum, no new member needs the ordinal, and the user may have to restore from this PVC.
     if may_be_last_copy && !cluster.gate.has_quorum() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     // An in-place restore without a safety backup leaves the only copy of the earlier data on the volume.
     let has_unsaved_data = claim.replaces.is_some() && claim.backed_up.is_none();
@@ -219,7 +233,7 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
     // External members that now hold the data may be shut down or reinitialized at any time.
     if (must_retain || !cluster.external_members.is_empty()) && claim.bound && claim.kept.is_none()
     {
-        return RuleOutcome::Act(recover::retain_volume(ordinal, claim));
+        return PlannerRuleOutcome::Act(recover::retain_volume(ordinal, claim));
     }
-    RuleOutcome::Act(Action::DeleteClaim { ordinal, uid: claim.uid.clone() })
+    PlannerRuleOutcome::Act(Action::DeleteClaim { ordinal, uid: claim.uid.clone() })
 }

@@ -4,17 +4,20 @@
 
 use super::external_removal;
 use crate::plan::{
-    Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome, storage::outdated_volumes,
+    Action, ClusterWithKnownMembers, TooFewHealthyVotersError, Waiting,
+    outcome::PlannerRuleOutcome, storage::outdated_volumes,
 };
 
 /// Adds a learner at the lowest free ordinal. May first wait for a former member's pod and PVC to be deleted.
-pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
-    if let Some(waiting) = wait_if_external_voter_is_down(cluster) {
-        return RuleOutcome::Wait(waiting);
+pub(in crate::plan) fn plan_adding_learner(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
+    if let Some(waiting) = why_external_voter_blocks_member_add(cluster) {
+        return PlannerRuleOutcome::Wait(waiting);
     }
     let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
     let member = cluster.desired.identity.member_name(ordinal);
-    let leftover = |what| RuleOutcome::Wait(Waiting::Leftovers { member, what });
+    let leftover = |what| PlannerRuleOutcome::Wait(Waiting::Leftovers { member, what });
     // An ordinal between two members needs no wait: its old PVC disappears when its pod is restarted.
     let is_above = cluster.highest_ordinal().is_none_or(|highest| ordinal > highest);
     if cluster.observed.pods.contains_key(&ordinal) && is_above {
@@ -24,12 +27,15 @@ pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     if is_above && claim.is_some_and(|claim| claim.terminating) {
         return leftover("volume");
     }
-    RuleOutcome::Act(Action::AddLearner { ordinal })
+    PlannerRuleOutcome::Act(Action::AddLearner { ordinal })
 }
 
 /// Checks that member `id` can be removed. A voter that sees a leader may be removed only while all other voters are
 /// healthy. If `id` is corrupt, other corrupt voters do not block its removal, because they will never become healthy.
-pub(in crate::plan) fn check_can_remove(cluster: &Cluster<'_>, id: u64) -> Result<(), QuorumError> {
+pub(in crate::plan) fn check_can_remove(
+    cluster: &ClusterWithKnownMembers<'_>,
+    id: u64,
+) -> Result<(), TooFewHealthyVotersError> {
     cluster.gate.check_removal(id)?;
     let is_corrupt = |id| cluster.observed.corruption.is_member_corrupt(id);
     if is_corrupt(id) && cluster.gate.unhealthy_voters().all(is_corrupt) {
@@ -40,22 +46,22 @@ pub(in crate::plan) fn check_can_remove(cluster: &Cluster<'_>, id: u64) -> Resul
 
 /// Returns the action that moves leadership from the current leader (ordinal `from`, member ID `leaving`) to another
 /// healthy voter, or `None` if there is none. When scaling to 0, prefers a voter that this operator does not manage.
-pub(in crate::plan) fn transfer_leadership(
-    cluster: &Cluster<'_>,
+pub(in crate::plan) fn leadership_transfer_action(
+    cluster: &ClusterWithKnownMembers<'_>,
     from: u32,
     leaving: u64,
 ) -> Option<Action> {
     if cluster.desired.size == 0
-        && let Some(action) = transfer_leadership_to_external(cluster, from)
+        && let Some(action) = transfer_leadership_to_external_member(cluster, from)
     {
         return Some(action);
     }
-    let (to, id) = next_leader(cluster, leaving)?;
+    let (to, id) = next_leader_ordinal_and_id(cluster, leaving)?;
     Some(Action::MoveLeader { from, to, id })
 }
 
-pub(in crate::plan) fn transfer_leadership_to_external(
-    cluster: &Cluster<'_>,
+pub(in crate::plan) fn transfer_leadership_to_external_member(
+    cluster: &ClusterWithKnownMembers<'_>,
     from: u32,
 ) -> Option<Action> {
     let other = cluster.external_voters().find(|it| cluster.gate.is_healthy(it.id))?;
@@ -65,10 +71,15 @@ pub(in crate::plan) fn transfer_leadership_to_external(
 
 /// Returns the ordinal and ID of the healthy voter that should succeed the leader, whose ID is `leaving`. Prefers one
 /// that will not be removed (so leadership moves only once), then the highest applied index, then the lowest ordinal.
-pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Option<(u32, u64)> {
+pub(in crate::plan) fn next_leader_ordinal_and_id(
+    cluster: &ClusterWithKnownMembers<'_>,
+    leaving: u64,
+) -> Option<(u32, u64)> {
     let voters = cluster.voters().map(|(ordinal, member)| (ordinal, member.id));
     let candidates = voters.filter(|&(_, id)| id != leaving && cluster.gate.is_healthy(id));
-    let applied = |id| cluster.observed.report_by_id(id).map_or(0, |report| report.applied_index);
+    let applied = |id| {
+        cluster.observed.status_response_by_member_id(id).map_or(0, |report| report.applied_index)
+    };
     let stays = |ordinal| {
         (!outdated_volumes::has_outdated_volume(cluster, ordinal), ordinal < cluster.desired.size)
     };
@@ -78,16 +89,21 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
 
 /// Returns a reason not to add a member while an external voter is down, because etcd would reject the addition. Only
 /// the user can repair or remove that voter.
-pub(super) fn wait_if_external_voter_is_down(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(super) fn why_external_voter_blocks_member_add(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Waiting> {
     let observed = cluster.observed;
     // Not answering the operator is not enough. The leader must have no connection to the voter either, or the user
     // must have approved its removal.
     let is_down =
         |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
     let mut voters = cluster.external_voters().map(|it| it.id);
-    let id = voters.find(|id| observed.report_by_id(*id).is_none() && is_down(*id))?;
-    let (why, advice) =
-        (cluster.unhealthy_reason(id), external_removal::removal_advice(cluster, id)?);
+    let id =
+        voters.find(|id| observed.status_response_by_member_id(*id).is_none() && is_down(*id))?;
+    let (why, advice) = (
+        cluster.why_member_is_unhealthy(id),
+        external_removal::advice_to_remove_external_member(cluster, id)?,
+    );
     let why = format!(
         "{why}. etcd rejects new members while a voter is down, so bring this voter back. \
          {advice}"

@@ -12,28 +12,34 @@ use std::collections::BTreeSet;
 use super::restart;
 use crate::{
     observe::Observed,
-    plan::{Action, Cluster, RestartReason},
+    plan::{Action, ClusterWithKnownMembers, RestartReason},
     resources::member_config,
     validate::Desired,
 };
 
-pub(in crate::plan) fn restart_blocking_pod(cluster: &Cluster<'_>) -> Option<Action> {
-    restart_pod_blocking_stateful_set(cluster.observed, &cluster.members.keys().copied().collect())
+pub(in crate::plan) fn restart_pod_blocking_member_pod(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Action> {
+    restart_pod_that_blocks_stateful_set(
+        cluster.observed,
+        &cluster.members.keys().copied().collect(),
+    )
 }
 
 /// In a cluster without quorum, restarts a stuck pod that keeps the StatefulSet from creating a member's pod. Because
 /// etcd's member list is unavailable without quorum, every ordinal that has an etcd configuration file is assumed to be
 /// a member.
-pub(in crate::plan) fn unblock_pods_without_quorum(
+pub(in crate::plan) fn restart_blocking_pod_during_quorum_loss(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Action> {
     let files = observed.config.iter().flat_map(|files| files.keys());
     let members = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
-    (desired.size > 0).then(|| restart_pod_blocking_stateful_set(observed, &members.collect()))?
+    (desired.size > 0)
+        .then(|| restart_pod_that_blocks_stateful_set(observed, &members.collect()))?
 }
 
-fn restart_pod_blocking_stateful_set(
+fn restart_pod_that_blocks_stateful_set(
     observed: &Observed,
     members: &BTreeSet<u32>,
 ) -> Option<Action> {
@@ -47,5 +53,5 @@ fn restart_pod_blocking_stateful_set(
             && !members.contains(ordinal)
             && claim.is_some_and(|claim| claim.terminating)
     })?;
-    restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
+    restart::action_to_restart_pod(observed, *ordinal, RestartReason::VolumeGone)
 }

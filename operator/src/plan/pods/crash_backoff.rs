@@ -22,13 +22,13 @@ const MIN_UPTIME_TO_SKIP_BACKOFF: SignedDuration = SignedDuration::from_secs(10)
 const RESTART_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
 /// How old a scheduled pod without an IP address must be before the operator assumes that the kubelet is backing off
 /// from mounting its volume. Includes a margin, because creation times have a resolution of one second.
-const VOLUME_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(2);
+const MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF: SignedDuration = SignedDuration::from_secs(2);
 /// Exit codes of a process killed by SIGKILL or SIGTERM.
 const SIGKILL_SIGTERM_EXIT_CODES: [i32; 2] = [137, 143];
 
 /// Recreates a pod whose container was killed and now waits in the kubelet's restart back-off. This skips the wait,
 /// because a new pod starts without back-off.
-pub(in crate::plan) fn skip_backoff(
+pub(in crate::plan) fn recreate_pod_to_skip_backoff(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -38,14 +38,17 @@ pub(in crate::plan) fn skip_backoff(
     }
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(it, pod)| {
-        is_killed_and_backing_off(pod, now) && observed.report_by_ordinal(**it).is_none()
+        is_killed_and_backing_off(pod, now) && observed.status_response_by_ordinal(**it).is_none()
     })?;
-    restart::restart_pod_action(observed, *ordinal, RestartReason::HeldBack)
+    restart::action_to_restart_pod(observed, *ordinal, RestartReason::HeldBack)
 }
 
 /// Returns an action that annotates a pod whose first start failed because its PVC was not bound yet. Any change to a
 /// pod makes the kubelet retry at once, instead of after 10 to 15 s (`backOffPeriod` in `pod_workers.go`).
-pub(in crate::plan) fn resync_stuck_pod(observed: &Observed, now: Timestamp) -> Option<Action> {
+pub(in crate::plan) fn wake_kubelet_for_stuck_pod(
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Action> {
     let mut pods = observed.pods.iter();
     // A seed pod has bound such a PVC before any member existed.
     let is_seeded =
@@ -69,7 +72,7 @@ pub(in crate::plan) fn is_stuck_in_volume_backoff(
     is_stuck
         && !pod.resynced
         && claim.is_some_and(|claim| claim.bound && !claim.terminating)
-        && age.is_some_and(|age| age >= VOLUME_BACKOFF_DETECTION_DELAY)
+        && age.is_some_and(|age| age >= MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF)
 }
 
 /// Whether a container ran normally, was killed, and now waits in the kubelet's restart back-off.

@@ -11,26 +11,29 @@ use crate::{
     etcd::{Member, exit_cause::ExitCause},
     observe::{Observed, PodView, parse_member_id},
     plan::{
-        Action, Cluster, RestartReason, Waiting,
+        Action, ClusterWithKnownMembers, RestartReason, Waiting,
         membership::{data_loss, steps},
-        outcome::RuleOutcome,
+        outcome::PlannerRuleOutcome,
     },
     resources::member_config,
     validate::Desired,
 };
 
-type ConfigFiles = BTreeMap<String, String>;
+type MemberConfigFiles = BTreeMap<String, String>;
 
 /// Adds a line that makes etcd exit at startup to the configuration file of each member that the user has fenced (asked
 /// to keep stopped). Skips members that cannot be stopped safely.
-pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFiles) -> ConfigFiles {
+pub(in crate::plan) fn add_fences_to_config_files(
+    cluster: &ClusterWithKnownMembers<'_>,
+    mut files: MemberConfigFiles,
+) -> MemberConfigFiles {
     for (ordinal, member) in &cluster.members {
         let name = member_config::file_name(&cluster.desired.identity, *ordinal);
         if is_fence_requested(cluster.desired, *ordinal, member.id)
-            && check_can_fence(cluster, *ordinal, member).is_ok()
+            && check_can_fence_member(cluster, *ordinal, member).is_ok()
             && let Some(file) = files.get_mut(&name)
         {
-            *file = member_config::with_startup_blocked(file);
+            *file = member_config::config_with_startup_blocked(file);
         }
     }
     files
@@ -40,20 +43,22 @@ pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFile
 ///
 /// A fence is a line that makes etcd exit, so that the member stays stopped during an outage. The fence is carried over
 /// only if the `fenced` annotation still lists the member.
-pub(in crate::plan) fn preserve_fence(
+pub(in crate::plan) fn config_with_fence_preserved(
     desired: &Desired,
     ordinal: u32,
     live: &str,
     updated: String,
 ) -> String {
     let id = member_config::member_id(live).unwrap_or_default();
-    let stays = member_config::is_fenced(live) && is_fence_requested(desired, ordinal, id);
-    if stays { member_config::with_startup_blocked(&updated) } else { updated }
+    let stays = member_config::is_startup_blocked(live) && is_fence_requested(desired, ordinal, id);
+    if stays { member_config::config_with_startup_blocked(&updated) } else { updated }
 }
 
 /// Stops the next member in the `fenced` annotation, by restarting it with a configuration that makes etcd exit. A
 /// leader transfers leadership first.
-pub(in crate::plan) fn stop_next_fenced_member(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn stop_next_fenced_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> PlannerRuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let mut waiting = None;
     for name in &desired.fenced {
@@ -64,25 +69,27 @@ pub(in crate::plan) fn stop_next_fenced_member(cluster: &Cluster<'_>) -> RuleOut
                 continue;
             }
         };
-        if !is_serving(observed, ordinal) || !is_config_fenced(desired, observed, ordinal) {
+        if !is_etcd_serving(observed, ordinal)
+            || !is_member_fenced_in_config(desired, observed, ordinal)
+        {
             continue;
         }
         let leads = observed.leader() == Some(member.id);
         let handover =
-            leads.then(|| steps::transfer_leadership(cluster, ordinal, member.id)).flatten();
-        let stop = || restart::restart_pod_action(observed, ordinal, RestartReason::Fenced);
+            leads.then(|| steps::leadership_transfer_action(cluster, ordinal, member.id)).flatten();
+        let stop = || restart::action_to_restart_pod(observed, ordinal, RestartReason::Fenced);
         if let Some(action) = handover.or_else(stop) {
-            return RuleOutcome::Act(action);
+            return PlannerRuleOutcome::Act(action);
         }
     }
-    waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
+    waiting.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
 }
 
 fn find_member_to_fence<'a>(
-    cluster: &Cluster<'a>,
+    cluster: &ClusterWithKnownMembers<'a>,
     fence_entry: &str,
 ) -> Result<(u32, &'a Member), String> {
-    let (ordinal, id) = parse_fence_entry(cluster.desired, fence_entry);
+    let (ordinal, id) = parse_fenced_ordinal_and_member_id(cluster.desired, fence_entry);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
     let (ordinal, member) = member.ok_or("there is no such member. Correct the annotation")?;
     if id == Some(INVALID_MEMBER_ID) {
@@ -96,17 +103,19 @@ fn find_member_to_fence<'a>(
             annotation"
             .to_owned());
     }
-    check_can_fence(cluster, ordinal, member).map(|()| (ordinal, member))
+    check_can_fence_member(cluster, ordinal, member).map(|()| (ordinal, member))
 }
 
 /// Returns a reason to postpone scaling while a member is fenced (stopped by annotation). Removing that member would
 /// delete its volume, and etcd rejects new members while a voter is down.
-pub(in crate::plan) fn wait_while_fenced(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(in crate::plan) fn why_fence_delays_scaling(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Waiting> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let mut members = cluster.members.iter();
     let (ordinal, _) = members.find(|(ordinal, member)| {
         is_fence_requested(desired, **ordinal, member.id)
-            && is_config_fenced(desired, observed, **ordinal)
+            && is_member_fenced_in_config(desired, observed, **ordinal)
     })?;
     let is_resized = cluster.voter_count() != desired.size;
     Some(Waiting::Fenced { member: desired.identity.member_name(*ordinal), is_resized })
@@ -121,24 +130,32 @@ pub(in crate::plan) fn restart_unfenced_member(
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
         has_exited_due_to_fence(pod)
             && !pod.terminating
-            && !is_config_fenced(desired, observed, **ordinal)
+            && !is_member_fenced_in_config(desired, observed, **ordinal)
     })?;
-    restart::restart_pod_action(observed, *ordinal, RestartReason::Released)
+    restart::action_to_restart_pod(observed, *ordinal, RestartReason::Released)
 }
 
 pub(in crate::plan) fn is_any_member_fenced(desired: &Desired, observed: &Observed) -> bool {
-    let mut listed = desired.fenced.iter().filter_map(|it| parse_fence_entry(desired, it).0);
-    listed.any(|it| observed.claims.contains_key(&it) && is_config_fenced(desired, observed, it))
+    let mut listed =
+        desired.fenced.iter().filter_map(|it| parse_fenced_ordinal_and_member_id(desired, it).0);
+    listed.any(|it| {
+        observed.claims.contains_key(&it) && is_member_fenced_in_config(desired, observed, it)
+    })
 }
 
-fn check_can_fence(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Result<(), String> {
+fn check_can_fence_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+    member: &Member,
+) -> Result<(), String> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if member.learner {
         return Err("the member is still a learner. The operator stops only voters, so it waits \
             until the member is promoted"
             .to_owned());
     }
-    if is_config_fenced(desired, observed, ordinal) && !is_serving(observed, ordinal) {
+    if is_member_fenced_in_config(desired, observed, ordinal) && !is_etcd_serving(observed, ordinal)
+    {
         return Ok(());
     }
     if cluster.is_resizing() {
@@ -146,21 +163,24 @@ fn check_can_fence(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Resu
             finished"
             .to_owned());
     }
-    cluster.gate.check_stop(member.id).map_err(|why| format!("that is not safe, because {why}"))
+    cluster
+        .gate
+        .check_indefinite_stop(member.id)
+        .map_err(|why| format!("that is not safe, because {why}"))
 }
 
 /// Whether etcd has finished starting in the pod. A running container does not prove that, because a fenced member's
 /// container runs briefly each time the kubelet restarts it.
-fn is_serving(observed: &Observed, ordinal: u32) -> bool {
+fn is_etcd_serving(observed: &Observed, ordinal: u32) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running && !pod.terminating);
-    pod.is_some_and(|pod| pod.joined || observed.report_by_ordinal(ordinal).is_some())
+    pod.is_some_and(|pod| pod.joined || observed.status_response_by_ordinal(ordinal).is_some())
 }
 
 fn has_exited_due_to_fence(pod: &PodView) -> bool {
     !pod.running && data_loss::last_exit_cause(pod) == Some(ExitCause::Fenced)
 }
 
-pub(in crate::plan) fn is_config_fenced(
+pub(in crate::plan) fn is_member_fenced_in_config(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
@@ -168,15 +188,17 @@ pub(in crate::plan) fn is_config_fenced(
     let name = member_config::file_name(&desired.identity, ordinal);
     let file = observed.config.as_ref().and_then(|files| files.get(&name));
     if let Some(file) = file {
-        return member_config::is_fenced(file);
+        return member_config::is_startup_blocked(file);
     }
     // Losing the ConfigMap must not lift the fence of a stopped member.
-    let is_listed = |entry: &String| parse_fence_entry(desired, entry).0 == Some(ordinal);
-    desired.fenced.iter().any(is_listed) && !is_serving(observed, ordinal)
+    let is_listed =
+        |entry: &String| parse_fenced_ordinal_and_member_id(desired, entry).0 == Some(ordinal);
+    desired.fenced.iter().any(is_listed) && !is_etcd_serving(observed, ordinal)
 }
 
 fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
-    let mut names = desired.fenced.iter().map(|name| parse_fence_entry(desired, name));
+    let mut names =
+        desired.fenced.iter().map(|name| parse_fenced_ordinal_and_member_id(desired, name));
     names.any(|(named, with)| named == Some(ordinal) && with.is_none_or(|with| with == id))
 }
 
@@ -185,7 +207,10 @@ const INVALID_MEMBER_ID: u64 = 0;
 
 /// Parses an entry of the `fenced` annotation into an ordinal and a member ID. The entry is `demo-1` or `1`, optionally
 /// followed by `/ID` so that it does not match a later member with that ordinal.
-fn parse_fence_entry(desired: &Desired, fence_entry: &str) -> (Option<u32>, Option<u64>) {
+fn parse_fenced_ordinal_and_member_id(
+    desired: &Desired,
+    fence_entry: &str,
+) -> (Option<u32>, Option<u64>) {
     let (name, id) =
         fence_entry.split_once('/').map_or((fence_entry, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());

@@ -13,35 +13,36 @@ use jiff::{SignedDuration, Timestamp};
 use super::restart;
 use crate::{
     observe::Observed,
-    plan::{Action, Cluster, RestartReason, quorum_size, recovery::approval},
+    plan::{Action, ClusterWithKnownMembers, RestartReason, quorum_size, recovery::approval},
     validate::Desired,
 };
 
 /// The minimum time that a member must be without a leader before it is restarted. This is longer than an election with
 /// default settings, and longer than the recovery from a brief partition.
-const MIN_ISOLATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
+const MIN_LEADERLESS_RESTART_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// Returns how long a member may be without a leader before it is restarted. Allows at least four election timeouts: an
 /// election takes up to two, and a split vote adds up to two more.
-fn isolation_timeout(desired: &Desired) -> SignedDuration {
+fn leaderless_member_restart_timeout(desired: &Desired) -> SignedDuration {
     let millis = desired.options.effective_election_timeout_ms().saturating_mul(4);
-    MIN_ISOLATION_TIMEOUT.max(SignedDuration::from_millis(millis))
+    MIN_LEADERLESS_RESTART_DELAY.max(SignedDuration::from_millis(millis))
 }
 
 pub(in crate::plan) fn restart_isolated_voter(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
 ) -> Option<Action> {
-    let (mut voters, timeout) = (cluster.voters(), isolation_timeout(cluster.desired));
+    let (mut voters, timeout) =
+        (cluster.voters(), leaderless_member_restart_timeout(cluster.desired));
     let (ordinal, _) =
         voters.find(|(ordinal, _)| is_isolated(cluster.observed, *ordinal, now, timeout))?;
-    restart::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
+    restart::action_to_restart_pod(cluster.observed, ordinal, RestartReason::Stranded)
 }
 
 /// Restarts one voter if a majority of the voters is running but has no leader. The restart reconnects that voter to
 /// all its peers, which may be enough to elect a leader. To allow time for that election, no voter is restarted until
-/// every pod has run for `isolation_timeout`.
-pub(in crate::plan) fn restart_isolated_voter_without_quorum(
+/// every pod has run for `leaderless_member_restart_timeout`.
+pub(in crate::plan) fn restart_isolated_voter_if_leaderless(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -49,7 +50,7 @@ pub(in crate::plan) fn restart_isolated_voter_without_quorum(
     if desired.size == 0 || approval::is_force_new_cluster_set(observed) {
         return None;
     }
-    let timeout = isolation_timeout(desired);
+    let timeout = leaderless_member_restart_timeout(desired);
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let answering = observed.responding_voters();
     let enough = answering.len() >= quorum_size(voters.count()).max(2);
@@ -64,13 +65,13 @@ pub(in crate::plan) fn restart_isolated_voter_without_quorum(
     }
     let mut ordinals = observed.pods.keys().rev();
     let ordinal = ordinals.find(|ordinal| is_isolated(observed, **ordinal, now, timeout))?;
-    restart::restart_pod_action(observed, *ordinal, RestartReason::Stranded)
+    restart::action_to_restart_pod(observed, *ordinal, RestartReason::Stranded)
 }
 
 fn is_isolated(observed: &Observed, ordinal: u32, now: Timestamp, timeout: SignedDuration) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
     let since = pod.and_then(|pod| pod.withdrawn);
-    let answer = observed.report_by_ordinal(ordinal);
+    let answer = observed.status_response_by_ordinal(ordinal);
     let alone = answer.is_some_and(|it| it.leader.is_none() && !it.learner);
     alone && since.is_some_and(|since| now.duration_since(since) >= timeout)
 }

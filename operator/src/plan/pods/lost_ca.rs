@@ -11,42 +11,50 @@ use crate::{
     validate::Desired,
 };
 
-pub(in crate::plan) fn has_member_with_lost_ca(observed: &Observed) -> bool {
-    observed.pods.values().any(|pod| trusts_only_lost_cas(observed, pod))
+pub(in crate::plan) fn has_member_trusting_only_lost_cas(observed: &Observed) -> bool {
+    observed.pods.values().any(|pod| pod_trusts_only_lost_authorities(observed, pod))
 }
 
-pub(in crate::plan) fn trusts_only_lost_cas(observed: &Observed, pod: &PodView) -> bool {
+pub(in crate::plan) fn pod_trusts_only_lost_authorities(
+    observed: &Observed,
+    pod: &PodView,
+) -> bool {
     let mut useless = observed.certificates.iter().flat_map(|it| &it.useless);
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
 
 /// Whether the operator must leave it to the user to restart `pod`, a running pod that trusts only lost CAs. The
 /// restart would give the member a certificate from a new CA, which the external members may reject.
-pub(super) fn is_restart_withheld(desired: &Desired, observed: &Observed, pod: &PodView) -> bool {
+pub(super) fn is_restart_left_to_user(
+    desired: &Desired,
+    observed: &Observed,
+    pod: &PodView,
+) -> bool {
     desired.withholds_lost_ca_restarts
         && pod.running
         && !pod.restart_asked
-        && trusts_only_lost_cas(observed, pod)
+        && pod_trusts_only_lost_authorities(observed, pod)
 }
 
 /// Returns the members that need a restart because they trust only lost CAs, but cannot be restarted: their PVCs would
 /// be deleted with their pods.
-fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
-    let locked = observed.pods.iter().filter(|(_, pod)| trusts_only_lost_cas(observed, pod));
+fn lost_ca_members_unsafe_to_restart(desired: &Desired, observed: &Observed) -> Vec<u32> {
+    let locked =
+        observed.pods.iter().filter(|(_, pod)| pod_trusts_only_lost_authorities(observed, pod));
     locked
         .map(|(ordinal, _)| *ordinal)
         .filter(|it| deleted_claim::would_pod_deletion_lose_data(desired, observed, *it))
         .collect()
 }
 
-pub(in crate::plan) fn restart_member_with_lost_ca(
+pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Action> {
     if desired.withholds_lost_ca_restarts {
         return None;
     }
-    let pinned = unrestartable_members(desired, observed);
+    let pinned = lost_ca_members_unsafe_to_restart(desired, observed);
     // If the restarted members are no majority, they would be isolated, and new writes would reach only the deleted
     // volumes.
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
@@ -66,8 +74,10 @@ pub(in crate::plan) fn restart_member_with_lost_ca(
     };
     let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
         let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
-        trusts_only_lost_cas(observed, pod) && !pinned.contains(ordinal) && others.all(can_be_left)
+        pod_trusts_only_lost_authorities(observed, pod)
+            && !pinned.contains(ordinal)
+            && others.all(can_be_left)
     })?;
-    restart::restart_outdated_pod(desired, observed, *ordinal)?;
+    restart::action_to_restart_outdated_pod(desired, observed, *ordinal)?;
     Some(Action::RestartPod { ordinal: *ordinal, uid: pod.uid.clone(), why: RestartReason::Locked })
 }

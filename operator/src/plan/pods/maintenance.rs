@@ -8,7 +8,7 @@ use super::template;
 use crate::{
     api::MaintenanceWindowState, cluster::identity::MAINTENANCE_ANNOTATION,
     etcd::MemberStatusResponse, observe::Observed, plan::Waiting,
-    resources::stateful_set::RENDERING_VERSION, validate::Desired,
+    resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION, validate::Desired,
 };
 
 const APPROVAL_VALIDITY_PERIOD: SignedDuration = SignedDuration::from_hours(24);
@@ -18,11 +18,11 @@ pub(crate) fn must_defer_maintenance(
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
-    effective_window_state(desired, observed, now) != MaintenanceWindowState::Open
+    effective_maintenance_window_state(desired, observed, now) != MaintenanceWindowState::Open
 }
 
 /// Returns whether the maintenance window is open. A `NOSPACE` alarm forces it open, because freeing space is urgent.
-fn effective_window_state(
+fn effective_maintenance_window_state(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -42,13 +42,14 @@ fn maintenance_window_state(desired: &Desired, now: Timestamp) -> MaintenanceWin
 }
 
 /// Returns the reason for waiting if the maintenance window is closed. `what` describes the deferred work.
-pub(in crate::plan) fn wait_for_window(
+pub(in crate::plan) fn why_waiting_for_maintenance_window(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
     what: String,
 ) -> Option<Waiting> {
-    let MaintenanceWindowState::Closed(opens) = effective_window_state(desired, observed, now)
+    let MaintenanceWindowState::Closed(opens) =
+        effective_maintenance_window_state(desired, observed, now)
     else {
         return None;
     };
@@ -59,8 +60,9 @@ pub(in crate::plan) fn wait_for_window(
     );
     // Differences that come from a new operator release are not a spec edit.
     let mut pods = observed.pods.values();
-    let is_edited =
-        pods.any(|pod| template::is_outdated(desired, pod) && pod.rendering == RENDERING_VERSION);
+    let is_edited = pods.any(|pod| {
+        template::is_pod_outdated(desired, pod) && pod.rendering == POD_TEMPLATE_RENDERER_VERSION
+    });
     Some(Waiting::OutsideWindow { what, opens, word: command, unread, is_edited })
 }
 

@@ -3,14 +3,14 @@
 use super::template;
 use crate::{
     observe::Observed,
-    plan::{Action, RestartReason, Waiting, outcome::RuleOutcome},
+    plan::{Action, RestartReason, Waiting, outcome::PlannerRuleOutcome},
     validate::Desired,
 };
 
-pub(super) const AWAITING_TEMPLATE_MESSAGE: &str =
+pub(super) const STATEFUL_SET_SYNC_WAIT_REASON: &str =
     "the StatefulSet controller has seen the new template";
 
-pub(in crate::plan) fn restart_pod_action(
+pub(in crate::plan) fn action_to_restart_pod(
     observed: &Observed,
     ordinal: u32,
     why: RestartReason,
@@ -21,36 +21,36 @@ pub(in crate::plan) fn restart_pod_action(
 
 /// Returns the action that restarts an outdated pod. Returns `None` while the StatefulSet controller would still
 /// recreate the pod from the old template.
-pub(super) fn restart_outdated_pod(
+pub(super) fn action_to_restart_outdated_pod(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
 ) -> Option<Action> {
-    restart_when_template_synced(desired, observed, ordinal).into_action()
+    restart_pod_once_template_is_synced(desired, observed, ordinal).into_action()
 }
 
 /// Restarts the pod once the StatefulSet controller has seen the new pod template, and waits until then. If the pod
 /// were deleted earlier, the controller would recreate it from the old template.
-pub(super) fn restart_when_template_synced(
+pub(super) fn restart_pod_once_template_is_synced(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
-) -> RuleOutcome {
-    let set = template::stateful_set_if_synced(observed);
+) -> PlannerRuleOutcome {
+    let set = template::stateful_set_if_generation_observed(observed);
     let seen = set.is_some_and(|set| set.template.as_ref() == Some(&desired.template_hash));
     match observed.pods.get(&ordinal) {
-        Some(pod) if seen || template::is_manual_restart(observed, pod) => {
+        Some(pod) if seen || template::needs_only_user_requested_restart(observed, pod) => {
             let why =
                 if pod.restart_asked { RestartReason::Requested } else { RestartReason::Outdated };
-            RuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
+            PlannerRuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
         }
-        _ => RuleOutcome::Wait(Waiting::Rollout {
+        _ => PlannerRuleOutcome::Wait(Waiting::Rollout {
             change: template::current_and_desired_versions(desired, observed),
             done: 0,
             total: observed.pods.len(),
             next: desired.identity.member_name(ordinal),
             asked: false,
-            why: AWAITING_TEMPLATE_MESSAGE.to_owned(),
+            why: STATEFUL_SET_SYNC_WAIT_REASON.to_owned(),
         }),
     }
 }

@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     lost_ca, maintenance,
-    restart::{self, AWAITING_TEMPLATE_MESSAGE},
+    restart::{self, STATEFUL_SET_SYNC_WAIT_REASON},
     template,
 };
 use crate::{
@@ -20,30 +20,33 @@ use crate::{
     etcd::Member,
     observe::{Observed, PodView},
     plan::{
-        Action, Cluster, RestartReason, Waiting,
-        cluster::MAX_LAG_ENTRIES,
+        Action, ClusterWithKnownMembers, RestartReason, Waiting,
+        cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER,
         effective_spec,
         membership::{deleted_claim, external_members, steps},
-        outcome::RuleOutcome,
+        outcome::PlannerRuleOutcome,
         recovery::{approval, quorum_loss},
         storage::database_format,
         waiting::describe_rollout,
     },
-    resources::stateful_set::RENDERING_VERSION,
+    resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION,
     validate::Desired,
 };
 
 /// How long the cluster must be unavailable before a running but unready member counts as broken. Chosen to outlast a
 /// leader election, a member restart or an API server outage.
-const UNREADY_DURING_OUTAGE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+const UNREADY_MEMBER_OUTAGE_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(60);
 
 /// Restarts a member that is both outdated and broken, without waiting for its turn in the rollout.
-pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+pub(in crate::plan) fn restart_broken_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let unhealthy: Vec<u64> = cluster.gate.unhealthy_voters().collect();
     let useless = |ordinal: u32, member: &Member, pod: &PodView| {
         if member.learner {
-            return observed.report_by_id(member.id).is_none();
+            return observed.status_response_by_member_id(member.id).is_none();
         }
         let is_unhealthy =
             unhealthy.contains(&member.id) && !is_pod_status_stale(observed, ordinal, pod);
@@ -51,8 +54,8 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
             || cluster.gate.has_quorum() && are_all_unhealthy_voters_outdated(cluster);
         let idle = !pod.ready && is_next && !is_member_rejoining(observed, member, pod, now);
         is_unhealthy
-            && cluster.gate.can_restart_unhealthy(member.id)
-            && (!pod.running || idle || is_unready_in_long_outage(observed, ordinal, now))
+            && cluster.gate.can_restart_unhealthy_voter(member.id)
+            && (!pod.running || idle || is_pod_unready_during_long_outage(observed, ordinal, now))
     };
     let found = cluster.members.iter().find(|(ordinal, member)| {
         let pod = observed.pods.get(*ordinal);
@@ -63,20 +66,21 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
                 && would_restart_change_pod(desired, observed, pod, now)
         })
     });
-    let Some((ordinal, _)) = found else { return RuleOutcome::Settled };
-    restart_with_effective_template(desired, observed, *ordinal, now)
+    let Some((ordinal, _)) = found else { return PlannerRuleOutcome::Settled };
+    restart_with_synced_or_kept_template(desired, observed, *ordinal, now)
 }
 
 fn needs_restart(desired: &Desired, observed: &Observed, pod: &PodView) -> bool {
-    template::is_outdated(desired, pod) && !lost_ca::is_restart_withheld(desired, observed, pod)
+    template::is_pod_outdated(desired, pod)
+        && !lost_ca::is_restart_left_to_user(desired, observed, pod)
 }
 
 /// Whether every unhealthy voter has an outdated pod. If so, the operator may restart one of them although others are
 /// unhealthy too. Without this exception, each restart would wait forever for the other voters to recover.
-fn are_all_unhealthy_voters_outdated(cluster: &Cluster<'_>) -> bool {
+fn are_all_unhealthy_voters_outdated(cluster: &ClusterWithKnownMembers<'_>) -> bool {
     let is_outdated = |ordinal| {
         let pod = cluster.observed.pods.get(&ordinal);
-        pod.is_some_and(|pod| template::is_outdated(cluster.desired, pod))
+        pod.is_some_and(|pod| template::is_pod_outdated(cluster.desired, pod))
     };
     let mut unhealthy = cluster.gate.unhealthy_voters();
     unhealthy.all(|id| cluster.voters().any(|(ordinal, it)| it.id == id && is_outdated(ordinal)))
@@ -105,30 +109,30 @@ fn would_restart_change_pod(
     pod.misconfigured
         || pod.restart_asked
         || template::differs_from_stateful_set_template(observed, pod)
-        || !effective_spec::keeps_current_pod_template(desired, observed, now)
+        || !effective_spec::must_keep_current_pod_template(desired, observed, now)
 }
 
 /// Restarts a member once the StatefulSet's pod template matches the spec. If spec edits are postponed, no
 /// template update is coming, so the member restarts with the existing template.
-fn restart_with_effective_template(
+fn restart_with_synced_or_kept_template(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
     now: Timestamp,
-) -> RuleOutcome {
-    let set = template::stateful_set_if_synced(observed);
+) -> PlannerRuleOutcome {
+    let set = template::stateful_set_if_generation_observed(observed);
     let is_kept =
-        set.is_some() && effective_spec::keeps_current_pod_template(desired, observed, now);
+        set.is_some() && effective_spec::must_keep_current_pod_template(desired, observed, now);
     let Some(pod) = observed.pods.get(&ordinal).filter(|_| is_kept) else {
-        return restart::restart_when_template_synced(desired, observed, ordinal);
+        return restart::restart_pod_once_template_is_synced(desired, observed, ordinal);
     };
     let why = if pod.restart_asked { RestartReason::Requested } else { RestartReason::Outdated };
-    RuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
+    PlannerRuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
 }
 
 /// Restarts a pod that is both outdated and broken, in a cluster without quorum. Broken means not running, or still
-/// unready after the outage has lasted `UNREADY_DURING_OUTAGE_TIMEOUT`.
-pub(in crate::plan) fn restart_broken_pod_without_quorum(
+/// unready after the outage has lasted `UNREADY_MEMBER_OUTAGE_GRACE_PERIOD`.
+pub(in crate::plan) fn restart_broken_pod_during_quorum_loss(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -140,17 +144,17 @@ pub(in crate::plan) fn restart_broken_pod_without_quorum(
         needs_restart(desired, observed, pod)
             && !is_pvc_terminating_without_data(desired, observed, **ordinal)
             && !is_pod_status_stale(observed, **ordinal, pod)
-            && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
+            && (!pod.running || is_pod_unready_during_long_outage(observed, **ordinal, now))
             && would_restart_change_pod(desired, observed, pod, now)
     })?;
-    restart_with_effective_template(desired, observed, *ordinal, now).into_action()
+    restart_with_synced_or_kept_template(desired, observed, *ordinal, now).into_action()
 }
 
 /// Restarts the next healthy member that is outdated or has a restart request from the user.
 pub(in crate::plan) fn restart_next_outdated_member(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
-) -> RuleOutcome {
+) -> PlannerRuleOutcome {
     let desired = cluster.desired;
     let is_outdated = |(ordinal, _): &(u32, &Member)| {
         cluster
@@ -166,7 +170,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
     let asked: Vec<_> = outdated.iter().copied().filter(is_asked).collect();
     let outdated = if asked.is_empty() { outdated } else { asked };
     if !outdated.is_empty() && is_rendered_by_newer_operator(cluster.observed) {
-        return RuleOutcome::Wait(Waiting::NewerOperator);
+        return PlannerRuleOutcome::Wait(Waiting::NewerOperator);
     }
     let leader = cluster.observed.leader();
     // A pod that is not Ready although its member is healthy may have an unresponsive kubelet, and would not come back.
@@ -174,35 +178,37 @@ pub(in crate::plan) fn restart_next_outdated_member(
     let followers = outdated.iter().filter(|(_, member)| Some(member.id) != leader);
     let follower = followers.max_by_key(|(ordinal, _)| (is_served(ordinal), *ordinal));
     let Some((ordinal, member)) = follower.or(outdated.first()).copied() else {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     };
     if cluster.is_resizing() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     restart_healthy_member(cluster, (ordinal, member), outdated.len(), now)
 }
 
 /// Takes the next step towards restarting `member`. `remaining` counts the members that still need a restart.
 fn restart_healthy_member(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     (ordinal, member): (u32, &Member),
     remaining: usize,
     now: Timestamp,
-) -> RuleOutcome {
-    let Cluster { desired, observed, .. } = *cluster;
-    let wait = |why| RuleOutcome::Wait(rollout_wait_reason(cluster, remaining, ordinal, why));
+) -> PlannerRuleOutcome {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    let wait =
+        |why| PlannerRuleOutcome::Wait(rollout_wait_reason(cluster, remaining, ordinal, why));
     let asked = observed.pods.get(&ordinal).filter(|pod| pod.restart_asked);
-    let kept = template::stateful_set_if_synced(observed)
-        .filter(|_| effective_spec::keeps_current_pod_template(desired, observed, now));
+    let kept = template::stateful_set_if_generation_observed(observed)
+        .filter(|_| effective_spec::must_keep_current_pod_template(desired, observed, now));
     // A requested restart that keeps the etcd version needs neither the window nor the upgrade checks.
     let keeps_version = asked.is_some_and(|pod| {
-        template::is_manual_restart(observed, pod) || kept.is_some_and(|set| set.image == pod.image)
+        template::needs_only_user_requested_restart(observed, pod)
+            || kept.is_some_and(|set| set.image == pod.image)
     });
     let has_superseded_template =
         kept.is_some_and(|set| set.template.as_ref() != Some(&desired.template_hash));
     if asked.is_none() || has_superseded_template && !keeps_version {
-        if let Some(waiting) = wait_before_rollout(cluster, now) {
-            return RuleOutcome::Wait(waiting);
+        if let Some(waiting) = reason_to_delay_rollout(cluster, now) {
+            return PlannerRuleOutcome::Wait(waiting);
         }
         if let Some(ahead) = &observed.release_waits {
             return wait(format!(
@@ -212,11 +218,11 @@ fn restart_healthy_member(
         }
     }
     let unready = || {
-        let unsaved = upgrade_backup_blocker(cluster.observed)
-            .or_else(|| upgrade_blocker_if_writes_rejected(cluster));
-        unsaved.or_else(|| downgrade_blocker(cluster)).filter(|_| !keeps_version)
+        let unsaved = upgrade_blocker_if_backup_incomplete(cluster.observed)
+            .or_else(|| why_rejected_writes_block_upgrade(cluster));
+        unsaved.or_else(|| why_downgrade_must_wait(cluster)).filter(|_| !keeps_version)
     };
-    if let Some(why) = disruption_blocker(cluster).or_else(unready) {
+    if let Some(why) = describe_wait_before_disruption(cluster).or_else(unready) {
         return wait(why);
     }
     if let Err(refusal) = cluster.gate.check_restart(member.id) {
@@ -224,35 +230,47 @@ fn restart_healthy_member(
     }
     if Some(member.id) != observed.leader() || cluster.gate.voter_count() == 1 {
         let restart = match keeps_version {
-            true => restart_with_effective_template(desired, observed, ordinal, now),
-            false => restart::restart_when_template_synced(desired, observed, ordinal),
+            true => restart_with_synced_or_kept_template(desired, observed, ordinal, now),
+            false => restart::restart_pod_once_template_is_synced(desired, observed, ordinal),
         };
         return match restart {
-            RuleOutcome::Wait(_) => wait(AWAITING_TEMPLATE_MESSAGE.to_owned()),
+            PlannerRuleOutcome::Wait(_) => wait(STATEFUL_SET_SYNC_WAIT_REASON.to_owned()),
             decided => decided,
         };
     }
-    steps::transfer_leadership(cluster, ordinal, member.id)
-        .or_else(|| steps::transfer_leadership_to_external(cluster, ordinal))
-        .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
+    steps::leadership_transfer_action(cluster, ordinal, member.id)
+        .or_else(|| steps::transfer_leadership_to_external_member(cluster, ordinal))
+        .map_or_else(
+            || wait("another voter can take over leadership".to_owned()),
+            PlannerRuleOutcome::Act,
+        )
 }
 
 /// Returns why a rollout cannot start: external members must be removed first, or the maintenance window is closed.
-fn wait_before_rollout(cluster: &Cluster<'_>, now: Timestamp) -> Option<Waiting> {
+fn reason_to_delay_rollout(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> Option<Waiting> {
     let what = describe_rollout(
         template::current_and_desired_versions(cluster.desired, cluster.observed).as_ref(),
     );
-    external_members::wait_if_minor_version_differs(cluster)
-        .or_else(|| maintenance::wait_for_window(cluster.desired, cluster.observed, now, what))
+    external_members::why_version_change_must_wait(cluster).or_else(|| {
+        maintenance::why_waiting_for_maintenance_window(
+            cluster.desired,
+            cluster.observed,
+            now,
+            what,
+        )
+    })
 }
 
 pub(crate) fn is_rendered_by_newer_operator(observed: &Observed) -> bool {
-    observed.stateful_set.as_ref().is_some_and(|set| set.rendering > RENDERING_VERSION)
+    observed.stateful_set.as_ref().is_some_and(|set| set.rendering > POD_TEMPLATE_RENDERER_VERSION)
 }
 
 /// Whether the member responds although the kubelet has not yet reported its pod as running.
 fn is_pod_status_stale(observed: &Observed, ordinal: u32, pod: &PodView) -> bool {
-    !pod.running && observed.report_by_ordinal(ordinal).is_some()
+    !pod.running && observed.status_response_by_ordinal(ordinal).is_some()
 }
 
 /// Whether an unready member is probably rejoining the cluster: it sees a leader, and it became unready only recently.
@@ -263,15 +281,15 @@ fn is_member_rejoining(
     pod: &PodView,
     now: Timestamp,
 ) -> bool {
-    let report = observed.report_by_id(member.id);
+    let report = observed.status_response_by_member_id(member.id);
     let sees_leader = report.is_some_and(|report| report.leader.is_some());
-    let long = |since| now.duration_since(since) >= UNREADY_DURING_OUTAGE_TIMEOUT;
+    let long = |since| now.duration_since(since) >= UNREADY_MEMBER_OUTAGE_GRACE_PERIOD;
     sees_leader && !pod.withdrawn.is_some_and(long)
 }
 
-fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
+fn is_pod_unready_during_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let ready = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
-    let is_long = |since| now.duration_since(since) >= UNREADY_DURING_OUTAGE_TIMEOUT;
+    let is_long = |since| now.duration_since(since) >= UNREADY_MEMBER_OUTAGE_GRACE_PERIOD;
     !ready && quorum_loss::unavailable_since(&observed.status).is_some_and(is_long)
 }
 
@@ -280,11 +298,11 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
 ///
 /// The planner cannot rely on spec validation for this, because validation compares `spec.version` with the version in
 /// the status. Just after an upgrade, the status may still show the old version, which hides the downgrade.
-fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
+fn why_downgrade_must_wait(cluster: &ClusterWithKnownMembers<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
     let all_upgraded = members.all(|member| {
-        let report = observed.report_by_id(member.id);
+        let report = observed.status_response_by_member_id(member.id);
         let runs = report.and_then(|report| report.version.parse::<EtcdVersion>().ok());
         runs.is_some_and(|runs| runs.is_later_minor_than(version))
     });
@@ -294,7 +312,7 @@ fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
 }
 
 /// Returns a reason to wait if the backup that must precede a minor version change is not complete yet.
-pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<String> {
+pub(in crate::plan) fn upgrade_blocker_if_backup_incomplete(observed: &Observed) -> Option<String> {
     let backup = observed.backups.as_ref()?.before_upgrade.as_ref()?;
     Some(format!(
         "EtcdBackup {backup} is complete. If the backup has failed, delete the EtcdBackup, and the \
@@ -306,7 +324,7 @@ pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<Str
 ///
 /// The operator might then be unable to record the new etcd version on the PVCs. An EtcdCluster that later reuses these
 /// PVCs relies on that record for its version check.
-fn upgrade_blocker_if_writes_rejected(cluster: &Cluster<'_>) -> Option<String> {
+fn why_rejected_writes_block_upgrade(cluster: &ClusterWithKnownMembers<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();
     let runs = reports.filter_map(|report| report.version.parse::<EtcdVersion>().ok()).max()?;
@@ -323,30 +341,34 @@ fn upgrade_blocker_if_writes_rejected(cluster: &Cluster<'_>) -> Option<String> {
 /// ready and caught up.
 ///
 /// The text completes a sentence such as "demo-2 will be restarted once ...", for example with "demo-1 is ready".
-pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<String> {
+pub(in crate::plan) fn describe_wait_before_disruption(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<String> {
     if let Some(id) = cluster.gate.unhealthy_voters().next() {
-        let (name, why) = (cluster.member_name(id), cluster.unhealthy_reason(id));
+        let (name, why) = (cluster.member_name(id), cluster.why_member_is_unhealthy(id));
         return Some(format!("{name} is healthy (current problem: {why})"));
     }
     let observed = cluster.observed;
-    let leader = observed.leader().and_then(|id| observed.report_by_id(id))?;
+    let leader = observed.leader().and_then(|id| observed.status_response_by_member_id(id))?;
     cluster.voters().find_map(|(ordinal, member)| {
         let name = cluster.desired.identity.member_name(ordinal);
         let whole = cluster.desired.pod_template.has_sidecars_or_readiness_gates();
         let pod = observed.pods.get(&ordinal);
         let ready = pod.is_some_and(|pod| pod.ready && (pod.is_served || !whole));
-        let applied = observed.report_by_id(member.id).map_or(0, |report| report.applied_index);
+        let applied = observed
+            .status_response_by_member_id(member.id)
+            .map_or(0, |report| report.applied_index);
         let behind = leader.raft_index.saturating_sub(applied);
         if !ready {
             return Some(format!("{name} is ready"));
         }
-        let is_lagging = behind > MAX_LAG_ENTRIES;
+        let is_lagging = behind > MAX_RAFT_ENTRIES_BEHIND_LEADER;
         is_lagging.then(|| format!("{name} has caught up (it is {behind} log entries behind)"))
     })
 }
 
 fn rollout_wait_reason(
-    cluster: &Cluster<'_>,
+    cluster: &ClusterWithKnownMembers<'_>,
     outdated_count: usize,
     next_ordinal: u32,
     blocker: String,

@@ -5,7 +5,7 @@ use crate::{
     validate::Desired,
 };
 
-pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
+pub(in crate::plan) fn is_pod_outdated(desired: &Desired, pod: &PodView) -> bool {
     let is_current = pod.template.as_deref() == Some(desired.template_hash.as_str());
     !pod.terminating && (!is_current || pod.misconfigured || pod.restart_asked)
 }
@@ -14,17 +14,17 @@ pub(in crate::plan) fn differs_from_stateful_set_template(
     observed: &Observed,
     pod: &PodView,
 ) -> bool {
-    stateful_set_if_synced(observed).is_some_and(|set| set.template != pod.template)
+    stateful_set_if_generation_observed(observed).is_some_and(|set| set.template != pod.template)
 }
 
 /// Returns the StatefulSet if it is not being deleted and the StatefulSet controller has observed its latest spec.
-pub(super) fn stateful_set_if_synced(observed: &Observed) -> Option<&StatefulSetView> {
+pub(super) fn stateful_set_if_generation_observed(observed: &Observed) -> Option<&StatefulSetView> {
     observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
 }
 
 /// Whether the user requested a restart of `pod`, and the pod already matches the StatefulSet's template.
-pub(super) fn is_manual_restart(observed: &Observed, pod: &PodView) -> bool {
-    let set = stateful_set_if_synced(observed);
+pub(super) fn needs_only_user_requested_restart(observed: &Observed, pod: &PodView) -> bool {
+    let set = stateful_set_if_generation_observed(observed);
     pod.restart_asked && set.is_some_and(|set| set.template == pod.template)
 }
 

@@ -13,18 +13,18 @@ use crate::{
         ClusterIdentity, DATA_MOUNT, RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, data_dir,
     },
     etcd::MemberStatusResponse,
-    observe::{BeforeRestoreAnnotation, OUTAGE_TIME_PREFIX, Observed, parse_member_id},
+    observe::{OUTAGE_START_TIME_PREFIX, Observed, ParsedBeforeRestoreAnnotation, parse_member_id},
     plan::{
         Approval, QuorumLoss, Survivor,
         membership::{deleted_claim, external_removal},
         waiting::capitalize,
     },
-    restorable::{BackupAndVolumeRevisions, RecoverySource, RestorableRevisions},
+    restorable::{HighestRevisionLocation, RestorableRevisions, RevisionsInBackupsAndVolumes},
     validate::Desired,
 };
 
 /// The manual step that the conditions ask for if a running external member blocks a quorum recovery.
-pub const STOP_EXTERNAL_MEMBERS_STEP: &str = "stop the external members permanently";
+pub const STOP_EXTERNAL_MEMBERS_ADVICE: &str = "stop the external members permanently";
 
 const RECREATE_UNUSED_CLUSTER_HINT: &str = ". Alternatively, if no client has ever written data, \
     delete the EtcdCluster and its PVCs and start over (the operator has never seen this cluster \
@@ -38,7 +38,7 @@ pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, and
 
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
-pub(in crate::plan) struct Advice {
+pub(in crate::plan) struct RecoveryAdvice {
     pub(in crate::plan) message: String,
     pub(in crate::plan) approvals: Vec<Approval>,
 }
@@ -51,77 +51,81 @@ pub(in crate::plan) fn quorum_loss_advice(
     loss: &QuorumLoss,
     approval: Option<String>,
     now: Timestamp,
-) -> Advice {
-    let learner = LearnerDataCopy::with_highest_revision(desired, observed, now)
+) -> RecoveryAdvice {
+    let learner = LearnerDataCopy::find_copy_with_highest_revision(desired, observed, now)
         .filter(|_| approval.is_some());
     if let Some((survivor, approval)) = loss.survivors.first().zip(approval) {
-        let start = match learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
+        let start = match learner
+            .filter(|it| is_learner_ahead_of_survivor_and_backups(it, survivor, observed))
+        {
             Some(learner) => format!(
                 "{}. A second option, which loses more data, is to",
-                learner_restore_advice(desired, observed, &learner)
+                advice_for_restore_from_learner(desired, observed, &learner)
             ),
             None => "if you cannot bring back the missing members,".to_owned(),
         };
-        let mut advice = advice_with_survivor(desired, observed, survivor, approval, &start, now);
+        let mut advice =
+            advice_for_recovery_from_survivor(desired, observed, survivor, approval, &start, now);
         for warning in recovery_warnings(desired, observed).iter().rev() {
             advice.message = format!("{warning}. {}", capitalize(&advice.message));
         }
         return advice;
     }
-    if let Some(message) = responding_external_member_advice(observed, loss) {
-        return Advice { message, ..Advice::default() };
+    if let Some(message) = advice_if_external_member_responds(observed, loss) {
+        return RecoveryAdvice { message, ..RecoveryAdvice::default() };
     }
     let waiting = unresponsive_voter_advice(&desired.identity, observed, loss, learner.is_some());
     let Some(mut advice) = waiting else {
-        return advice_without_survivor(desired, observed, learner.as_ref(), now);
+        return advice_when_no_voter_survives(desired, observed, learner.as_ref(), now);
     };
     // The cluster cannot be stopped until the user confirms the loss of the external members.
     if let Some(learner) = learner.filter(|_| advice.approvals.is_empty()) {
-        let steps = learner_restore_advice(desired, observed, &learner);
+        let steps = advice_for_restore_from_learner(desired, observed, &learner);
         advice.message = format!("{}. {}", advice.message, capitalize(&steps));
     }
     advice
 }
 
-pub(in crate::plan) fn deleted_claim_advice(
+pub(in crate::plan) fn advice_for_deleted_pvc(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
     now: Timestamp,
-) -> Advice {
+) -> RecoveryAdvice {
     let member = desired.identity.member_name(ordinal);
     let revision = observed.revision_from_metrics(ordinal);
-    let stored = backed_up_revision(observed);
+    let stored = highest_revision_in_backup_store(observed);
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
     let Some((stored, restore)) = stored.zip(restore_request_for_latest_backup(observed, now))
     else {
         let message = format!(
             "a quorum recovery would have to restart {member}, but {}. To use the saved file, \
              create an EtcdCluster with another name from it (spec.bootstrap.restore.file)",
-            save_data_advice(desired, observed, ordinal)
+            advice_for_saving_member_data(desired, observed, ordinal)
         );
-        return Advice { message, ..Advice::default() };
+        return RecoveryAdvice { message, ..RecoveryAdvice::default() };
     };
-    let Advice { message: steps, approvals } = restore_steps(&desired.identity, observed, restore);
+    let RecoveryAdvice { message: steps, approvals } =
+        restore_steps(&desired.identity, observed, restore);
     let message = format!(
         "a quorum recovery would restart {member} and so destroy its data, because its PVC was \
          deleted. Instead, restore revision {stored}, the latest in the backup store, which \
          includes every write that {member} has. To restore, {steps}"
     );
-    Advice { message, approvals }
+    RecoveryAdvice { message, approvals }
 }
 
 /// Returns advice on how to save the data of a member whose PVC was deleted. If another volume, an external voter or a
 /// backup also has the cluster's data, the advice offers an alternative: deleting the member's pod without saving.
-pub(in crate::plan) fn save_data_advice(
+pub(in crate::plan) fn advice_for_saving_member_data(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
 ) -> String {
     let ClusterIdentity { namespace, .. } = &desired.identity;
     let has_lasting_copy = |it: &u32| {
-        let has_data =
-            observed.report_by_ordinal(*it).is_some() || observed.unserved.contains_key(it);
+        let has_data = observed.status_response_by_ordinal(*it).is_some()
+            || observed.unserved.contains_key(it);
         has_data && !deleted_claim::would_pod_deletion_lose_data(desired, observed, *it)
     };
     let latest = observed.backups.as_ref().and_then(|it| it.latest.as_ref());
@@ -142,39 +146,45 @@ pub(in crate::plan) fn save_data_advice(
 
 /// Returns the steps that start `restore`. They first remove any external voters, because a restore does not start
 /// while those exist.
-fn restore_steps(identity: &ClusterIdentity, observed: &Observed, restore: Approval) -> Advice {
+fn restore_steps(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    restore: Approval,
+) -> RecoveryAdvice {
     let mut message = external_members_warning(identity, observed);
     let mut approvals = Vec::new();
-    if let Some((_, removal)) = external_removal::voter_removal_approval(identity, observed) {
+    if let Some((_, removal)) =
+        external_removal::unapproved_voter_names_and_approval(identity, observed)
+    {
         let command = removal.kubectl_command(identity);
         message = format!("{message}confirm their loss with {command}. Finally, ");
         approvals.push(removal);
     }
     let message = format!("{message}run this command as is: {}", restore.kubectl_command(identity));
     approvals.push(restore);
-    Advice { message, approvals }
+    RecoveryAdvice { message, approvals }
 }
 
 /// Returns advice for the user if an external voter is running but the operator cannot log in to check its data. The
 /// advice is to stop that voter first, because a quorum recovery while it runs could cause a split brain.
-pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Advice> {
+pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<RecoveryAdvice> {
     let mut voters = observed.status.members.iter().filter(|it| !it.learner);
     let voter =
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {name} still runs and may have the newest data, but the operator \
          cannot log in to it. A recovery now could cause a split brain. If you cannot bring back \
-         the missing voters, save the data directory of {name}, {STOP_EXTERNAL_MEMBERS_STEP}, and \
+         the missing voters, save the data directory of {name}, {STOP_EXTERNAL_MEMBERS_ADVICE}, and \
          delete any Service that points their addresses at this cluster. This message will then \
          show how to recover",
         name = voter.name
     );
-    Some(Advice { message, ..Advice::default() })
+    Some(RecoveryAdvice { message, ..RecoveryAdvice::default() })
 }
 
 /// Returns advice for the user if quorum is lost but an external member still responds. That member must be stopped
 /// before a quorum recovery, because otherwise the recovery could cause a split brain.
-fn responding_external_member_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
+fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
     let is_ours = |report: &&MemberStatusResponse| {
         observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
     };
@@ -189,7 +199,7 @@ fn responding_external_member_advice(observed: &Observed, loss: &QuorumLoss) -> 
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
-            "if you cannot bring back the missing voters, {STOP_EXTERNAL_MEMBERS_STEP} to avoid a \
+            "if you cannot bring back the missing voters, {STOP_EXTERNAL_MEMBERS_ADVICE} to avoid a \
              split brain. This message will then show how to recover from {member}, which has the \
              newest data of the voters that answer"
         ));
@@ -198,14 +208,14 @@ fn responding_external_member_advice(observed: &Observed, loss: &QuorumLoss) -> 
     // The external member chooses this URL, and the user pastes the command into a shell.
     let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
     let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
-    let stored = backed_up_revision(observed).map(|it| format!(" (revision {it})"));
+    let stored = highest_revision_in_backup_store(observed).map(|it| format!(" (revision {it})"));
     let stored = stored.unwrap_or_default();
     Some(format!(
         "an external member has the newest data, but the operator can recover only from its own \
          members. If you cannot bring back the missing voters, run `etcdctl snapshot save \
          --endpoints={url} etcd.db`. Then create an EtcdCluster with another name from that file \
          (spec.bootstrap.restore.file). To use a backup{stored} or a remaining volume instead, \
-         {STOP_EXTERNAL_MEMBERS_STEP}, and this message will show the next step"
+         {STOP_EXTERNAL_MEMBERS_ADVICE}, and this message will show the next step"
     ))
 }
 
@@ -216,7 +226,7 @@ fn unresponsive_voter_advice(
     observed: &Observed,
     loss: &QuorumLoss,
     has_learner: bool,
-) -> Option<Advice> {
+) -> Option<RecoveryAdvice> {
     let silent = loss.silent.iter().find(|(member, _)| identity.ordinal_of_name(member).is_some());
     let (mut steps, mut approvals) = (Vec::new(), Vec::new());
     if let Some((member, _)) = silent {
@@ -226,7 +236,7 @@ fn unresponsive_voter_advice(
         ));
     }
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
-    let external = external_removal::voter_removal_approval(identity, observed);
+    let external = external_removal::unapproved_voter_names_and_approval(identity, observed);
     if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
         let command = removal.kubectl_command(identity);
         steps.push(format!(
@@ -238,22 +248,22 @@ fn unresponsive_voter_advice(
     }
     let role = if has_learner { "voter" } else { "member" };
     let message = format!("no reachable {role} has the data. {}", steps.join(". "));
-    (!steps.is_empty()).then_some(Advice { message, approvals })
+    (!steps.is_empty()).then_some(RecoveryAdvice { message, approvals })
 }
 
-fn is_learner_data_newest(
+fn is_learner_ahead_of_survivor_and_backups(
     learner: &LearnerDataCopy,
     survivor: &Survivor,
     observed: &Observed,
 ) -> bool {
     let revision = observed.revision_from_metrics(survivor.ordinal);
-    let stored = backed_up_revision(observed);
+    let stored = highest_revision_in_backup_store(observed);
     revision.is_some() && learner.revision > revision.max(stored)
 }
 
 /// Returns advice on how to restore the cluster from a learner's database file. The steps work even if the learner does
 /// not serve clients.
-fn learner_restore_advice(
+fn advice_for_restore_from_learner(
     desired: &Desired,
     observed: &Observed,
     learner: &LearnerDataCopy,
@@ -265,7 +275,7 @@ fn learner_restore_advice(
     if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
         return format!("{copy}, but {SAVE_DATA_FIRST_HINT}");
     }
-    let steps = database_restore_steps(identity, learner.ordinal, learner.id);
+    let steps = describe_database_restore_steps(identity, learner.ordinal, learner.id);
     format!(
         "{copy}, which you can restore only into a new cluster. If you cannot bring back the \
          voters, {steps}"
@@ -274,7 +284,7 @@ fn learner_restore_advice(
 
 /// Returns instructions that tell the user how to restore a cluster from the database file of member `id`. The file is
 /// on the PVC with ordinal `ordinal`.
-fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> String {
+fn describe_database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> String {
     let ClusterIdentity { name, namespace, .. } = identity;
     let (claim, directory) = (identity.pvc_name(ordinal), data_dir(id));
     let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
@@ -288,7 +298,10 @@ fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> 
 
 /// Returns a hint for the user that a former member's volume may hold the last copy of the data. For example, a quorum
 /// recovery leaves such volumes behind. The hint has two parts, which go before and after the restore command.
-fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option<(String, String)> {
+fn hint_about_former_member_data(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> Option<(String, String)> {
     const MAY_BE_NEWER: &str = ", which may hold newer data than any backup";
     let on_claim = observed.claims.iter().find_map(|(ordinal, claim)| {
         let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
@@ -297,7 +310,7 @@ fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option
             && observed.member_status_by_id(id).is_none();
         is_former.then(|| {
             let member = identity.member_name(*ordinal);
-            let steps = database_restore_steps(identity, *ordinal, id);
+            let steps = describe_database_restore_steps(identity, *ordinal, id);
             (
                 format!(". But first consider the PVC of the former member {member}{MAY_BE_NEWER}"),
                 format!(". To use the data of {member} instead, {steps}"),
@@ -310,18 +323,18 @@ fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option
     on_claim.or_else(|| has_retained.then(|| (retained, String::new())))
 }
 
-fn advice_without_survivor(
+fn advice_when_no_voter_survives(
     desired: &Desired,
     observed: &Observed,
     learner: Option<&LearnerDataCopy>,
     now: Timestamp,
-) -> Advice {
+) -> RecoveryAdvice {
     let repeated = restore_target_to_repeat(observed);
     let restore = repeated.map(|it| restore_request_for_current_outage(it, observed, now));
     let restore = restore.or_else(|| restore_request_for_latest_backup(observed, now));
     let any = restore_request_for_current_outage("BACKUP", observed, now);
-    let revision =
-        backed_up_revision(observed).filter(|_| is_continuous_backup_revision_known(observed));
+    let revision = highest_revision_in_backup_store(observed)
+        .filter(|_| is_newest_archived_revision_known(observed));
     let what = match (&restore, revision) {
         _ if repeated.is_some() => {
             "repeat this cluster's most recent restore, as nothing was backed up since".to_owned()
@@ -336,12 +349,15 @@ fn advice_without_survivor(
     let fence = external_members_warning(&desired.identity, observed);
     let how = if restore.is_some() { "as is" } else { "with the backup's name in place of BACKUP" };
     let run = format!("To restore, {fence}run this command {how}: {command}");
-    let learner = learner.map(|it| (it.revision, learner_restore_advice(desired, observed, it)));
+    let learner =
+        learner.map(|it| (it.revision, advice_for_restore_from_learner(desired, observed, it)));
     let message = match learner {
         None => {
-            let (before, after) = match has_never_served(observed) {
+            let (before, after) = match has_no_member_ever_responded(observed) {
                 true => (String::new(), RECREATE_UNUSED_CLUSTER_HINT.to_owned()),
-                false => former_member_hint(&desired.identity, observed).unwrap_or_default(),
+                false => {
+                    hint_about_former_member_data(&desired.identity, observed).unwrap_or_default()
+                }
             };
             format!(
                 "no reachable member has the data. Unless you can get a lost volume or node back, \
@@ -360,14 +376,15 @@ fn advice_without_survivor(
             capitalize(&steps)
         ),
     };
-    Advice { message, approvals: restore.into_iter().collect() }
+    RecoveryAdvice { message, approvals: restore.into_iter().collect() }
 }
 
 /// Returns the target of the last restore if the user should repeat that restore instead of restoring the latest
 /// backup. That is the case if the latest backup was taken just before the restore, and so holds the discarded data.
 fn restore_target_to_repeat(observed: &Observed) -> Option<&str> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
-    let replaced = BeforeRestoreAnnotation::parse(latest.before_restore.as_ref()?)?.cluster_id;
+    let replaced =
+        ParsedBeforeRestoreAnnotation::parse(latest.before_restore.as_ref()?)?.cluster_id;
     let restore = observed.status.restore.as_ref()?;
     let mut request = restore.request.as_ref()?.split('/').map(str::trim);
     let (cluster, target) = (request.next()?, request.next()?);
@@ -377,43 +394,46 @@ fn restore_target_to_repeat(observed: &Observed) -> Option<&str> {
 }
 
 /// Whether no member has ever responded: the status has neither a version nor a `lastSeen` time for any of them.
-fn has_never_served(observed: &Observed) -> bool {
+fn has_no_member_ever_responded(observed: &Observed) -> bool {
     observed.status.members.iter().all(|it| it.version.is_none() && it.last_seen.is_none())
 }
 
 /// Returns the advice if a voter still has its data. `start` opens the sentence that names the best option.
-fn advice_with_survivor(
+fn advice_for_recovery_from_survivor(
     desired: &Desired,
     observed: &Observed,
     survivor: &Survivor,
     approval_value: String,
     start: &str,
     now: Timestamp,
-) -> Advice {
+) -> RecoveryAdvice {
     let (identity, member) = (&desired.identity, &survivor.member);
     let recovery = Approval { annotation: RECOVER_QUORUM_ANNOTATION, value: approval_value };
     let warning = external_members_warning(identity, observed);
     let recover =
         format!("{warning}run this command as is: {}", recovery.kubectl_command(identity));
     let revision = observed.revision_from_metrics(survivor.ordinal);
-    let restorable = RestorableRevisions::from_backups_and_volumes(BackupAndVolumeRevisions {
+    let restorable = RestorableRevisions::from_backups_and_volumes(RevisionsInBackupsAndVolumes {
         volumes: revision.into_iter().collect(),
-        ..backup_store_revisions(observed)
+        ..etcd_revisions_in_backup_store(observed)
     });
-    if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
-        (revision, restorable.highest_revision(), restore_request_for_latest_backup(observed, now))
-    {
-        let Advice { message: steps, mut approvals } = restore_steps(identity, observed, restore);
+    if let (Some(revision), Some((stored, HighestRevisionLocation::Store)), Some(restore)) = (
+        revision,
+        restorable.highest_revision_and_source(),
+        restore_request_for_latest_backup(observed, now),
+    ) {
+        let RecoveryAdvice { message: steps, mut approvals } =
+            restore_steps(identity, observed, restore);
         let message = format!(
             "{start} restore revision {stored}, the latest in the backup store. To restore, \
              {steps}. Or recover from {member} alone, which has only revision {revision}, and lose \
              all later writes. To recover, {recover}"
         );
         approvals.push(recovery);
-        return Advice { message, approvals };
+        return RecoveryAdvice { message, approvals };
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
-        _ if !is_continuous_backup_revision_known(observed) => {
+        _ if !is_newest_archived_revision_known(observed) => {
             ". The continuous backup may have more recent data, so first try to fix the backup \
              pod, which does not answer"
                 .to_owned()
@@ -438,16 +458,16 @@ fn advice_with_survivor(
         "{start} recover from {member} alone. Writes that only other members had will be \
          lost{compared}. To recover, {recover}"
     );
-    Advice { message, approvals: vec![recovery] }
+    RecoveryAdvice { message, approvals: vec![recovery] }
 }
 
-fn backed_up_revision(observed: &Observed) -> Option<i64> {
-    RestorableRevisions::from_backups_and_volumes(backup_store_revisions(observed))
+fn highest_revision_in_backup_store(observed: &Observed) -> Option<i64> {
+    RestorableRevisions::from_backups_and_volumes(etcd_revisions_in_backup_store(observed))
         .highest_revision_in_store()
 }
 
 /// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.
-fn backup_store_revisions(observed: &Observed) -> BackupAndVolumeRevisions {
+fn etcd_revisions_in_backup_store(observed: &Observed) -> RevisionsInBackupsAndVolumes {
     let (status, latest) =
         (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
     // A backup from before the last recovery may have a higher revision, but lacks every write since.
@@ -455,14 +475,14 @@ fn backup_store_revisions(observed: &Observed) -> BackupAndVolumeRevisions {
         |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
     let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
     // The agent reports how far it can restore from the store, so that revision counts like a snapshot.
-    BackupAndVolumeRevisions {
+    RevisionsInBackupsAndVolumes {
         snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
-        ..BackupAndVolumeRevisions::default()
+        ..RevisionsInBackupsAndVolumes::default()
     }
 }
 
 /// Whether the operator knows the newest revision in the continuous backup. Also true if continuous backup is off.
-fn is_continuous_backup_revision_known(observed: &Observed) -> bool {
+fn is_newest_archived_revision_known(observed: &Observed) -> bool {
     observed.logged_revision.is_some()
         || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
 }
@@ -486,19 +506,19 @@ fn restore_request_for_current_outage(
     observed: &Observed,
     now: Timestamp,
 ) -> Approval {
-    restore_request_for_outage(backup, observed, outage_start(observed).unwrap_or(now))
+    build_restore_approval_for_outage(backup, observed, outage_start(observed).unwrap_or(now))
 }
 
 /// Builds a `restore` annotation that requests a restore from `backup`. The request is valid only during the outage
 /// that includes `outage_time`.
-pub(in crate::plan) fn restore_request_for_outage(
+pub(in crate::plan) fn build_restore_approval_for_outage(
     backup: &str,
     observed: &Observed,
     outage_time: Timestamp,
 ) -> Approval {
     let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
     let outage_time = outage_time.strftime("%Y%m%dT%H%M%SZ");
-    let value = format!("{cluster}/{backup}/anyway/{OUTAGE_TIME_PREFIX}{outage_time}");
+    let value = format!("{cluster}/{backup}/anyway/{OUTAGE_START_TIME_PREFIX}{outage_time}");
     Approval { annotation: RESTORE_ANNOTATION, value }
 }
 
@@ -525,7 +545,7 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
 /// if there are no external members.
 fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> String {
     let names: Vec<&str> =
-        observed.recorded_external_members(identity).map(|it| it.name.as_str()).collect();
+        observed.external_members_in_status(identity).map(|it| it.name.as_str()).collect();
     if names.is_empty() {
         return String::new();
     }

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How long quorum must be lost before an approval takes effect, because unresponsive members may come back.
-const MIN_OUTAGE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
+const MIN_QUORUM_LOSS_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Whether any member's configuration file has `force-new-cluster`. While this is true, only the quorum recovery may
 /// restart pods, because etcd must start with that flag exactly once.
@@ -41,11 +41,12 @@ pub(crate) fn is_recovery_approval_expired(
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
-    let recovers = |member: &Member| desired.identity.parse_recovery_number(&member.name).is_some();
+    let recovers =
+        |member: &Member| desired.identity.parse_recovery_number_from_name(&member.name).is_some();
     let over = match observed.membership.members() {
         Some(members) => desired.size > 0 && !members.iter().any(recovers),
         None if is_force_new_cluster_set(observed) => {
-            has_survivor_lost_data(desired, observed, now)
+            has_surviving_member_lost_its_data(desired, observed, now)
         }
         None => is_new_outage(observed),
     };
@@ -66,14 +67,14 @@ pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {
     serving.chain(observed.unserved.values().copied()).max()
 }
 
-/// Whether quorum has been lost for at least `MIN_OUTAGE_PERIOD`. The `Available` condition alone cannot show this: it
+/// Whether quorum has been lost for at least `MIN_QUORUM_LOSS_PERIOD`. The `Available` condition alone cannot show this: it
 /// may have turned `False` earlier for another reason, such as a stop or a full database. Each unresponsive member's
 /// `lastSeen` must therefore be that old too.
 pub(in crate::plan) fn is_outage_long_enough_for_recovery(
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
-    let long = |since: &Time| now.duration_since(since.0) >= MIN_OUTAGE_PERIOD;
+    let long = |since: &Time| now.duration_since(since.0) >= MIN_QUORUM_LOSS_PERIOD;
     let available = observed.status.conditions.iter().find(|it| it.type_ == AVAILABLE);
     let is_lost = available.is_some_and(|it| {
         it.status == "False" && it.reason == REASON_QUORUM_LOST && long(&it.last_transition_time)
@@ -83,26 +84,27 @@ pub(in crate::plan) fn is_outage_long_enough_for_recovery(
 }
 
 /// Whether the member that an approved recovery starts from has lost its data, so that the recovery can never finish.
-pub(super) fn has_survivor_lost_data(
+pub(super) fn has_surviving_member_lost_its_data(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
     let is_lost = |(ordinal, id)| {
-        observed.report_by_id(id).is_none()
+        observed.status_response_by_member_id(id).is_none()
             && data_loss::detect_data_loss(observed, ordinal, id, now).is_some()
     };
-    member_with_force_new_cluster(desired, observed).is_some_and(is_lost)
+    ordinal_and_id_forcing_new_cluster(desired, observed).is_some_and(is_lost)
 }
 
 /// Returns the ordinal and ID of the member that is configured with `force-new-cluster` for an unfinished recovery.
-pub(super) fn member_with_force_new_cluster(
+pub(super) fn ordinal_and_id_forcing_new_cluster(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<(u32, u64)> {
     let identity = &desired.identity;
     observed.config.as_ref()?.iter().find_map(|(name, file)| {
-        let recovery = identity.parse_recovery_number(member_config::member_name(file)?)?;
+        let recovery =
+            identity.parse_recovery_number_from_name(member_config::member_name(file)?)?;
         let current = recovery == observed.status.recoveries + 1;
         let ordinal = member_config::ordinal_of_file(identity, name)?;
         Some((ordinal, member_config::member_id(file)?)).filter(|_| current)

@@ -10,7 +10,7 @@ use crate::{
     api::{AVAILABLE, EtcdClusterStatus, MemberStatus, REASON_RESUMING, REASON_STOPPED},
     observe::{Observed, parse_member_id},
     plan::{
-        DataLoss,
+        DataLossEvidence,
         membership::{data_loss, deleted_claim},
         quorum_size,
     },
@@ -26,7 +26,7 @@ pub struct QuorumLoss {
     /// Number of voters in the last known membership.
     pub voters: usize,
     /// Names of the voters whose data is lost, with the evidence.
-    pub lost: Vec<(String, DataLoss)>,
+    pub lost: Vec<(String, DataLossEvidence)>,
     /// Names of the unresponsive voters, with the reason. Their data may still exist.
     pub silent: Vec<(String, String)>,
     /// Voters that run with their data, the most up to date first.
@@ -62,7 +62,7 @@ pub(in crate::plan) struct LearnerDataCopy {
 
 impl LearnerDataCopy {
     /// Returns the copy with the highest revision, if any learner has received data and still has it.
-    pub(in crate::plan) fn with_highest_revision(
+    pub(in crate::plan) fn find_copy_with_highest_revision(
         desired: &Desired,
         observed: &Observed,
         now: Timestamp,
@@ -73,7 +73,7 @@ impl LearnerDataCopy {
                 (desired.identity.ordinal_of_name(&member.name)?, parse_member_id(&member.id)?);
             // The status records a volume once the member has answered on it.
             let has_received_data = member.volume.is_some()
-                || observed.report_by_id(id).is_some()
+                || observed.status_response_by_member_id(id).is_some()
                 || observed.unserved.get(&ordinal).is_some_and(|applied| *applied > 0);
             let revision = observed.revision_from_metrics(ordinal);
             (has_received_data && data_loss::detect_data_loss(observed, ordinal, id, now).is_none())
@@ -92,7 +92,7 @@ impl QuorumLoss {
         let mut loss = Self::default();
         for member in observed.status.members.iter().filter(|m| !m.learner) {
             loss.voters += 1;
-            loss.classify_voter(desired, observed, member, now);
+            loss.classify_and_record_voter(desired, observed, member, now);
         }
         // Committed entries form one sequence, so the member with the most has all that the others have, whatever its
         // term.
@@ -105,7 +105,7 @@ impl QuorumLoss {
         loss
     }
 
-    fn classify_voter(
+    fn classify_and_record_voter(
         &mut self,
         desired: &Desired,
         observed: &Observed,
@@ -114,7 +114,7 @@ impl QuorumLoss {
     ) {
         let name = member.name.clone();
         let id = parse_member_id(&member.id);
-        let report = id.and_then(|id| observed.report_by_id(id));
+        let report = id.and_then(|id| observed.status_response_by_member_id(id));
         self.led += usize::from(report.is_some_and(|report| report.leader.is_some()));
         let (Some(ordinal), Some(id)) = (desired.identity.ordinal_of_name(&name), id) else {
             return match report {
@@ -146,7 +146,7 @@ impl fmt::Display for QuorumLoss {
         for (names, is_plural, loss) in group_by_state(self.lost.iter().map(|it| (&it.0, it.1))) {
             parts.push(match (is_plural, loss) {
                 (false, _) => format!("{names} is lost ({loss})"),
-                (true, DataLoss::VolumeReplaced) => {
+                (true, DataLossEvidence::VolumeReplaced) => {
                     format!("{names} are lost (the volumes with their data are gone)")
                 }
                 (true, _) => format!("{names} are lost (for each, {loss})"),

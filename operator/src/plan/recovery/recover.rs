@@ -17,26 +17,28 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    advice::{Advice, deleted_claim_advice, external_login_failure_advice, quorum_loss_advice},
+    advice::{
+        RecoveryAdvice, advice_for_deleted_pvc, external_login_failure_advice, quorum_loss_advice,
+    },
     approval::{
-        has_survivor_lost_data, is_force_new_cluster_set, is_new_outage,
-        is_outage_long_enough_for_recovery, member_with_force_new_cluster,
-        next_recovery_approval_value,
+        has_surviving_member_lost_its_data, is_force_new_cluster_set, is_new_outage,
+        is_outage_long_enough_for_recovery, next_recovery_approval_value,
+        ordinal_and_id_forcing_new_cluster,
     },
 };
 use crate::{
     observe::{ClaimView, Observed, parse_member_id},
     plan::{
-        Action, Cluster, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
-        bootstrap::CONFIG_REFRESH_PERIOD,
-        first_pod_problem,
+        Action, ClusterWithKnownMembers, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
+        bootstrap::KUBELET_CONFIG_MAP_REFRESH_PERIOD,
+        describe_first_pod_problem,
         membership::{
             data_loss::is_running_from_current_pvc,
-            deleted_claim::{is_volume_at_risk, would_pod_deletion_lose_data},
+            deleted_claim::{is_deleted_without_retaining_volume, would_pod_deletion_lose_data},
             external_members,
         },
-        outcome::RuleOutcome,
-        pods::{fence, restart::restart_pod_action, template},
+        outcome::PlannerRuleOutcome,
+        pods::{fence, restart::action_to_restart_pod, template},
         quorum_size,
     },
     resources::member_config,
@@ -57,7 +59,7 @@ const SURVIVOR_STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(
 
 /// Returns the plan for a bootstrapped cluster that has no quorum: start a quorum recovery if the user has approved
 /// one, or else wait and give advice. `why` is the reason why the member list is unknown.
-pub(in crate::plan) fn plan(
+pub(in crate::plan) fn plan_response_to_quorum_loss(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -78,7 +80,7 @@ pub(in crate::plan) fn plan(
     let is_given = desired.recovery_token == expected && !is_new_outage(observed);
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
         let (ordinal, id) = (survivor.ordinal, survivor.id);
-        let unserved = observed.report_by_id(id).is_none();
+        let unserved = observed.status_response_by_member_id(id).is_none();
         let pod = observed.pods.get(&ordinal).filter(|_| unserved);
         let earlier = pod.map(|pod| pod.uid.as_str());
         return plan_force_new_cluster(desired, observed, ordinal, id, earlier);
@@ -91,8 +93,8 @@ pub(in crate::plan) fn plan(
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
     // If an external member blocks the recovery, the status asks the user to stop that member.
     let has_advice = needs_recovery || elsewhere.is_some();
-    let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
-        Some(survivor) => deleted_claim_advice(desired, observed, survivor.ordinal, now),
+    let RecoveryAdvice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
+        Some(survivor) => advice_for_deleted_pvc(desired, observed, survivor.ordinal, now),
         None => elsewhere.unwrap_or_else(|| {
             quorum_loss_advice(desired, observed, &loss, expected.filter(|_| may_act), now)
         }),
@@ -107,7 +109,7 @@ pub(in crate::plan) fn plan(
         } else {
             Waiting::MembershipUnknown {
                 why: why.to_owned(),
-                trouble: first_pod_problem(desired, observed),
+                trouble: describe_first_pod_problem(desired, observed),
                 advice: has_advice.then_some(advice),
             }
         }),
@@ -117,8 +119,12 @@ pub(in crate::plan) fn plan(
 }
 
 /// Returns advice if unresponsive external members may still be running, which makes a quorum recovery unsafe.
-fn running_external_members_advice(desired: &Desired, observed: &Observed) -> Option<Advice> {
-    let partition = external_members::partition_advice(&desired.identity, observed);
+fn running_external_members_advice(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<RecoveryAdvice> {
+    let partition =
+        external_members::advice_on_possible_network_partition(&desired.identity, observed);
     partition.or_else(|| external_login_failure_advice(observed))
 }
 
@@ -127,8 +133,8 @@ fn running_external_members_advice(desired: &Desired, observed: &Observed) -> Op
 /// Abandons the recovery if the surviving member loses its data. In that case, returns a plan that waits until the
 /// status records the user's approval as used, so that the approval cannot start a recovery from another member.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
-    let (ordinal, id) = member_with_force_new_cluster(desired, observed)?;
-    if has_survivor_lost_data(desired, observed, now) {
+    let (ordinal, id) = ordinal_and_id_forcing_new_cluster(desired, observed)?;
+    if has_surviving_member_lost_its_data(desired, observed, now) {
         // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
         let is_unspent = desired.recovery_token == next_recovery_approval_value(&observed.status);
         return is_unspent.then(|| {
@@ -138,12 +144,12 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
         });
     }
     let replicas = observed.stateful_set_replicas();
-    let earlier = pre_recovery_pod_uid(observed);
+    let earlier = survivor_pod_uid_before_recovery(observed);
     let mut plan = plan_force_new_cluster(desired, observed, ordinal, id, earlier);
     plan.replicas = Some(replicas.max(ordinal + 1));
     plan.action = retain_non_survivor_volumes(desired, observed, ordinal)
         .or_else(|| restart_with_force_new_cluster(observed, ordinal, id, earlier, now))
-        .or_else(|| restart_dropped_member_pod(observed, ordinal));
+        .or_else(|| restart_pod_of_dropped_member(observed, ordinal));
     Some(plan)
 }
 
@@ -157,9 +163,9 @@ fn plan_force_new_cluster(
 ) -> Plan {
     let recovery = observed.status.recoveries + 1;
     let member = desired.identity.member_name(ordinal);
-    let file = member_config::force_new_cluster_file(desired, ordinal, id, recovery);
+    let file = member_config::config_file_with_force_new_cluster(desired, ordinal, id, recovery);
     let config = match previous_pod_uid {
-        Some(pod) => member_config::with_previous_pod_uid(file, pod),
+        Some(pod) => member_config::with_pre_recovery_pod_uid(file, pod),
         None => file,
     };
     let trouble = observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone());
@@ -169,9 +175,9 @@ fn plan_force_new_cluster(
 
 /// Returns the UID that the surviving member's pod had before the quorum recovery. The member's configuration file
 /// records that UID.
-fn pre_recovery_pod_uid(observed: &Observed) -> Option<&str> {
+fn survivor_pod_uid_before_recovery(observed: &Observed) -> Option<&str> {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
-    files.find_map(|file| member_config::previous_pod_uid(file))
+    files.find_map(|file| member_config::previous_pod_uid_in_config(file))
 }
 
 fn restart_with_force_new_cluster(
@@ -183,7 +189,7 @@ fn restart_with_force_new_cluster(
 ) -> Option<Action> {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
     let ran = pod.started.map(|started| now.duration_since(started));
-    let is_old = match (observed.report_by_id(id), ran) {
+    let is_old = match (observed.status_response_by_member_id(id), ran) {
         (Some(report), Some(ran)) => report.leader.is_none() && ran >= SURVIVOR_ELECTION_TIMEOUT,
         // It would serve if it had read the new file. Replaying a large log may take a while.
         (None, Some(ran)) => {
@@ -194,80 +200,90 @@ fn restart_with_force_new_cluster(
         (None, None) => template::differs_from_stateful_set_template(observed, pod),
         (Some(_), None) => false,
     };
-    restart_pod_action(observed, ordinal, RestartReason::ForceNewCluster).filter(|_| is_old)
+    action_to_restart_pod(observed, ordinal, RestartReason::ForceNewCluster).filter(|_| is_old)
 }
 
 /// During a quorum recovery, restarts a pod that still runs a member other than `survivor`. Those dropped members could
 /// otherwise regain a majority and accept writes that would later be lost. The restart keeps the member stopped,
 /// because the new pod has no etcd configuration file until the member is added again.
-fn restart_dropped_member_pod(observed: &Observed, survivor: u32) -> Option<Action> {
+fn restart_pod_of_dropped_member(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
         **ordinal != survivor && pod.joined && !pod.terminating && observed.is_pvc_intact(**ordinal)
     })?;
-    restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
+    action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
 }
 
 /// Returns a reason to wait until the counter `status.recoveries` includes the quorum recovery in progress. Raising
 /// that counter uses up the user's approval, so that the approval cannot start a second recovery.
-pub(in crate::plan) fn wait_until_recovery_is_recorded(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let (ordinal, _, recovery) = find_recovering_member(cluster)?;
+pub(in crate::plan) fn wait_reason_if_recovery_not_recorded(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Waiting> {
+    let (ordinal, _, recovery) = find_force_new_cluster_member(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
     let member = cluster.desired.identity.member_name(ordinal);
     (!counted).then_some(Waiting::Recovering { member, trouble: None })
 }
 
 /// Finds the member that was started with `force-new-cluster`. Returns `(ordinal, ID, sequence number of recovery)`.
-fn find_recovering_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
+fn find_force_new_cluster_member(cluster: &ClusterWithKnownMembers<'_>) -> Option<(u32, u64, u32)> {
     cluster.members.iter().find_map(|(ordinal, member)| {
-        let recovery = cluster.desired.identity.parse_recovery_number(&member.name)?;
+        let recovery = cluster.desired.identity.parse_recovery_number_from_name(&member.name)?;
         Some((*ordinal, member.id, recovery))
     })
 }
 
 /// Ends a recovery by restarting the survivor without `force-new-cluster`.
-pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
-    let Some((ordinal, id, _)) = find_recovering_member(cluster) else {
-        return RuleOutcome::Settled;
+pub(in crate::plan) fn finish_recovery(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
+    let Some((ordinal, id, _)) = find_force_new_cluster_member(cluster) else {
+        return PlannerRuleOutcome::Settled;
     };
     let member = cluster.desired.identity.member_name(ordinal);
     if would_pod_deletion_lose_data(cluster.desired, cluster.observed, ordinal) {
         // A restart would delete the only copy of the data. Once its file has lost the flag, the member is replaced instead.
         let recovered = cluster.observed.status.recovered_at.as_ref();
         let is_refreshed = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.refreshed)
-            || recovered.is_some_and(|it| now.duration_since(it.0) > CONFIG_REFRESH_PERIOD);
+            || recovered
+                .is_some_and(|it| now.duration_since(it.0) > KUBELET_CONFIG_MAP_REFRESH_PERIOD);
         return if is_refreshed {
-            RuleOutcome::Settled
+            PlannerRuleOutcome::Settled
         } else {
-            RuleOutcome::Wait(Waiting::Recovering { member, trouble: None })
+            PlannerRuleOutcome::Wait(Waiting::Recovering { member, trouble: None })
         };
     }
     // The survivor is the only member, unless one was added manually.
     if let Err(refusal) = cluster.gate.check_restart(id) {
         let step =
             format!("restart {member} to clear the force-new-cluster flag left by the recovery");
-        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
+        return PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
     let pod = cluster.observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
     let started = pod.and_then(|pod| pod.started);
     let is_named =
         started.is_some_and(|it| now.duration_since(it) >= SURVIVOR_STARTUP_GRACE_PERIOD);
-    let restart = restart_pod_action(cluster.observed, ordinal, RestartReason::RecoveryOver);
+    let restart = action_to_restart_pod(cluster.observed, ordinal, RestartReason::RecoveryOver);
     if let Some(action) = restart.filter(|_| is_named) {
-        return RuleOutcome::Act(action);
+        return PlannerRuleOutcome::Act(action);
     }
-    RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
+    PlannerRuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
 }
 
 /// After a quorum recovery, makes the kubelet refresh the surviving member's mounted configuration file. This is needed
 /// if the pod cannot be restarted without losing data. The stale file still has `force-new-cluster`, so after a
 /// container crash, etcd would apply that flag again and remove the members that have joined since the recovery.
-pub(in crate::plan) fn refresh_survivor_config(
+pub(in crate::plan) fn task_to_refresh_survivor_config(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Task> {
-    let cluster = Cluster::from_membership(desired, observed, observed.membership.members()?)?;
-    let (ordinal, ..) = find_recovering_member(&cluster)?;
+    let cluster = ClusterWithKnownMembers::from_membership(
+        desired,
+        observed,
+        observed.membership.members()?,
+    )?;
+    let (ordinal, ..) = find_force_new_cluster_member(&cluster)?;
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.refreshed && !pod.terminating)?;
     let is_pinned = would_pod_deletion_lose_data(desired, observed, ordinal);
     let (pod, uid) = (desired.identity.member_name(ordinal), pod.uid.clone());
@@ -304,7 +320,7 @@ pub(in crate::plan) fn retain_volume_of_deleted_pvc(
     except: Option<u32>,
 ) -> Option<Action> {
     let (ordinal, claim) = observed.claims.iter().find(|(ordinal, claim)| {
-        is_volume_at_risk(claim)
+        is_deleted_without_retaining_volume(claim)
             && except != Some(**ordinal)
             && would_pod_deletion_lose_data(desired, observed, **ordinal)
     })?;
@@ -315,7 +331,9 @@ pub(in crate::plan) fn retain_volume_of_deleted_pvc(
 ///
 /// This is a fallback for recoveries started by the operator's first release. Later releases retain the volumes before
 /// the recovery starts.
-pub(in crate::plan) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<Action> {
+pub(in crate::plan) fn action_to_retain_leftover_volume(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {
         return None;
@@ -346,21 +364,21 @@ fn config_files_during_outage(desired: &Desired, observed: &Observed) -> BTreeMa
     });
     for (name, file) in &mut files {
         let ordinal = member_config::ordinal_of_file(&desired.identity, name);
-        let joining = member_config::with_cluster_state_existing(file);
+        let joining = member_config::with_existing_as_cluster_state(file);
         let updated = ordinal.and_then(|it| {
-            let updated = member_config::with_desired_settings(desired, it, &joining)?;
-            Some(fence::preserve_fence(desired, it, &joining, updated))
+            let updated = member_config::config_with_desired_settings(desired, it, &joining)?;
+            Some(fence::config_with_fence_preserved(desired, it, &joining, updated))
         });
         *file = updated.unwrap_or(joining);
     }
-    for (name, file) in config_from_status(desired, observed) {
+    for (name, file) in voter_config_files_from_status(desired, observed) {
         files.entry(name).or_insert(file);
     }
     files
 }
 
 /// Builds configuration files for the voters in the status, so that they restart with their recorded IDs.
-pub(in crate::plan) fn config_from_status(
+pub(in crate::plan) fn voter_config_files_from_status(
     desired: &Desired,
     observed: &Observed,
 ) -> BTreeMap<String, String> {

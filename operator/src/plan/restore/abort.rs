@@ -13,17 +13,17 @@ use crate::{
 };
 
 /// Plans the next step of aborting the restore. Returns `None` unless the restore is being aborted.
-pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
+pub(in crate::plan) fn plan_restore_abort(desired: &Desired, observed: &Observed) -> Option<Plan> {
     if !is_restore_being_aborted(desired, observed) {
         return None;
     }
     let is_gone =
         are_all_pods_stopping(observed) && observed.pods.is_empty() && is_abort_recorded(observed);
-    let before = recover::config_from_status(desired, observed);
+    let before = recover::voter_config_files_from_status(desired, observed);
     Some(Plan {
         config: (is_gone && !before.is_empty()).then_some(before),
         replicas: Some(0),
-        ..restore::restore_in_progress_plan(
+        ..restore::plan_for_restore_in_progress(
             None,
             Some(legacy_messages::ABORTING_RESTORE_MESSAGE.to_owned()),
             false,

@@ -19,24 +19,24 @@ use crate::{
     cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
     etcd::{Member, MemberStatusResponse},
     observe::{
-        ClaimView, DroppedMemberDataRetention, Membership, Observed, PreRestoreBackup,
+        ClaimView, DroppedMemberDataRetention, Membership, Observed, PreRestoreBackupProgress,
         has_member_0_been_restored,
     },
     plan::{
-        Action, Plan, Waiting, first_pod_problem,
+        Action, Plan, Waiting, describe_first_pod_problem,
         membership::deleted_claim,
-        pod_rejection_wait_reason,
         pods::fence,
         quorum_size,
         recovery::{quorum_loss, recover},
         restore,
         storage::outdated_volumes::needs_storage_class_change,
+        wait_reason_for_rejected_pod,
     },
     validate::Desired,
 };
 
 /// Plans the next step of an in-place restore. `None` while the cluster keeps running normally.
-pub(in crate::plan) fn plan(
+pub(in crate::plan) fn plan_in_place_restore(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -44,14 +44,14 @@ pub(in crate::plan) fn plan(
     if desired.size == 0 || observed.status.cluster_id.is_none() {
         return None;
     }
-    let restoring = || restore::restore_in_progress_plan(None, None, false);
-    if restored_cluster_id(desired, observed).is_some() {
+    let restoring = || restore::plan_for_restore_in_progress(None, None, false);
+    if unrecorded_cluster_id_after_restore(desired, observed).is_some() {
         // The next status write records the new cluster ID, which completes the restore.
         return Some(restoring());
     }
     let lost = || lost_data::wait_for_restore_retry_request(desired, observed);
     if has_member_0_been_restored(&desired.identity, observed) {
-        let reverted = abort::plan(desired, observed);
+        let reverted = abort::plan_restore_abort(desired, observed);
         let start = || start_restored_member(desired, observed, now);
         return Some(reverted.or_else(lost).unwrap_or_else(start));
     }
@@ -67,12 +67,12 @@ pub(in crate::plan) fn plan(
     let runs = observed.stateful_set_replicas() > 0;
     if let Some(view) = &observed.restore
         && observed.is_restore_source_unknown()
-        && (!runs || awaits_restored_member(desired, observed))
+        && (!runs || is_waiting_for_restored_member(desired, observed))
     {
         // Members that were stopped for the restore must not restart because of a transient API error.
-        return Some(restore::restore_in_progress_plan(None, view.source.clone().err(), false));
+        return Some(restore::plan_for_restore_in_progress(None, view.source.clone().err(), false));
     }
-    let source = restore_source_if_ready(desired, observed)?;
+    let source = backup_to_restore_if_ready(desired, observed)?;
     if runs {
         // Needed even after a safety backup, because the members may have accepted writes since its snapshot.
         if let Some(keep) = recover::retain_volume_of_deleted_pvc(desired, observed, None) {
@@ -83,7 +83,7 @@ pub(in crate::plan) fn plan(
     if let Some(problem) = describe_blocking_pod(desired, observed) {
         let since = quorum_loss::unavailable_since(&observed.status);
         let lasts = since.is_some_and(|since| now.duration_since(since) >= POD_STOP_TIMEOUT);
-        let blocked = restore::restore_in_progress_plan(None, Some(problem), lasts);
+        let blocked = restore::plan_for_restore_in_progress(None, Some(problem), lasts);
         return Some(with_abort_hint(blocked));
     }
     if source.unsaved
@@ -91,11 +91,11 @@ pub(in crate::plan) fn plan(
     {
         return Some(Plan { action: Some(keep), ..restoring() });
     }
-    restore_first_volume(desired, observed, source, now).map(with_abort_hint)
+    plan_restore_onto_first_volume(desired, observed, source, now).map(with_abort_hint)
 }
 
 /// Plans the next step of writing the backup to the volume of member 0, once all members have stopped.
-fn restore_first_volume(
+fn plan_restore_onto_first_volume(
     desired: &Desired,
     observed: &Observed,
     source: &RestoreSource,
@@ -103,27 +103,31 @@ fn restore_first_volume(
 ) -> Option<Plan> {
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let replaces = source.replaces.as_ref();
-    let is_restored =
-        claim.is_some_and(|claim| restore::has_restored_backup(claim, &source.backup, replaces));
+    let is_restored = claim.is_some_and(|claim| {
+        restore::is_backup_restored_onto_claim(claim, &source.backup, replaces)
+    });
     let pod = observed.restore.as_ref()?.pod.as_ref();
     // A PVC with a StorageClass that the user has since corrected may never be bound.
-    let is_unusable = |it: &&ClaimView| !it.has_volume() && needs_storage_class_change(desired, it);
+    let is_unusable =
+        |it: &&ClaimView| !it.has_persistent_volume() && needs_storage_class_change(desired, it);
     if let Some(claim) = claim.filter(is_unusable) {
         let action = Some(Action::DeleteClaim { ordinal: 0, uid: claim.uid.clone() });
-        let deletion = Plan { action, ..restore::restore_in_progress_plan(None, None, false) };
+        let deletion = Plan { action, ..restore::plan_for_restore_in_progress(None, None, false) };
         return Some(pod.map_or(deletion, |pod| restore::delete_restore_pod(pod, now)));
     }
     Some(match (pod, is_restored) {
         (Some(pod), true) => restore::delete_restore_pod(pod, now),
         (Some(pod), false) => restore::plan_from_restore_pod_state(pod, observed, now),
         (None, true) => start_restored_member(desired, observed, now),
-        (None, false) => restore::plan_next_attempt(Some(restore::RestoreStep::Fetch), observed),
+        (None, false) => {
+            restore::plan_waiting_for_next_attempt(Some(restore::RestoreStep::Fetch), observed)
+        }
     })
 }
 
 /// Whether an in-place restore has configured member 0 to run on the restored data, but there is no quorum yet.
-fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
-    lost_data::restored_ids_in_member_config(desired, observed).is_some()
+fn is_waiting_for_restored_member(desired: &Desired, observed: &Observed) -> bool {
+    lost_data::restored_cluster_and_member_id_in_config(desired, observed).is_some()
         && !observed.membership.is_quorum_confirmed()
 }
 
@@ -131,10 +135,10 @@ fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
 fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     // If an earlier attempt failed to start the restored member, put back the old cluster's configuration files. The
     // user can then still cancel the restore.
-    let is_retry = awaits_restored_member(desired, observed);
-    let config = Some(recover::config_from_status(desired, observed))
+    let is_retry = is_waiting_for_restored_member(desired, observed);
+    let config = Some(recover::voter_config_files_from_status(desired, observed))
         .filter(|it| is_retry && !it.is_empty());
-    Plan { config, replicas: Some(0), ..restore::restore_in_progress_plan(None, None, false) }
+    Plan { config, replicas: Some(0), ..restore::plan_for_restore_in_progress(None, None, false) }
 }
 
 /// How long member pods may take to stop for an in-place restore before the status reports a problem.
@@ -152,8 +156,8 @@ fn with_abort_hint(mut plan: Plan) -> Plan {
 }
 
 fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    let refused = || pod_rejection_wait_reason(desired, observed).map(|it| it.to_string());
-    let problem = first_pod_problem(desired, observed).or_else(refused);
+    let refused = || wait_reason_for_rejected_pod(desired, observed).map(|it| it.to_string());
+    let problem = describe_first_pod_problem(desired, observed).or_else(refused);
     let created = observed.pods.get(&0).and_then(|pod| pod.created);
     let is_late = created.is_none_or(|it| now.duration_since(it) >= restore::POD_START_TIMEOUT);
     let fault = problem.is_some() && is_late && abort::is_first_member_failing(observed);
@@ -161,26 +165,26 @@ fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp)
     let problem = problem.map(|problem| format!("{problem}{hint}"));
     with_abort_hint(Plan {
         waiting: Some(Waiting::Restoring { trouble: problem, fault }),
-        ..restore::start_first_member(desired, observed)
+        ..restore::plan_first_member_start(desired, observed)
     })
 }
 
 /// Returns the backup to restore if the in-place restore is ready to stop the members. It is ready once the pre-restore
 /// backup is done and nothing else blocks it.
-pub(in crate::plan) fn restore_source_if_ready<'a>(
+pub(in crate::plan) fn backup_to_restore_if_ready<'a>(
     desired: &Desired,
     observed: &'a Observed,
 ) -> Option<&'a RestoreSource> {
     let view = observed.restore.as_ref()?;
     let source = view.source.as_ref().ok()?;
     let is_for_this = source.replaces.is_some() && source.replaces == observed.status.cluster_id;
-    let may = view.first == PreRestoreBackup::Done
-        && restore_blocked_reason(desired, observed, source).is_none();
+    let may = view.first == PreRestoreBackupProgress::Done
+        && why_restore_is_blocked(desired, observed, source).is_none();
     (is_for_this && may).then_some(source)
 }
 
 /// Returns why the in-place restore cannot proceed, if anything blocks it.
-fn restore_blocked_reason(
+fn why_restore_is_blocked(
     desired: &Desired,
     observed: &Observed,
     source: &RestoreSource,
@@ -202,7 +206,7 @@ fn restore_blocked_reason(
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();
-    if serves && let Some(why) = deleted_pvc_blocker(desired, observed) {
+    if serves && let Some(why) = why_deleted_pvc_blocks_restore(desired, observed) {
         return Some(why);
     }
     if has_external {
@@ -210,11 +214,11 @@ fn restore_blocked_reason(
              Remove those members first";
         return Some(why.to_owned());
     }
-    restore::backup_too_large_message(desired, observed, source).or_else(refused)
+    restore::why_backup_is_too_large(desired, observed, source).or_else(refused)
 }
 
-fn deleted_pvc_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
-    let member = deleted_claim::member_name_with_deleted_pvc(desired, observed)?;
+fn why_deleted_pvc_blocks_restore(desired: &Desired, observed: &Observed) -> Option<String> {
+    let member = deleted_claim::name_of_member_with_deleted_pvc(desired, observed)?;
     let mut deleted = observed.claims.values().filter(|it| it.terminating);
     let remedy = if !has_corrupt_alarm(observed) {
         "The operator replaces that member automatically, and the restore can start after that"
@@ -235,7 +239,7 @@ fn has_corrupt_alarm(observed: &Observed) -> bool {
     observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm)
 }
 
-const STOP_WRITES_HINT: &str =
+const STOP_WRITES_MESSAGE_SUFFIX: &str =
     ". Stop all writes now, because that backup may miss them and the restore will erase them";
 
 fn describe_pre_restore_backup(name: &str) -> String {
@@ -253,17 +257,17 @@ pub(in crate::plan) fn pending_restore_wait_reason(
     let view = observed.restore.as_ref().filter(|_| desired.size > 0)?;
     let refused = match &view.source {
         Err(why) => Some(why.clone()),
-        Ok(source) => restore_blocked_reason(desired, observed, source),
+        Ok(source) => why_restore_is_blocked(desired, observed, source),
     };
     if let Some(why) = refused {
         return Some(Waiting::RestorePending { why, fault: !observed.is_restore_source_unknown() });
     }
     let (why, fault) = match &view.first {
-        PreRestoreBackup::Done => return None,
-        PreRestoreBackup::Make(name) => {
-            (format!("{}{STOP_WRITES_HINT}", describe_pre_restore_backup(name)), false)
+        PreRestoreBackupProgress::Done => return None,
+        PreRestoreBackupProgress::Make(name) => {
+            (format!("{}{STOP_WRITES_MESSAGE_SUFFIX}", describe_pre_restore_backup(name)), false)
         }
-        PreRestoreBackup::Awaited { name, message, failed } => {
+        PreRestoreBackupProgress::Awaited { name, message, failed } => {
             let state = if *failed { "has failed" } else { "is not complete yet" };
             let reason = observed.restore_request.as_ref().and_then(|it| it.backup_reason);
             let reason =
@@ -282,7 +286,7 @@ pub(in crate::plan) fn pending_restore_wait_reason(
                 false => "",
             };
             let why = message.as_ref().map(|message| format!(": {message}{advice}"));
-            let why = why.unwrap_or_else(|| STOP_WRITES_HINT.to_owned());
+            let why = why.unwrap_or_else(|| STOP_WRITES_MESSAGE_SUFFIX.to_owned());
             let backup = describe_pre_restore_backup(name);
             (format!("{backup}. That backup {state}{why}"), *failed || cannot)
         }
@@ -291,7 +295,10 @@ pub(in crate::plan) fn pending_restore_wait_reason(
 }
 
 /// Returns the new cluster ID after an in-place restore, if etcd already reports that ID but the status does not.
-pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Option<u64> {
+pub(crate) fn unrecorded_cluster_id_after_restore(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<u64> {
     let Membership::Known { cluster_id, .. } = &observed.membership else { return None };
     // The PVC identifies the restored cluster even if the ConfigMap was lost.
     let on_claim = || {
@@ -300,7 +307,7 @@ pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Opt
             .filter(|_| observed.status.cluster_id.as_ref() == Some(replaces))
     };
     let (expected, _) =
-        lost_data::restored_ids_in_member_config(desired, observed).or_else(on_claim)?;
+        lost_data::restored_cluster_and_member_id_in_config(desired, observed).or_else(on_claim)?;
     (*cluster_id == expected).then_some(expected)
 }
 

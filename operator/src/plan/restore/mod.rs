@@ -12,14 +12,16 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{InitialCluster, Plan, SeedStep, Waiting, bootstrap, first_pod_problem};
+use super::{
+    EmptyClusterBootstrapStep, InitialCluster, Plan, Waiting, bootstrap, describe_first_pod_problem,
+};
 use crate::{
     agent::protocol::AgentOutcome,
     api::{RestorePhase, legacy_messages},
     cluster::desired::RestoreSource,
     k8s::quantity,
     observe::{AgentPod, AgentState, ClaimView, Observed},
-    resources::{member_config, stateful_set::DISCARDED_RESTORE_MARKER},
+    resources::{member_config, stateful_set::BACKUP_NAME_OF_DISCARDED_RESTORE},
     validate::Desired,
 };
 
@@ -44,7 +46,7 @@ pub(super) const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1
 const STUCK_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The disk space that a data directory needs besides its database: two 64 MB WAL files, one of them preallocated.
-const WAL_BYTES: i128 = 128 << 20;
+const WAL_DISK_SPACE_BYTES: i128 = 128 << 20;
 
 /// The minimum delay between restore attempts. The delay is a quarter of the time that the restore has taken so far,
 /// kept between this value and `MAX_RETRY_DELAY`.
@@ -56,27 +58,27 @@ const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let view = observed.restore.as_ref();
     let pod = view.and_then(|view| view.pod.as_ref());
-    if let Some(record) = record_restored_cluster(desired, observed) {
+    if let Some(record) = plan_to_record_restored_cluster_id(desired, observed) {
         return record;
     }
-    if let Some(earlier) = bootstrap::leftover_pvcs_wait_reason(desired, observed) {
+    if let Some(earlier) = bootstrap::wait_reason_for_leftover_pvcs(desired, observed) {
         return Plan::wait(earlier);
     }
     let Some(view) = view else { return Plan::default() };
     let refused = match &view.source {
-        Ok(source) => backup_too_large_message(desired, observed, source),
+        Ok(source) => why_backup_is_too_large(desired, observed, source),
         Err(why) => Some(why.clone()),
     };
     if refused.is_some() {
-        return restore_in_progress_plan(None, refused, true);
+        return plan_for_restore_in_progress(None, refused, true);
     }
     let runs = observed.stateful_set_replicas();
     if runs > 0 || !observed.pods.is_empty() {
         // The StatefulSet was scaled by hand, and its pod holds the volume.
-        return Plan { replicas: Some(0), ..restore_in_progress_plan(None, None, false) };
+        return Plan { replicas: Some(0), ..plan_for_restore_in_progress(None, None, false) };
     }
     match pod {
-        None => plan_next_attempt(Some(RestoreStep::Fetch), observed),
+        None => plan_waiting_for_next_attempt(Some(RestoreStep::Fetch), observed),
         Some(pod) => plan_from_restore_pod_state(pod, observed, now),
     }
 }
@@ -84,35 +86,41 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
 /// Records the ID of a cluster created from a backup, after the data is restored and before any member starts. Once the
 /// ID is recorded, the operator does not repeat the restore, even if the volume is lost. A second restore would
 /// silently drop the writes acknowledged since the first.
-fn record_restored_cluster(desired: &Desired, observed: &Observed) -> Option<Plan> {
-    let backup =
-        bootstrap::restored_backup_name(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
+fn plan_to_record_restored_cluster_id(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let backup = bootstrap::bootstrap_backup_name(observed)
+        .filter(|it| *it != BACKUP_NAME_OF_DISCARDED_RESTORE)?;
     let claim = observed.claims.get(&0)?;
     // Only the restore pod shows that the data directory fits the current peer URL. An earlier release deleted it first.
     let has_succeeded = |pod: &AgentPod| matches!(pod.state, AgentState::Succeeded { .. });
     let is_done = observed.restore.as_ref().is_none_or(|it| it.pod.iter().any(has_succeeded));
     let is_confirmed = observed.config.is_some() || !claim.terminating && is_done;
-    let cluster = InitialCluster::from_restore(&desired.identity, backup);
+    let cluster = InitialCluster::for_restore_from_backup(&desired.identity, backup);
     is_confirmed.then(|| Plan {
-        seeding: Some(SeedStep::Record { cluster, volumes: [(0, claim.uid.clone())].into() }),
+        seeding: Some(EmptyClusterBootstrapStep::Record {
+            cluster,
+            volumes: [(0, claim.uid.clone())].into(),
+        }),
         ..Plan::wait(Waiting::FirstMembers { answering: 0, wanted: 1, trouble: None })
     })
 }
 
 /// Returns a plan that waits for the next restore attempt and keeps reporting the previous attempt's error.
-pub(super) fn plan_next_attempt(step: Option<RestoreStep>, observed: &Observed) -> Plan {
+pub(super) fn plan_waiting_for_next_attempt(
+    step: Option<RestoreStep>,
+    observed: &Observed,
+) -> Plan {
     let trouble = match &observed.status.restore {
         Some(restore) => {
             restore.message.clone().filter(|_| restore.phase == RestorePhase::Restoring)
         }
-        None => legacy_messages::reported_restore_failure(&observed.status),
+        None => legacy_messages::restore_failure_message_from_conditions(&observed.status),
     };
     let lasts = trouble.is_some();
-    restore_in_progress_plan(step, trouble, lasts)
+    plan_for_restore_in_progress(step, trouble, lasts)
 }
 
 /// Returns an error message if the backup exceeds the database quota or does not fit on the first member's volume.
-pub(super) fn backup_too_large_message(
+pub(super) fn why_backup_is_too_large(
     desired: &Desired,
     observed: &Observed,
     source: &RestoreSource,
@@ -137,8 +145,8 @@ pub(super) fn backup_too_large_message(
     let is_left = made_room.is_some() && made_room != source.replaces.as_ref();
     let copies = 1 + i128::from(is_left && source.backed_up.is_none());
     let earlier = i128::from(earlier.unwrap_or_default()) * copies;
-    let needed = i128::from(source.size?) + earlier + WAL_BYTES;
-    (quantity::to_whole_units(has)? < needed).then(|| {
+    let needed = i128::from(source.size?) + earlier + WAL_DISK_SPACE_BYTES;
+    (quantity::parse_as_whole_units(has)? < needed).then(|| {
         let mebibytes = (needed + (1 << 20) - 1) >> 20;
         format!(
             "the backup needs {mebibytes}Mi but the first member's volume has only {}. To make room, set \
@@ -154,22 +162,22 @@ pub(super) fn plan_from_restore_pod_state(
     now: Timestamp,
 ) -> Plan {
     if pod.terminating {
-        return report_stuck_termination(pod, now)
-            .unwrap_or_else(|| plan_next_attempt(None, observed));
+        return plan_for_stuck_terminating_pod(pod, now)
+            .unwrap_or_else(|| plan_waiting_for_next_attempt(None, observed));
     }
     match &pod.state {
         AgentState::Running { trouble } => {
             let age = pod.created.map(|created| now.duration_since(created));
             let is_old = age.is_some_and(|age| age >= POD_START_TIMEOUT);
             if trouble.is_none() && !is_old {
-                return plan_next_attempt(None, observed);
+                return plan_waiting_for_next_attempt(None, observed);
             }
             let lasts = trouble.is_some() && is_old;
             // Only a new attempt creates the PVC again.
             let lacks_claim = pod.node.is_none() && !observed.claims.contains_key(&0);
             let is_stuck = lacks_claim || lasts && age.is_some_and(|age| age >= STUCK_POD_TIMEOUT);
             let step = is_stuck.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
-            restore_in_progress_plan(step, trouble.clone(), lasts)
+            plan_for_restore_in_progress(step, trouble.clone(), lasts)
         }
         AgentState::Succeeded { message } => {
             let done = serde_json::from_str::<AgentOutcome>(message);
@@ -177,23 +185,24 @@ pub(super) fn plan_from_restore_pod_state(
             let claim = observed.claims.get(&0).filter(|it| !it.terminating);
             let source = observed.restore.as_ref().and_then(|it| it.source.as_ref().ok());
             let replaces = source.and_then(|source| source.replaces.as_ref());
-            let unrecorded = claim.filter(|claim| !has_restored_backup(claim, &backup, replaces));
+            let unrecorded =
+                claim.filter(|claim| !is_backup_restored_onto_claim(claim, &backup, replaces));
             let Some(claim) = unrecorded else { return delete_restore_pod(pod, now) };
             let step = RestoreStep::Accept { claim: claim.uid.clone(), backup };
-            restore_in_progress_plan(Some(step), None, false)
+            plan_for_restore_in_progress(Some(step), None, false)
         }
         AgentState::Failed { message, finished } => {
-            let pause = retry_delay(observed, *finished);
+            let pause = delay_before_restore_retry(observed, *finished);
             let is_over = finished.is_none_or(|it| now.duration_since(it) >= pause);
             let step = is_over.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
-            restore_in_progress_plan(step, Some(message.clone()), true)
+            plan_for_restore_in_progress(step, Some(message.clone()), true)
         }
     }
 }
 
 /// Whether the PVC `claim` records a restore of `backup` that replaced the etcd cluster `replaced_cluster_id`. Pass
 /// `None` as that ID unless the restore is in place.
-pub(super) fn has_restored_backup(
+pub(super) fn is_backup_restored_onto_claim(
     claim: &ClaimView,
     backup: &String,
     replaced_cluster_id: Option<&String>,
@@ -201,7 +210,10 @@ pub(super) fn has_restored_backup(
     claim.restored.as_ref() == Some(backup) && claim.replaces.as_ref() == replaced_cluster_id
 }
 
-fn retry_delay(observed: &Observed, attempt_finished_at: Option<Timestamp>) -> SignedDuration {
+fn delay_before_restore_retry(
+    observed: &Observed,
+    attempt_finished_at: Option<Timestamp>,
+) -> SignedDuration {
     let began = observed.claims.get(&0).and_then(|claim| claim.created);
     let took = attempt_finished_at.zip(began).map(|(end, began)| end.duration_since(began));
     (took.unwrap_or_default() / 4).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)
@@ -212,7 +224,7 @@ const POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// Returns a plan that tells the user that the restore pod is stuck terminating on an unreachable node. The restore
 /// cannot continue, because that pod holds the volume. Returns `None` if the pod is not stuck.
-fn report_stuck_termination(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
+fn plan_for_stuck_terminating_pod(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
     let late = now.duration_since(pod.gone_by?) >= POD_TERMINATION_TIMEOUT;
     let node = pod.node.as_ref().filter(|_| late)?;
     let trouble = format!(
@@ -220,15 +232,15 @@ fn report_stuck_termination(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
          delete the Node object if the node is permanently shut down",
         pod.name
     );
-    Some(restore_in_progress_plan(None, Some(trouble), true))
+    Some(plan_for_restore_in_progress(None, Some(trouble), true))
 }
 
 pub(super) fn delete_restore_pod(pod: &AgentPod, now: Timestamp) -> Plan {
-    if let Some(waiting) = report_stuck_termination(pod, now) {
+    if let Some(waiting) = plan_for_stuck_terminating_pod(pod, now) {
         return waiting;
     }
     let step = (!pod.terminating).then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
-    restore_in_progress_plan(step, None, false)
+    plan_for_restore_in_progress(step, None, false)
 }
 
 /// Returns the cluster ID and member ID for the restored data on the first member's volume.
@@ -238,23 +250,27 @@ pub(super) fn restored_cluster_and_member_ids(
 ) -> Option<(u64, u64)> {
     let claim = observed.claims.get(&0).filter(|it| !it.terminating)?;
     let (backup, replaces) = (claim.restored.as_ref()?, claim.replaces.as_ref());
-    Some(desired.identity.restored_cluster_and_member_id(backup, replaces))
+    Some(desired.identity.cluster_and_member_id_after_restore(backup, replaces))
 }
 
-pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan {
+pub(super) fn plan_first_member_start(desired: &Desired, observed: &Observed) -> Plan {
     let first = desired.identity.bootstrap_member_id(0);
     let id = restored_cluster_and_member_ids(desired, observed).map_or(first, |(_, member)| member);
     let answering = observed.reports.values().filter(|it| it.is_ok()).count();
-    let trouble = first_pod_problem(desired, observed);
+    let trouble = describe_first_pod_problem(desired, observed);
     Plan {
-        config: Some(member_config::config_files(desired, &[(0, id)].into(), &BTreeSet::from([0]))),
+        config: Some(member_config::config_files_for_existing_cluster(
+            desired,
+            &[(0, id)].into(),
+            &BTreeSet::from([0]),
+        )),
         replicas: Some(1),
         protected_voters: 1,
         ..Plan::wait(Waiting::FirstMembers { answering, wanted: 1, trouble })
     }
 }
 
-pub(super) fn restore_in_progress_plan(
+pub(super) fn plan_for_restore_in_progress(
     step: Option<RestoreStep>,
     problem: Option<String>,
     is_fault: bool,

@@ -19,27 +19,27 @@ use crate::{
 };
 
 /// How long a restore request may stay blocked, for example by a volume that is too small, before it expires.
-const BLOCKED_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+const BLOCKED_RESTORE_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// How long a restore request may wait to start before it expires, even while the cluster is paused. The limit leaves
 /// time for the pre-restore backup, which is retried for an hour.
-const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
+const PENDING_RESTORE_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
 /// How long the pod of the pre-restore backup may take to start if the requested revision is higher than the cluster's
 /// current one. After that, the operator rejects the restore request, because the revision may be a typo that the
 /// cluster could reach during the delay.
-const STORE_CHECK_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+const PRE_RESTORE_BACKUP_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// A restore request can name the outage that it is meant for by the outage's start time. That time may be this much
 /// earlier than the start in the status, because the operator may suggest the request before it records the outage.
-const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
+const OUTAGE_START_TIME_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
 pub(crate) fn current_restore_request_status(observed: &Observed) -> Option<&RestoreStatus> {
     let request = observed.restore_request.as_ref()?;
     observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(&request.value))
 }
 
-pub(crate) fn rejection_message(
+pub(crate) fn why_restore_request_is_rejected(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -51,7 +51,7 @@ pub(crate) fn rejection_message(
     let request = observed.restore_request.as_ref()?;
     let value = &request.value;
     if observed.status.restore.is_none()
-        && let Some(message) = find_rejection_in_conditions(observed, value)
+        && let Some(message) = rejection_message_from_conditions(observed, value)
     {
         return Some(message);
     }
@@ -73,8 +73,8 @@ pub(crate) fn rejection_message(
              members that it runs answered. Bring one of them back before you retry"
                 .to_owned()
         }
-        _ if serves => reject_if_target_in_future(desired, observed, now)
-            .or_else(|| expiry_reason(recorded?, now))?,
+        _ if serves => why_restore_target_is_in_future(desired, observed, now)
+            .or_else(|| why_restore_request_expired(recorded?, now))?,
         _ => return None,
     };
     Some(format!(
@@ -86,7 +86,10 @@ pub(crate) fn rejection_message(
 
 /// Returns the message of the status condition that rejected the restore request `annotation_value`. This is a fallback
 /// for older CRDs without `status.restore`. It finds nothing once another problem has overwritten the condition.
-fn find_rejection_in_conditions(observed: &Observed, annotation_value: &str) -> Option<String> {
+fn rejection_message_from_conditions(
+    observed: &Observed,
+    annotation_value: &str,
+) -> Option<String> {
     let mut rejections =
         observed.status.conditions.iter().filter(|it| it.reason == REASON_RESTORE_REJECTED);
     rejections
@@ -96,29 +99,30 @@ fn find_rejection_in_conditions(observed: &Observed, annotation_value: &str) -> 
 
 fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
     outage_start(observed)
-        .is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TOLERANCE)
+        .is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TIME_TOLERANCE)
 }
 
 /// Whether the restore target is a revision that the operator cannot check, because only external members respond and
 /// their current revision is unknown. Without the check, a mistyped future revision could become valid later and start
 /// an unintended restore.
 fn is_target_revision_unverifiable(observed: &Observed) -> bool {
-    matches!(observed.restore_target(), Some(RestoreTarget::Revision(_)))
+    matches!(observed.restore_target_revision_or_time(), Some(RestoreTarget::Revision(_)))
         && observed.databases.is_empty()
         && observed.others.reports().next().is_some()
 }
 
-fn reject_if_target_in_future(
+fn why_restore_target_is_in_future(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<String> {
-    match observed.restore_target()? {
+    match observed.restore_target_revision_or_time()? {
         RestoreTarget::Time(time) => (time > now).then(|| {
             format!("The requested time {time} was in the future, so check its time zone")
         }),
         RestoreTarget::Revision(revision) => {
-            let current = revision_upper_bound(observed).filter(|it| revision > *it)?;
+            let current =
+                highest_possible_cluster_revision(observed).filter(|it| revision > *it)?;
             let reason = observed.restore_request.as_ref()?.backup_reason;
             if observed.status.recoveries == 0
                 || reason == Some(BackupWaitReason::RestoreSourceUnusable)
@@ -129,7 +133,7 @@ fn reject_if_target_in_future(
                 ));
             }
             // After a quorum recovery, the store may have revisions that the cluster has not reached again.
-            let obstacle = store_check_obstacle(desired, observed, now)?;
+            let obstacle = why_restore_or_its_backup_is_delayed(desired, observed, now)?;
             Some(format!(
                 "Revision {revision} was ahead of the cluster (revision {current}), so it may be a \
                  typo. If you meant a revision that a quorum recovery discarded, fix the following \
@@ -143,7 +147,11 @@ fn reject_if_target_in_future(
 ///
 /// The pre-restore backup catches a mistyped target revision by looking for it in the backup store. A delay is risky,
 /// because the cluster could reach the mistyped revision in the meantime, and the typo would go unnoticed.
-fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+fn why_restore_or_its_backup_is_delayed(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<String> {
     if desired.paused {
         return Some(format!("the annotation {PAUSED_ANNOTATION} is set"));
     }
@@ -154,7 +162,7 @@ fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) 
     let requested_at =
         current_restore_request_status(observed).and_then(|it| it.requested_at.as_ref());
     let is_overdue =
-        requested_at.is_some_and(|it| now.duration_since(it.0) > STORE_CHECK_START_TIMEOUT);
+        requested_at.is_some_and(|it| now.duration_since(it.0) > PRE_RESTORE_BACKUP_START_TIMEOUT);
     let reason = observed.restore_request.as_ref()?.backup_reason;
     if reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue) {
         let why = "the EtcdBackup that the operator takes before a restore is failing or has not \
@@ -167,10 +175,10 @@ fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) 
 /// Returns an upper bound on the cluster's current revision, or `None` if no managed member responds. This is the
 /// leader's revision. If the leader is external or does not respond, it is a follower's revision plus the number of
 /// committed Raft entries that the follower has not applied yet.
-fn revision_upper_bound(observed: &Observed) -> Option<i64> {
+fn highest_possible_cluster_revision(observed: &Observed) -> Option<i64> {
     let leader = observed.leader();
     let members = observed.databases.iter().filter_map(|(ordinal, database)| {
-        Some((observed.report_by_ordinal(*ordinal)?, database.revision))
+        Some((observed.status_response_by_ordinal(*ordinal)?, database.revision))
     });
     let (report, revision) =
         members.max_by_key(|(report, revision)| (Some(report.member_id) == leader, *revision))?;
@@ -182,20 +190,20 @@ fn revision_upper_bound(observed: &Observed) -> Option<i64> {
     Some(revision.saturating_add_unsigned(committed.saturating_sub(report.applied_index)))
 }
 
-fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
+fn why_restore_request_expired(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     let exceeds = |since: &Option<Time>, limit| {
         since.as_ref().is_some_and(|it| now.duration_since(it.0) > limit)
     };
-    if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
+    if exceeds(&recorded.blocked_since, BLOCKED_RESTORE_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
-        let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
+        let minutes = BLOCKED_RESTORE_REQUEST_TIMEOUT.as_mins();
         return Some(format!(
             "The request expired after waiting {minutes} minutes for this problem to be fixed: \
              {why}"
         ));
     }
-    exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT).then(|| {
-        let hours = PENDING_REQUEST_TIMEOUT.as_hours();
+    exceeds(&recorded.requested_at, PENDING_RESTORE_REQUEST_TIMEOUT).then(|| {
+        let hours = PENDING_RESTORE_REQUEST_TIMEOUT.as_hours();
         format!("The request expired, because the restore did not start within {hours} hours")
     })
 }

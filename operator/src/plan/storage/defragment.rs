@@ -12,9 +12,9 @@ use crate::{
     k8s::quantity,
     observe::Observed,
     plan::{
-        Action, Cluster, Waiting,
+        Action, ClusterWithKnownMembers, Waiting,
         membership::steps,
-        outcome::RuleOutcome,
+        outcome::PlannerRuleOutcome,
         pods::{maintenance, rollout, template},
     },
     resources::pod::max_defragmentable_bytes,
@@ -26,64 +26,70 @@ const MIN_RECLAIMABLE_BYTES: i64 = 100 << 20;
 const MIN_RECLAIMABLE_PERCENT: i64 = 45;
 /// The percentage of the quota from which a database counts as nearly full. Such a database is defragmented even if
 /// that frees less space than usually required, because etcd counts free pages against the quota.
-const NEAR_QUOTA_PERCENT: i64 = 80;
+const NEARLY_FULL_PERCENT_OF_QUOTA: i64 = 80;
 const MIN_RECLAIMABLE_PERCENT_NEAR_QUOTA: i64 = 10;
 /// The `NOSPACE` alarm is disarmed once every database is below this percentage of the quota.
-const NOSPACE_DISARM_QUOTA_PERCENT: i64 = 95;
+const QUOTA_PERCENT_TO_DISARM_NOSPACE: i64 = 95;
 
 /// Disarms a stale `NOSPACE` alarm, or defragments the next member.
-pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.external_members.is_empty() {
         // The operator neither knows the quotas of external members nor manages their disks.
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     let mut pods = observed.pods.values();
     let restarts_wait = observed.release_waits.is_some()
         || maintenance::must_defer_maintenance(desired, observed, now);
-    if !restarts_wait && pods.any(|pod| template::is_outdated(desired, pod)) {
+    if !restarts_wait && pods.any(|pod| template::is_pod_outdated(desired, pod)) {
         // The pending rollout may change the quota.
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     if let Some(id) = member_with_stale_nospace_alarm(cluster) {
-        return RuleOutcome::Act(Action::DisarmSpaceAlarm { id });
+        return PlannerRuleOutcome::Act(Action::DisarmSpaceAlarm { id });
     }
     if desired.defragmentation == Defragmentation::Disabled || cluster.is_resizing() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     let Some((ordinal, member)) = next_member_to_defragment(cluster) else {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     };
     let what = || format!("defragmenting {}", desired.identity.member_name(ordinal));
     if !is_defragmentation_urgent(cluster, member)
-        && let Some(waiting) = maintenance::wait_for_window(desired, observed, now, what())
+        && let Some(waiting) =
+            maintenance::why_waiting_for_maintenance_window(desired, observed, now, what())
     {
-        return RuleOutcome::Wait(waiting);
+        return PlannerRuleOutcome::Wait(waiting);
     }
     // While an alarm blocks writes, defragmenting before the compaction ends delays no client.
     let awaits_compaction = observed.is_compacting && !has_nospace_alarm(observed);
     let compaction = awaits_compaction.then_some("the compaction is done");
     let busy = compaction.or(observed.is_backed_up.then_some("no backup is in progress"));
-    let why = rollout::disruption_blocker(cluster).or_else(|| busy.map(str::to_owned));
+    let why = rollout::describe_wait_before_disruption(cluster).or_else(|| busy.map(str::to_owned));
     if let Some(why) = why {
         let member = desired.identity.member_name(ordinal);
-        return RuleOutcome::Wait(Waiting::Defragmentation { member, why });
+        return PlannerRuleOutcome::Wait(Waiting::Defragmentation { member, why });
     }
     let leads = observed.leader() == Some(member.id);
-    let handover = leads.then(|| steps::transfer_leadership(cluster, ordinal, member.id));
-    RuleOutcome::Act(handover.flatten().unwrap_or(Action::Defragment { ordinal, id: member.id }))
+    let handover = leads.then(|| steps::leadership_transfer_action(cluster, ordinal, member.id));
+    PlannerRuleOutcome::Act(
+        handover.flatten().unwrap_or(Action::Defragment { ordinal, id: member.id }),
+    )
 }
 
 /// Whether etcd rejects writes for lack of space, or soon will. Defragmentation then ignores the maintenance window.
-fn is_defragmentation_urgent(cluster: &Cluster<'_>, member: &Member) -> bool {
-    let report = cluster.observed.report_by_id(member.id);
+fn is_defragmentation_urgent(cluster: &ClusterWithKnownMembers<'_>, member: &Member) -> bool {
+    let report = cluster.observed.status_response_by_member_id(member.id);
     let quota = cluster.desired.options.effective_quota_bytes();
     has_nospace_alarm(cluster.observed)
         || report.is_some_and(|report| is_near_quota(report.db_size, quota))
 }
 
 fn is_near_quota(size: i64, quota: i64) -> bool {
-    size >= quota / 100 * NEAR_QUOTA_PERCENT
+    size >= quota / 100 * NEARLY_FULL_PERCENT_OF_QUOTA
 }
 
 fn has_nospace_alarm(observed: &Observed) -> bool {
@@ -91,17 +97,23 @@ fn has_nospace_alarm(observed: &Observed) -> bool {
 }
 
 /// Returns the next member worth defragmenting: highest ordinal first, as in a rollout, and the leader last.
-fn next_member_to_defragment<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
+fn next_member_to_defragment<'a>(
+    cluster: &ClusterWithKnownMembers<'a>,
+) -> Option<(u32, &'a Member)> {
     let leader = cluster.observed.leader();
     let pays = |(ordinal, member): &(u32, &Member)| {
-        let report = cluster.observed.report_by_id(member.id);
+        let report = cluster.observed.status_response_by_member_id(member.id);
         report.is_some_and(|report| should_defragment(cluster, *ordinal, report))
     };
     let candidates = cluster.voters().filter(pays);
     candidates.max_by_key(|(ordinal, member)| (Some(member.id) != leader, *ordinal))
 }
 
-fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberStatusResponse) -> bool {
+fn should_defragment(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+    report: &MemberStatusResponse,
+) -> bool {
     let observed = cluster.observed;
     let database = observed.databases.get(&ordinal);
     let Some(in_use) = database.map(|it| it.in_use).filter(|it| *it > 0) else { return false };
@@ -124,19 +136,19 @@ fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i6
     let claim = observed.claims.get(&ordinal);
     let earlier = claim.and_then(|claim| claim.replaces.as_ref()).map_or(0, |_| size);
     let bytes = size + in_use + earlier;
-    let capacity = claim.and_then(|claim| quantity::to_whole_units(claim.capacity.as_ref()?));
+    let capacity = claim.and_then(|claim| quantity::parse_as_whole_units(claim.capacity.as_ref()?));
     capacity.is_none_or(|capacity| i128::from(bytes) < capacity)
 }
 
 /// Finds a `NOSPACE` alarm that is still raised although every database now fits the quota, and returns the alarm's
 /// member ID. Returns `None` while any member is unreachable, because that member's database may be full.
-fn member_with_stale_nospace_alarm(cluster: &Cluster<'_>) -> Option<u64> {
+fn member_with_stale_nospace_alarm(cluster: &ClusterWithKnownMembers<'_>) -> Option<u64> {
     let (observed, quota) = (cluster.observed, cluster.desired.options.effective_quota_bytes());
     let mut reports = observed.reports.values().flatten();
-    let id = reports.find_map(|report| report.members_with_space_alarm().next())?;
+    let id = reports.find_map(|report| report.member_ids_with_nospace_alarm().next())?;
     let fits = |member: &Member| {
-        let report = observed.report_by_id(member.id);
-        report.is_some_and(|report| report.db_size < quota / 100 * NOSPACE_DISARM_QUOTA_PERCENT)
+        let report = observed.status_response_by_member_id(member.id);
+        report.is_some_and(|report| report.db_size < quota / 100 * QUOTA_PERCENT_TO_DISARM_NOSPACE)
     };
     cluster.members.values().all(|it| fits(it)).then_some(id)
 }

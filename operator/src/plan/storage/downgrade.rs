@@ -11,47 +11,54 @@ use super::database_format::{
 use crate::{
     observe::Observed,
     plan::{
-        Action, Cluster, Waiting,
-        outcome::RuleOutcome,
+        Action, ClusterWithKnownMembers, Waiting,
+        outcome::PlannerRuleOutcome,
         pods::{maintenance, rollout},
         waiting::describe_rollout,
     },
-    validate::{Desired, apply_downgrade, version_from_image},
+    validate::{Desired, switch_to_downgrade_target, version_from_image},
 };
 
 /// Enables the downgrade in etcd once all members are healthy, and cancels it if the spec returns to the later version.
-pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+pub(in crate::plan) fn prepare_downgrade(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.external_members.is_empty() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     let Some(downgrade) = &desired.downgrade else {
         let is_reverted =
             downgrade_target(observed).is_some_and(|to| desired.version.is_later_minor_than(to));
         return if is_reverted {
-            RuleOutcome::Act(Action::CancelDowngrade)
+            PlannerRuleOutcome::Act(Action::CancelDowngrade)
         } else {
-            RuleOutcome::Settled
+            PlannerRuleOutcome::Settled
         };
     };
     if cluster.is_resizing() {
-        return RuleOutcome::Settled;
+        return PlannerRuleOutcome::Settled;
     }
     let to = downgrade.to;
     let change = (desired.version.to_string(), to.to_string());
     if downgrade_target(observed).is_none()
-        && let Some(waiting) =
-            maintenance::wait_for_window(desired, observed, now, describe_rollout(Some(&change)))
+        && let Some(waiting) = maintenance::why_waiting_for_maintenance_window(
+            desired,
+            observed,
+            now,
+            describe_rollout(Some(&change)),
+        )
     {
-        return RuleOutcome::Wait(waiting);
+        return PlannerRuleOutcome::Wait(waiting);
     }
-    let blocker = rollout::disruption_blocker(cluster);
-    let blocker = blocker.or_else(|| rollout::upgrade_backup_blocker(observed));
+    let blocker = rollout::describe_wait_before_disruption(cluster);
+    let blocker = blocker.or_else(|| rollout::upgrade_blocker_if_backup_incomplete(observed));
     if blocker.is_none() && downgrade_target(observed).is_none() {
-        return RuleOutcome::Act(Action::EnableDowngrade { to });
+        return PlannerRuleOutcome::Act(Action::EnableDowngrade { to });
     }
     let why = blocker.unwrap_or_else(|| describe_downgrade_wait(to));
-    RuleOutcome::Wait(Waiting::Rollout {
+    PlannerRuleOutcome::Wait(Waiting::Rollout {
         change: Some(change),
         done: 0,
         total: cluster.members.len(),
@@ -70,13 +77,15 @@ pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> b
     let Some(downgrade) = &desired.downgrade else { return false };
     let has_started = observed.stateful_set.as_ref().is_some_and(|set| {
         set.image.as_deref().and_then(version_from_image) == Some(downgrade.to)
-            || set.template.as_ref() == Some(&apply_downgrade(desired.clone()).template_hash)
+            || set.template.as_ref()
+                == Some(&switch_to_downgrade_target(desired.clone()).template_hash)
     });
     let members = observed.membership.members();
-    let all_answer =
-        members.is_some_and(|all| all.iter().all(|it| observed.report_by_id(it.id).is_some()));
+    let all_answer = members.is_some_and(|all| {
+        all.iter().all(|it| observed.status_response_by_member_id(it.id).is_some())
+    });
     // The databases of external members are not prepared, and a new member of the earlier release could not join them.
-    let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
+    let has_external = observed.external_members_in_status(&desired.identity).next().is_some();
     (has_started || all_answer && !has_external)
         && find_unsupported_storage_version(observed, downgrade.to).is_none()
 }

@@ -7,27 +7,30 @@ use crate::{
     cluster::defaults::database_capacity_bytes,
     k8s::quantity,
     observe::{ClaimView, DroppedMemberDataRetention, Observed},
-    plan::Cluster,
+    plan::ClusterWithKnownMembers,
     resources::stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, PVC_REPLACEMENT_ALLOWED_ANNOTATION},
     validate::Desired,
 };
 
 /// Whether the operator may replace PVCs to apply a new StorageClass or a smaller size. See
 /// [`PVC_REPLACEMENT_ALLOWED_ANNOTATION`].
-fn is_replacement_allowed(desired: &Desired) -> bool {
+fn is_pvc_replacement_allowed(desired: &Desired) -> bool {
     desired.claims.annotations.contains_key(PVC_REPLACEMENT_ALLOWED_ANNOTATION)
 }
 
 /// Whether `claim` must be replaced to match the spec.
-pub(in crate::plan) fn is_outdated(desired: &Desired, claim: &ClaimView) -> bool {
+pub(in crate::plan) fn needs_pvc_replacement(desired: &Desired, claim: &ClaimView) -> bool {
     // A retained PVC is never deleted, so a new member would get it again.
     claim.kept != Some(DroppedMemberDataRetention::Claim)
         && (needs_storage_class_change(desired, claim) || is_oversized(desired, claim))
 }
 
-pub(in crate::plan) fn has_outdated_volume(cluster: &Cluster<'_>, ordinal: u32) -> bool {
+pub(in crate::plan) fn has_outdated_volume(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+) -> bool {
     let claim = cluster.observed.claims.get(&ordinal);
-    claim.is_some_and(|claim| is_outdated(cluster.desired, claim))
+    claim.is_some_and(|claim| needs_pvc_replacement(cluster.desired, claim))
 }
 
 /// Whether `claim` must be replaced with a PVC of another StorageClass.
@@ -39,7 +42,7 @@ pub(in crate::plan) fn needs_storage_class_change(desired: &Desired, claim: &Cla
 
 fn has_outdated_storage_class(desired: &Desired, claim: &ClaimView) -> bool {
     let wanted = desired.storage_class.as_deref().unwrap_or_default();
-    is_replacement_allowed(desired)
+    is_pvc_replacement_allowed(desired)
         && claim.class != desired.storage_class
         && originally_requested_class_and_size(claim).is_none_or(|(class, _)| class != wanted)
 }
@@ -47,10 +50,11 @@ fn has_outdated_storage_class(desired: &Desired, claim: &ClaimView) -> bool {
 /// Whether the PVC `claim` must be replaced with a smaller one because the user lowered the size in the spec. A PVC
 /// that exceeds the spec only because someone enlarged it by hand does not count.
 fn is_oversized(desired: &Desired, claim: &ClaimView) -> bool {
-    can_replace_with_smaller_pvc(desired, claim) && exceeds_lowered_size(desired, claim)
+    can_replace_with_smaller_pvc(desired, claim)
+        && is_claim_oversized_after_size_decrease(desired, claim)
 }
 
-fn exceeds_lowered_size(desired: &Desired, claim: &ClaimView) -> bool {
+fn is_claim_oversized_after_size_decrease(desired: &Desired, claim: &ClaimView) -> bool {
     let exceeds_spec = |size: &Quantity| quantity::is_less(&desired.storage_size, size);
     let largest = desired.claims.annotations.get(LARGEST_SPEC_SIZE_ANNOTATION);
     largest.is_some_and(|it| exceeds_spec(&Quantity(it.clone())))
@@ -59,7 +63,7 @@ fn exceeds_lowered_size(desired: &Desired, claim: &ClaimView) -> bool {
 }
 
 fn can_replace_with_smaller_pvc(desired: &Desired, claim: &ClaimView) -> bool {
-    is_replacement_allowed(desired)
+    is_pvc_replacement_allowed(desired)
         && originally_requested_class_and_size(claim)
             .is_none_or(|(_, size)| size != desired.storage_size.0)
 }
@@ -72,7 +76,7 @@ fn originally_requested_class_and_size(claim: &ClaimView) -> Option<(&str, &str)
 /// Whether the size recorded on `claim` at its creation (`created_for`) is smaller than the spec's current size. If so,
 /// the operator must clear `created_for`. Otherwise, if the user later lowered the spec to the recorded size, the PVC
 /// would seem to have that size already and would not be replaced.
-pub(super) fn was_created_smaller(desired: &Desired, claim: &ClaimView) -> bool {
+pub(super) fn was_created_smaller_than_spec(desired: &Desired, claim: &ClaimView) -> bool {
     originally_requested_class_and_size(claim).is_some_and(|(class, size)| {
         // The record is still needed if an admission webhook has changed the class.
         (class.is_empty() || claim.class.as_deref() == Some(class))
@@ -84,32 +88,32 @@ pub(super) fn was_created_smaller(desired: &Desired, claim: &ClaimView) -> bool 
 /// replacement count too. Otherwise a new PVC would get the size of the largest existing PVC, and would be replaced
 /// again.
 fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
-    is_replacement_allowed(desired)
-        && observed.claims.values().any(|it| exceeds_lowered_size(desired, it))
+    is_pvc_replacement_allowed(desired)
+        && observed.claims.values().any(|it| is_claim_oversized_after_size_decrease(desired, it))
 }
 
 /// Volumes shrink only if the database would use at most this percentage of the etcd quota on the smaller volume. The
 /// margin leaves the database room to grow.
-const MAX_QUOTA_PERCENT_FOR_SHRINK: i128 = 80;
+const MAX_QUOTA_USAGE_PERCENT_AFTER_SHRINK: i128 = 80;
 
 /// If the largest database would not fit on the smaller volumes that the spec asks for, returns its size in bytes.
-pub(in crate::plan) fn database_size_if_too_large(
+pub(in crate::plan) fn database_size_if_too_large_to_shrink(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<i64> {
     let largest = observed.reports.values().flatten().map(|it| it.db_size).max()?;
-    let volume = quantity::to_whole_units(&desired.storage_size)?;
+    let volume = quantity::parse_as_whole_units(&desired.storage_size)?;
     let options = &desired.options;
     // etcd needs room for a second copy when it defragments or receives a snapshot.
     let quota = database_capacity_bytes(volume - extra_wal_disk_bytes(&options.flags)) / 2;
-    let fits = i128::from(largest) * 100 <= quota * MAX_QUOTA_PERCENT_FOR_SHRINK;
+    let fits = i128::from(largest) * 100 <= quota * MAX_QUOTA_USAGE_PERCENT_AFTER_SHRINK;
     (!fits && has_oversized_claim(desired, observed)).then_some(largest)
 }
 
 /// Whether the user has lowered `spec.storage.size` and the database fits, so that new PVCs get the smaller size.
-pub(in crate::plan) fn can_shrink(desired: &Desired, observed: &Observed) -> bool {
+pub(in crate::plan) fn should_shrink_volumes(desired: &Desired, observed: &Observed) -> bool {
     has_oversized_claim(desired, observed)
-        && database_size_if_too_large(desired, observed).is_none()
+        && database_size_if_too_large_to_shrink(desired, observed).is_none()
 }
 
 fn claim_template(observed: &Observed) -> Option<&ClaimView> {
@@ -123,7 +127,7 @@ pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &
             template.requested.as_ref().filter(|_| can_replace_with_smaller_pvc(desired, template));
         desired.storage_class.is_some() && has_outdated_storage_class(desired, template)
             || size.is_some_and(|size| quantity::is_less(size, &desired.storage_size))
-            || is_oversized(desired, template) && can_shrink(desired, observed)
+            || is_oversized(desired, template) && should_shrink_volumes(desired, observed)
     })
 }
 
@@ -136,7 +140,7 @@ pub(in crate::plan) fn is_claim_template_too_small(desired: &Desired, observed: 
         size.zip(other.as_ref()).is_some_and(|(size, other)| quantity::is_less(size, other))
     };
     let mut oversized = observed.claims.values().filter(|it| is_oversized(desired, it));
-    database_size_if_too_large(desired, observed).is_some()
+    database_size_if_too_large_to_shrink(desired, observed).is_some()
         && oversized.any(|it| exceeds_template(&it.requested) && exceeds_template(&it.capacity))
 }
 
@@ -164,7 +168,7 @@ pub(in crate::plan) fn is_unbound_with_old_storage_class(
 ) -> bool {
     let class_of = |claim| originally_requested_class_and_size(claim).map(|(class, _)| class);
     let classes = class_of(claim).zip(claim_template(observed).and_then(class_of));
-    !claim.has_volume()
+    !claim.has_persistent_volume()
         && !claim.terminating
         && has_outdated_storage_class(desired, claim)
         && classes.is_some_and(|(old, new)| old != new)

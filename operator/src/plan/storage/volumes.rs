@@ -33,7 +33,8 @@ pub(in crate::plan) fn expand_next_volume(
     claims.find_map(|(&ordinal, claim)| {
         // A PVC that was already enlarged by hand keeps its size. The patch only clears the record of its first size.
         let enlarged = claim.requested.as_ref();
-        let enlarged = enlarged.filter(|_| outdated_volumes::was_created_smaller(desired, claim));
+        let enlarged =
+            enlarged.filter(|_| outdated_volumes::was_created_smaller_than_spec(desired, claim));
         let size = if differs(claim) { wanted } else { enlarged? };
         Some(Action::GrowVolume { ordinal, uid: claim.uid.clone(), size: size.0.clone() })
     })
@@ -54,20 +55,22 @@ fn expandable_claims<'a>(
     let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm);
     let stays = move |claim| {
         is_full
-            || !outdated_volumes::is_outdated(desired, claim)
+            || !outdated_volumes::needs_pvc_replacement(desired, claim)
             || !outdated_volumes::needs_storage_class_change(desired, claim)
     };
     observed.claims.iter().filter(move |(_, claim)| claim.bound && stays(claim))
 }
 
 /// Reports a spec edit that changes the StorageClass or shrinks the volumes, if the operator cannot apply that edit.
-pub(in crate::plan) fn reject_unsupported_storage_edit(
+pub(in crate::plan) fn find_unsupported_storage_edit(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Waiting> {
-    let database = outdated_volumes::database_size_if_too_large(desired, observed);
+    let database = outdated_volumes::database_size_if_too_large_to_shrink(desired, observed);
     let mut claims = observed.claims.values();
-    if database.is_none() && claims.any(|claim| outdated_volumes::is_outdated(desired, claim)) {
+    if database.is_none()
+        && claims.any(|claim| outdated_volumes::needs_pvc_replacement(desired, claim))
+    {
         return None;
     }
     let wanted = desired.storage_class.as_ref().filter(|_| database.is_none());
@@ -98,7 +101,7 @@ pub(crate) fn largest_volume_size(observed: &Observed) -> Option<Quantity> {
     let claims = observed.claims.values();
     let requested = largest_quantity(claims.filter_map(|claim| claim.requested.as_ref()));
     let size = requested.or(observed.status.volume_size.as_ref())?.clone();
-    Some(quantity::round_up_to_units(size))
+    Some(quantity::round_up_to_whole_number(size))
 }
 
 fn largest_quantity<'a>(sizes: impl Iterator<Item = &'a Quantity>) -> Option<&'a Quantity> {

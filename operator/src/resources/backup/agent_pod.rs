@@ -18,7 +18,9 @@ use super::{
     workload_identity::with_workload_identity,
 };
 use crate::{
-    agent::protocol::{COPIED_DATA_DIR, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT},
+    agent::protocol::{
+        COPIED_DATA_DIR_NAME, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT,
+    },
     api::{
         EtcdBackup, PodTemplate, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, Store,
         restore_target::RESTORE_TARGET_PREFIX,
@@ -28,7 +30,7 @@ use crate::{
         identity::{ClusterIdentity, DATA_MOUNT, data_dir},
     },
     resources::{
-        VELERO_EXCLUDE_LABEL, metadata_excluded_from_velero,
+        VELERO_EXCLUDE_LABEL, metadata_with_velero_exclude_label,
         pod::{
             add_linux_node_selector, insert_optional_fields, push_to_array,
             restricted_security_context, scheduling_fields, security_context,
@@ -40,7 +42,7 @@ use crate::{
 /// The name of the container that runs `etcdutl snapshot restore` to create a data directory.
 pub const RESTORE_CONTAINER: &str = "restore";
 /// The name of the init container that copies an existing data directory.
-pub const COPY_CONTAINER: &str = "copy";
+pub const DATA_DIR_COPY_CONTAINER: &str = "copy";
 /// The loopback client port of the restore pod's etcd sidecar, which runs only when restoring from a data directory.
 const ETCD_SIDECAR_PORT: u16 = 12379;
 pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
@@ -55,7 +57,7 @@ pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
 
 /// Returns the name of the cluster that `pod` backs up, from the label `etcd.etcd.io/backup-of`. Falls back to
 /// `app.kubernetes.io/instance`, because pods created by earlier operator releases have only that label.
-pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
+pub(crate) fn source_cluster_of_backup_pod(pod: &Pod) -> Option<&String> {
     let labels = pod.metadata.labels.as_ref()?;
     labels.get(BACKUP_SOURCE_CLUSTER_LABEL).or_else(|| labels.get(INSTANCE_LABEL))
 }
@@ -71,8 +73,8 @@ const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
 
 const STORE_CA_MOUNT_PATH: &str = "/store";
 
-pub use super::agent_template::{AGENT_CONTAINER, with_snapshot_storage};
-pub(crate) use super::agent_template::{is_mesh_label, without_default_requests};
+pub use super::agent_template::{AGENT_CONTAINER, resources_with_room_for_snapshot};
+pub(crate) use super::agent_template::{is_istio_label, pod_without_default_resource_requests};
 
 pub struct BackupPodInputs<'a> {
     /// The operator's image, which contains the backup agent.
@@ -124,7 +126,8 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, inputs: &BackupPodInputs<'_
     }
     let own_labels = [(BACKUP_LABEL, name), (BACKUP_SOURCE_CLUSTER_LABEL, cluster.name.as_str())];
     let labels = agent_labels("etcd-backup", &cluster.name, own_labels);
-    let labels = template::labels_distinct_from_members(inputs.template, labels, &cluster.labels());
+    let labels =
+        template::agent_labels_distinct_from_members(inputs.template, labels, &cluster.labels());
     let mut pod = json!({
         "apiVersion": "v1",
         "kind": "Pod",
@@ -142,7 +145,7 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, inputs: &BackupPodInputs<'_
                 "blockOwnerDeletion": true,
             }],
         },
-        "spec": base_pod_spec(inputs.template, inputs.store),
+        "spec": base_agent_pod_spec(inputs.template, inputs.store),
     });
     pod["spec"]["containers"] = json!([container]);
     let affinity = template::preferred_node_affinity(inputs.template);
@@ -167,11 +170,11 @@ pub fn restore_pod(
 ) -> Value {
     let identity = &desired.identity;
     let (_, member) =
-        identity.restored_cluster_and_member_id(&source.backup, source.replaces.as_ref());
+        identity.cluster_and_member_id_after_restore(&source.backup, source.replaces.as_ref());
     let dir = data_dir(member);
     let arguments = agent_fetch_arguments(desired, source, &dir, now);
     let data = json!({"name": "data", "mountPath": DATA_MOUNT});
-    let resources = with_snapshot_storage(&desired.resources, source.size);
+    let resources = resources_with_room_for_snapshot(&desired.resources, source.size);
     let of_agent = template::agent_resources(&resources);
     let mut fetch = agent_container(image, &arguments, &source.store, of_agent);
     push_to_array(&mut fetch["volumeMounts"], data.clone());
@@ -188,7 +191,7 @@ pub fn restore_pod(
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [{"name": "staging", "mountPath": STAGING_DIR}, data],
     });
-    let mut metadata = metadata_excluded_from_velero(desired, &restore_pod_name(identity));
+    let mut metadata = metadata_with_velero_exclude_label(desired, &restore_pod_name(identity));
     let user = &desired.pod_template;
     let labels = template::merged_labels(user, agent_labels("etcd-restore", &identity.name, []));
     for (key, value) in template::inherited_annotations(user) {
@@ -197,8 +200,8 @@ pub fn restore_pod(
     metadata["annotations"][PEER_URL_ANNOTATION] = json!(identity.peer_url(0));
     // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
     metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);
-    let mut spec = base_pod_spec(user, &source.store);
-    let affinity = template::restore_pod_affinity(user, &labels, &identity.labels());
+    let mut spec = base_agent_pod_spec(user, &source.store);
+    let affinity = template::affinity_for_restore_pod(user, &labels, &identity.labels());
     let affinity = affinity.map(|it| json!(it));
     let spread = user.topology_spread_constraints.as_ref().map(|it| json!(it));
     let placement = [("affinity", affinity), ("topologySpreadConstraints", spread)];
@@ -209,7 +212,7 @@ pub fn restore_pod(
     spec["initContainers"] = match source.is_data_dir {
         true => {
             let copy =
-                data_dir_copy_container(image, source, template::agent_resources(&resources));
+                container_to_copy_data_dir(image, source, template::agent_resources(&resources));
             json!([copy, etcd_sidecar_container(desired, source.size), fetch])
         }
         false => json!([fetch]),
@@ -222,15 +225,15 @@ pub fn restore_pod(
 
 /// Renders the container that copies an etcd data directory into the pod's scratch volume. etcd modifies any directory
 /// that it opens, so the restore must work on a copy to leave the original intact.
-fn data_dir_copy_container(image: &str, source: &RestoreSource, resources: Value) -> Value {
+fn container_to_copy_data_dir(image: &str, source: &RestoreSource, resources: Value) -> Value {
     let store = json!(source.store).to_string();
     let arguments = to_strings(["agent", "copy", "--store", &store, "--folder", &source.backup]);
     let mut copy = agent_container(image, &arguments, &source.store, resources);
-    copy["name"] = json!(COPY_CONTAINER);
+    copy["name"] = json!(DATA_DIR_COPY_CONTAINER);
     copy
 }
 
-const ETCD_SIDECAR_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
+const ETCD_SIDECAR_RESOURCE_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
 /// Renders an etcd sidecar that replays the WAL of a copied data directory, so that the backup agent can read the data.
 /// `size` is the snapshot size in bytes, if known, and determines the sidecar's ephemeral storage.
@@ -239,7 +242,7 @@ fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));
     let flags = [
         "--name=copy".to_owned(),
-        format!("--data-dir={STAGING_DIR}/{COPIED_DATA_DIR}"),
+        format!("--data-dir={STAGING_DIR}/{COPIED_DATA_DIR_NAME}"),
         "--force-new-cluster".to_owned(),
         format!("--listen-client-urls={clients}"),
         format!("--advertise-client-urls={clients}"),
@@ -252,11 +255,12 @@ fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
     // The cluster that the data came from may still be running, and the sidecar must not reach it.
     let proxies = crate::resources::seed_pod::UNREACHABLE_PROXY_ENV
         .map(|(name, value)| json!({"name": name, "value": value}));
-    let mut resources = with_snapshot_storage(&desired.resources, size);
+    let mut resources = resources_with_room_for_snapshot(&desired.resources, size);
     // It runs alongside the restore container, which already requests as much as a member.
     let requests = resources.requests.get_or_insert_default();
     requests.retain(|name, _| name == "ephemeral-storage");
-    let own = ETCD_SIDECAR_REQUESTS.map(|(name, it)| (name.to_owned(), Quantity(it.to_owned())));
+    let own =
+        ETCD_SIDECAR_RESOURCE_REQUESTS.map(|(name, it)| (name.to_owned(), Quantity(it.to_owned())));
     requests.extend(own);
     json!({
         "name": "etcd",
@@ -278,7 +282,7 @@ pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
     let Some(policy) = policy else { return pod };
     for field in ["initContainers", "containers"] {
         let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
-        let is_ours = |name: &Value| *name == AGENT_CONTAINER || *name == COPY_CONTAINER;
+        let is_ours = |name: &Value| *name == AGENT_CONTAINER || *name == DATA_DIR_COPY_CONTAINER;
         for container in containers.filter(|it| is_ours(&it["name"])) {
             container["imagePullPolicy"] = json!(policy);
         }
@@ -347,7 +351,7 @@ fn etcdutl_restore_arguments(
 ) -> Vec<String> {
     let (name, url) = (identity.member_name(0), identity.peer_url(0));
     let snapshot = format!("{STAGING_DIR}/{SNAPSHOT_FILE}");
-    let token = identity.restore_cluster_token(&source.backup, source.replaces.as_ref());
+    let token = identity.cluster_token_for_restore(&source.backup, source.replaces.as_ref());
     let mut arguments = to_strings(["snapshot", "restore", &snapshot, "--data-dir", data_dir]);
     arguments.extend(to_strings(["--name", &name, "--initial-cluster", &format!("{name}={url}")]));
     arguments.extend(to_strings(["--initial-cluster-token", &token]));
@@ -375,7 +379,7 @@ pub(super) fn agent_labels<const N: usize>(
     all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-pub(super) fn base_pod_spec(member_template: &PodTemplate, store: &Store) -> Value {
+pub(super) fn base_agent_pod_spec(member_template: &PodTemplate, store: &Store) -> Value {
     let mut spec = json!({
         "restartPolicy": "Never",
         "activeDeadlineSeconds": ACTIVE_DEADLINE_SECONDS,

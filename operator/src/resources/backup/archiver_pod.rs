@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use super::{
     agent_keys::encryption_recipient_args,
     agent_pod::{
-        BACKUP_SOURCE_CLUSTER_LABEL, agent_container, agent_labels, base_pod_spec,
+        BACKUP_SOURCE_CLUSTER_LABEL, agent_container, agent_labels, base_agent_pod_spec,
         literal_env_vars, to_strings,
     },
     agent_template as template,
@@ -51,7 +51,7 @@ pub fn archiver_pod_name(identity: &ClusterIdentity) -> String {
 }
 
 /// Returns the name prefix of the full backups that the log archiver requests.
-pub(crate) fn archiver_backup_name_prefix(cluster: &str) -> String {
+pub(crate) fn name_prefix_for_archiver_backups(cluster: &str) -> String {
     format!("{cluster}-log-")
 }
 
@@ -71,14 +71,14 @@ pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option
     container["ports"] = json!([{"name": "http", "containerPort": ARCHIVER_HTTP_PORT}]);
     container["readinessProbe"] =
         json!({"httpGet": {"path": "/readyz", "port": ARCHIVER_HTTP_PORT}, "periodSeconds": 5});
-    let mut spec = base_pod_spec(&desired.pod_template, store);
+    let mut spec = base_agent_pod_spec(&desired.pod_template, store);
     spec["restartPolicy"] = json!("Always");
     spec["activeDeadlineSeconds"] = Value::Null;
     // An `emptyDir` volume would block `kubectl drain` by default, and the cluster autoscaler too.
-    remove_staging_volume_entry(&mut container["volumeMounts"]);
-    remove_staging_volume_entry(&mut spec["volumes"]);
+    remove_staging_volume_from_list(&mut container["volumeMounts"]);
+    remove_staging_volume_from_list(&mut spec["volumes"]);
     spec["containers"] = json!([container]);
-    let labels = choose_labels_and_readiness_gate(desired, &mut spec);
+    let labels = choose_labels_and_drop_unneeded_gate(desired, &mut spec);
     let annotations = template::inherited_annotations(&desired.pod_template);
     let annotations = annotations.map(|(key, value)| (key.as_str(), value.as_str()));
     let annotations: BTreeMap<_, _> =
@@ -109,17 +109,17 @@ pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option
 /// The pod must never receive etcd client traffic. If possible, it gets labels that the members' Services do not
 /// select. Otherwise the readiness gate keeps it permanently unready. That is the second choice, because an unready pod
 /// triggers the `KubePodNotReady` alert.
-fn choose_labels_and_readiness_gate(
+fn choose_labels_and_drop_unneeded_gate(
     desired: &Desired,
     spec: &mut Value,
 ) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();
-    let apart = template::labels_avoiding_member_services(pod, own.clone(), &member);
+    let apart = template::labels_not_selected_by_member_services(pod, own.clone(), &member);
     if let Some(fields) = spec.as_object_mut().filter(|_| apart.is_some()) {
         fields.remove("readinessGates");
     }
-    apart.unwrap_or_else(|| template::labels_distinct_from_members(pod, own, &member))
+    apart.unwrap_or_else(|| template::agent_labels_distinct_from_members(pod, own, &member))
 }
 
 fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
@@ -129,10 +129,13 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
 /// Returns a copy of the log archiver `pod` with the user's pod labels added, or `None` if no label is missing. An
 /// admission policy may require these labels. The copy also gets a readiness gate that never passes, so that a Service
 /// that selects these labels sends it no traffic.
-pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
+pub(crate) fn with_missing_user_labels_added(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
-    let labels =
-        template::labels_distinct_from_members(&desired.pod_template, own, &identity.labels());
+    let labels = template::agent_labels_distinct_from_members(
+        &desired.pod_template,
+        own,
+        &identity.labels(),
+    );
     labels.keys().find(|key| pod["metadata"]["labels"][key].is_null())?;
     let mut pod = pod.clone();
     for (key, value) in labels {
@@ -144,13 +147,13 @@ pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> 
     Some(pod)
 }
 
-fn remove_staging_volume_entry(list: &mut Value) {
+fn remove_staging_volume_from_list(list: &mut Value) {
     if let Value::Array(items) = list {
         items.retain(|it| it["name"] != "staging");
     }
 }
 
-pub(crate) fn pod_hash(pod: &Value) -> Option<String> {
+pub(crate) fn read_pod_hash_annotation(pod: &Value) -> Option<String> {
     pod["metadata"]["annotations"][ARCHIVER_POD_HASH_ANNOTATION].as_str().map(str::to_owned)
 }
 
@@ -251,11 +254,20 @@ mod tests {
         assert!(["AWS_ACCESS_KEY_ID", "ETCD_CERT"].iter().all(|it| variables.contains(it)));
         // The hash changes only when the inputs do.
         let again = |continuous, recoveries| {
-            pod_hash(&render_archiver_pod(continuous, recoveries).expect("one"))
+            read_pod_hash_annotation(&render_archiver_pod(continuous, recoveries).expect("one"))
         };
-        assert_eq!(again(json!({"interval": "2s", "keep": "3d"}), 1), pod_hash(&rendered));
-        assert_ne!(again(json!({"interval": "3s", "keep": "3d"}), 1), pod_hash(&rendered));
-        assert_ne!(again(json!({"interval": "2s", "keep": "3d"}), 2), pod_hash(&rendered));
+        assert_eq!(
+            again(json!({"interval": "2s", "keep": "3d"}), 1),
+            read_pod_hash_annotation(&rendered)
+        );
+        assert_ne!(
+            again(json!({"interval": "3s", "keep": "3d"}), 1),
+            read_pod_hash_annotation(&rendered)
+        );
+        assert_ne!(
+            again(json!({"interval": "2s", "keep": "3d"}), 2),
+            read_pod_hash_annotation(&rendered)
+        );
     }
 
     #[test]
@@ -283,9 +295,10 @@ mod tests {
         let (mut desired, options) = cluster_with_continuous_backup(json!({}));
         let source = inputs(&options);
         let plain = archiver_pod(&desired, &source).expect("a pod");
-        let fallback = with_user_labels(&plain, &desired).expect("it lacks the instance label");
+        let fallback =
+            with_missing_user_labels_added(&plain, &desired).expect("it lacks the instance label");
         assert_eq!(fallback["metadata"]["labels"]["app.kubernetes.io/instance"], "demo");
-        assert_eq!(with_user_labels(&fallback, &desired), None);
+        assert_eq!(with_missing_user_labels_added(&fallback, &desired), None);
 
         let labels = [("example.com/role", "etcd"), ("sidecar.istio.io/inject", "false")];
         desired.pod_template.metadata.labels =
@@ -297,10 +310,10 @@ mod tests {
         assert_eq!(labels.get("example.com/role"), None);
         assert_eq!(labels.get("app.kubernetes.io/instance"), None);
 
-        let fallback = with_user_labels(&pod, &desired).expect("the user has labels");
+        let fallback = with_missing_user_labels_added(&pod, &desired).expect("the user has labels");
         assert_eq!(fallback["metadata"]["labels"]["example.com/role"], "etcd");
         assert!(fallback["spec"]["readinessGates"][0].is_object());
-        assert_eq!(pod_hash(&fallback), pod_hash(&pod));
+        assert_eq!(read_pod_hash_annotation(&fallback), read_pod_hash_annotation(&pod));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::agent_pod::ETCDUTL_PATH;
 use crate::resources::pod::restricted_security_context;
 
-pub(crate) const IMAGE_CHECK_CONTAINER: &str = "etcdutl";
+pub(crate) const IMAGE_CHECK_CONTAINER_NAME: &str = "etcdutl";
 
 /// Adds an init container to the backup `pod` that checks that `image` contains `etcdutl`, by running `etcdutl
 /// version`.
@@ -16,7 +16,7 @@ pub(crate) fn add_etcdutl_check_container(pod: &mut Value, image: &str) {
     let spec = &mut pod["spec"];
     let resources = spec["containers"][0]["resources"].clone();
     spec["initContainers"] = json!([{
-        "name": IMAGE_CHECK_CONTAINER,
+        "name": IMAGE_CHECK_CONTAINER_NAME,
         "image": image,
         "command": [ETCDUTL_PATH, "version"],
         "resources": resources,

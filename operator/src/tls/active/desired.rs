@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use crate::tls::{
-    CertKeyPair, ClusterCas, ExternalCertificate, JoinedClusterCas, RotatingCa, TlsError,
+    CaCertsOfJoinedCluster, CertKeyPair, ClusterCas, ExternalCertificate, RotatingCa, TlsError,
     ca::CertificateSubject,
     join::{extend_without_duplicates, with_intermediate_ca},
 };
@@ -18,7 +18,7 @@ pub struct DesiredCertificates<'a> {
     pub own: Option<&'a ExternalCertificate>,
     /// The CAs taken over from an existing etcd cluster that this cluster joined. Members trust them in addition to
     /// `signers`.
-    pub joined: Option<&'a JoinedClusterCas>,
+    pub joined: Option<&'a CaCertsOfJoinedCluster>,
     /// DNS names and IP addresses that clients use to reach members.
     pub names: &'a [String],
     /// DNS names that members use to reach each other.
@@ -33,7 +33,7 @@ pub struct DesiredCertificates<'a> {
 /// Whether members accept client certificates from the external CA that signed their server certificate. Accepting them
 /// is a risk if that CA also issues certificates to parties that should have no access to etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExternalCaPolicy {
+pub enum ExternalCaClientCertPolicy {
     /// Members also accept client certificates from the external CA.
     Accepted,
     /// Members accept client certificates only from the cluster's own CAs.
@@ -41,7 +41,7 @@ pub enum ExternalCaPolicy {
 }
 
 /// Returns the certificates of the current and the next CA.
-fn ca_certificates(signers: &RotatingCa) -> Vec<String> {
+fn current_and_next_ca_certificates(signers: &RotatingCa) -> Vec<String> {
     let RotatingCa { current, next } = signers;
     vec![current.certificate.clone(), next.certificate.clone()]
 }
@@ -58,7 +58,7 @@ impl DesiredCertificates<'_> {
         self.signers.clients.issue(&CertificateSubject::Client(name), self.now)
     }
 
-    pub(super) fn issue_anonymous_certificate(&self) -> Result<CertKeyPair, TlsError> {
+    pub(super) fn issue_client_cert_without_common_name(&self) -> Result<CertKeyPair, TlsError> {
         self.signers.clients.issue(&CertificateSubject::Nameless, self.now)
     }
 
@@ -66,41 +66,47 @@ impl DesiredCertificates<'_> {
         &self,
         subject: &CertificateSubject<'_>,
     ) -> Result<CertKeyPair, TlsError> {
-        match self.joined_cluster_peer_ca() {
+        match self.peer_ca_of_joined_cluster() {
             Some(signer) => Ok(with_intermediate_ca(signer.issue(subject, self.now)?, signer)),
             None => self.signers.peers.issue(subject, self.now),
         }
     }
 
-    fn joined_cluster_peer_ca(&self) -> Option<&CertKeyPair> {
+    fn peer_ca_of_joined_cluster(&self) -> Option<&CertKeyPair> {
         self.joined?.peer_signer.as_ref()
     }
 
     /// Returns the CA that signs peer certificates.
-    pub(super) fn peer_signer(&self) -> &CertKeyPair {
-        self.joined_cluster_peer_ca().unwrap_or(&self.signers.peers.current)
+    pub(super) fn peer_signing_ca(&self) -> &CertKeyPair {
+        self.peer_ca_of_joined_cluster().unwrap_or(&self.signers.peers.current)
     }
 
     /// Returns the CAs that members must trust to verify peer certificates.
     pub(super) fn cas_for_verifying_peers(&self) -> Vec<String> {
-        let mut all = ca_certificates(&self.signers.peers);
+        let mut all = current_and_next_ca_certificates(&self.signers.peers);
         extend_without_duplicates(&mut all, self.joined.map_or(&[], |it| &it.peers));
         all
     }
 
     /// Returns the CAs that clients must trust to verify the server certificate.
-    pub(super) fn cas_for_verifying_server(&self) -> Vec<String> {
+    pub(super) fn ca_certs_for_verifying_server(&self) -> Vec<String> {
         match self.own {
             Some(own) => own.authorities.clone(),
-            None => ca_certificates(&self.signers.clients),
+            None => current_and_next_ca_certificates(&self.signers.clients),
         }
     }
 
     /// Returns the CAs that members must trust to verify client certificates.
-    pub(super) fn cas_for_verifying_clients(&self, policy: ExternalCaPolicy) -> Vec<String> {
-        let own = self.own.iter().filter(|_| policy == ExternalCaPolicy::Accepted);
+    pub(super) fn cas_for_verifying_clients(
+        &self,
+        policy: ExternalCaClientCertPolicy,
+    ) -> Vec<String> {
+        let own = self.own.iter().filter(|_| policy == ExternalCaClientCertPolicy::Accepted);
         let own = own.flat_map(|own| own.authorities.clone());
-        let mut all = ca_certificates(&self.signers.clients).into_iter().chain(own).collect();
+        let mut all = current_and_next_ca_certificates(&self.signers.clients)
+            .into_iter()
+            .chain(own)
+            .collect();
         extend_without_duplicates(&mut all, self.joined.map_or(&[], |it| &it.clients));
         all
     }

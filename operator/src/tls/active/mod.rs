@@ -8,7 +8,7 @@ mod user_certificates;
 use jiff::Timestamp;
 use sha1::{Digest, Sha1};
 
-pub use desired::{DesiredCertificates, ExternalCaPolicy};
+pub use desired::{DesiredCertificates, ExternalCaClientCertPolicy};
 
 use super::{CertKeyPair, ClusterCas, ExternalCertificate, hex};
 
@@ -51,7 +51,7 @@ impl ActiveCertificates {
 
     /// Whether switching from `self` to `next` would remove a CA that clients or peers trust.
     #[must_use]
-    pub fn is_ca_removed_in(&self, next: &Self) -> bool {
+    pub fn has_trusted_ca_missing_from(&self, next: &Self) -> bool {
         let fewer = |now: &[String], next: &[String]| now.iter().any(|it| !next.contains(it));
         fewer(&self.authorities, &next.authorities)
             || fewer(&self.peers_accepted, &next.peers_accepted)
@@ -60,7 +60,10 @@ impl ActiveCertificates {
     /// Returns the server certificate if an external CA signed it. Returns `None` if one of the cluster's own CAs
     /// signed it, in which case the operator can reissue it at any time.
     #[must_use]
-    pub fn external_certificate(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
+    pub fn externally_signed_server_cert(
+        &self,
+        signers: &ClusterCas,
+    ) -> Option<ExternalCertificate> {
         let ours = signers.clients.signer_of(&self.server.certificate);
         ours.is_none().then(|| ExternalCertificate {
             server: self.server.clone(),
@@ -70,9 +73,13 @@ impl ActiveCertificates {
 
     /// Returns whether members accept client certificates from external CAs.
     #[must_use]
-    pub fn external_ca_policy(&self, signers: &ClusterCas) -> ExternalCaPolicy {
+    pub fn external_ca_policy(&self, signers: &ClusterCas) -> ExternalCaClientCertPolicy {
         let are_all_ours = self.accepted.iter().all(|it| signers.clients.is_own_ca(it));
-        if are_all_ours { ExternalCaPolicy::Refused } else { ExternalCaPolicy::Accepted }
+        if are_all_ours {
+            ExternalCaClientCertPolicy::Refused
+        } else {
+            ExternalCaClientCertPolicy::Accepted
+        }
     }
 
     /// Returns a short hash of the CAs that members trust, used to name the CA bundle ConfigMap.

@@ -6,7 +6,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
+use super::{ActiveCertificates, DesiredCertificates, ExternalCaClientCertPolicy};
 use crate::tls::{
     CertKeyPair, ClusterCas, TlsError,
     ca::{CertificateSubject, LEAF_RENEW_BEFORE},
@@ -26,23 +26,23 @@ const PEER_COMMON_NAME: &str = "peer";
 
 impl ActiveCertificates {
     /// Issues the initial certificates of a new cluster.
-    pub fn issue_initial(desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
-        Self::issue_initial_with_policy(desired, ExternalCaPolicy::Accepted)
+    pub fn issue_for_new_cluster(desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
+        Self::issue_initial_with_external_ca_policy(desired, ExternalCaClientCertPolicy::Accepted)
     }
 
-    /// Like [`Self::issue_initial`], with a choice of whether members accept client certificates from an external CA.
-    pub fn issue_initial_with_policy(
+    /// Like [`Self::issue_for_new_cluster`], with a choice of whether members accept client certificates from an external CA.
+    pub fn issue_initial_with_external_ca_policy(
         desired: &DesiredCertificates<'_>,
-        policy: ExternalCaPolicy,
+        policy: ExternalCaClientCertPolicy,
     ) -> Result<Self, TlsError> {
         use CertificateSubject::{Client, Server};
         Ok(Self {
             server: desired.server_certificate()?,
-            authorities: desired.cas_for_verifying_server(),
+            authorities: desired.ca_certs_for_verifying_server(),
             changed: desired.now,
             operator: desired.issue_client_certificate(OPERATOR_COMMON_NAME)?,
             user: desired.issue_client_certificate(CLIENT_COMMON_NAME)?,
-            gateway: Some(desired.issue_anonymous_certificate()?),
+            gateway: Some(desired.issue_client_cert_without_common_name()?),
             accepted: desired.cas_for_verifying_clients(policy),
             peer: desired.issue_peer_certificate(&Server(desired.peer_names))?,
             peer_client: desired.issue_peer_certificate(&Client(PEER_COMMON_NAME))?,
@@ -52,15 +52,15 @@ impl ActiveCertificates {
 
     /// Returns the certificates after the next rotation step, or an unchanged copy if they are up to date.
     pub fn next_rotation_step(&self, desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
-        self.next_rotation_step_with_policy(desired, ExternalCaPolicy::Accepted)
+        self.next_rotation_step_with_ca_policy(desired, ExternalCaClientCertPolicy::Accepted)
     }
 
     /// Returns the certificates after the next rotation step, like [`Self::next_rotation_step`]. `policy` decides
     /// whether members accept client certificates from the external CA that signed their server certificate.
-    pub fn next_rotation_step_with_policy(
+    pub fn next_rotation_step_with_ca_policy(
         &self,
         desired: &DesiredCertificates<'_>,
-        policy: ExternalCaPolicy,
+        policy: ExternalCaClientCertPolicy,
     ) -> Result<Self, TlsError> {
         let next = self.with_renewed_leaf_certificates(desired)?;
         // Members and clients keep presenting their old certificates for a while.
@@ -81,7 +81,7 @@ impl ActiveCertificates {
         let ClusterCas { clients, peers } = desired.signers;
         let server = [&next.server];
         let authorities =
-            merge(&self.authorities, desired.cas_for_verifying_server(), &server, false);
+            merge(&self.authorities, desired.ca_certs_for_verifying_server(), &server, false);
         // Clients may keep the certificate that they loaded at startup for a long time. Both CA bundles change together
         // because each change restarts the members.
         let presented = [&next.operator, &next.user];
@@ -115,7 +115,7 @@ impl ActiveCertificates {
         &self,
         desired: &DesiredCertificates<'_>,
     ) -> Result<Self, TlsError> {
-        let (clients, peers) = (&desired.signers.clients.current, desired.peer_signer());
+        let (clients, peers) = (&desired.signers.clients.current, desired.peer_signing_ca());
         let must_change = |pair: &CertKeyPair, signer: &CertKeyPair, accepted: &[String]| {
             let is_accepted = desired.members_know && accepted.contains(&signer.certificate);
             // A renewal by the same CA needs no new trust, so it does not wait for restarts.
@@ -147,11 +147,16 @@ impl ActiveCertificates {
             peer_client: peer(&self.peer_client, &CertificateSubject::Client(PEER_COMMON_NAME))?,
             ..self.clone()
         };
-        let gateway =
-            next.cert_without_common_name(self.gateway.clone(), desired.signers, desired.now)?;
+        let gateway = next.client_cert_without_common_name(
+            self.gateway.clone(),
+            desired.signers,
+            desired.now,
+        )?;
         Ok(Self {
             // Members cannot start without a gateway certificate.
-            gateway: Some(gateway.map_or_else(|| desired.issue_anonymous_certificate(), Ok)?),
+            gateway: Some(
+                gateway.map_or_else(|| desired.issue_client_cert_without_common_name(), Ok)?,
+            ),
             ..next
         })
     }
@@ -173,7 +178,7 @@ impl ActiveCertificates {
     /// Whether the server certificate can be replaced now. That is the case once clients have had time to load the CA
     /// of the new certificate, or if the current certificate has expired.
     fn can_replace_server_cert(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
-        let signers = desired.cas_for_verifying_server();
+        let signers = desired.ca_certs_for_verifying_server();
         let are_trusted = signers.iter().all(|it| self.authorities.contains(it));
         let has_expired = expiry_time(&self.server.certificate)? <= desired.now;
         Ok(are_trusted && self.has_ca_bundle_had_time_to_propagate(desired) || has_expired)

@@ -96,7 +96,7 @@ fn new_cluster_certificates() -> (ClusterCas, ActiveCertificates) {
     let signers = ClusterCas::new("demo", day(0)).expect("authorities");
     let names = server_names();
     let desired = desired_certificates(&signers, &names, true, day(0));
-    let first = ActiveCertificates::issue_initial(&desired).expect("certificates");
+    let first = ActiveCertificates::issue_for_new_cluster(&desired).expect("certificates");
     (signers, first)
 }
 
@@ -159,15 +159,16 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
     let last = rotate_until_stable(day(1), &first, &signers, Some(&own));
     assert_eq!((&last.server, &last.authorities), (&own.server, &own.authorities));
     assert!(last.accepted.contains(&own.authorities[0]));
-    assert_eq!(first.external_certificate(&signers), None);
-    assert_eq!(last.external_certificate(&signers), Some(own.clone()));
-    assert_eq!(first.external_ca_policy(&signers), ExternalCaPolicy::Refused);
-    assert_eq!(last.external_ca_policy(&signers), ExternalCaPolicy::Accepted);
+    assert_eq!(first.externally_signed_server_cert(&signers), None);
+    assert_eq!(last.externally_signed_server_cert(&signers), Some(own.clone()));
+    assert_eq!(first.external_ca_policy(&signers), ExternalCaClientCertPolicy::Refused);
+    assert_eq!(last.external_ca_policy(&signers), ExternalCaClientCertPolicy::Accepted);
     let asked_for = server_names();
     let desired = desired_certificates(&signers, &asked_for, true, day(1));
     let desired = DesiredCertificates { own: Some(&own), ..desired };
-    let for_servers =
-        first.next_rotation_step_with_policy(&desired, ExternalCaPolicy::Refused).expect("a step");
+    let for_servers = first
+        .next_rotation_step_with_ca_policy(&desired, ExternalCaClientCertPolicy::Refused)
+        .expect("a step");
     assert_eq!(for_servers.accepted, first.accepted, "the external CA signs for any requester");
     let refused = |own: &ExternalCertificate, now| {
         own.validate_for_names(&server_names(), now).expect_err("unsound").to_string()
@@ -188,16 +189,17 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
 fn a_user_gets_another_certificate_when_all_clients_do() {
     let (signers, first) = new_cluster_certificates();
     let of_user = |in_use: &ActiveCertificates, has: &CertKeyPair, signers: &ClusterCas, day| {
-        let next = in_use.user_certificate("billing", Some(has.clone()), signers, day);
+        let next =
+            in_use.issue_or_renew_user_certificate("billing", Some(has.clone()), signers, day);
         next.expect("a certificate").expect("a signing CA")
     };
-    let has = first.user_certificate("billing", None, &signers, day(0));
+    let has = first.issue_or_renew_user_certificate("billing", None, &signers, day(0));
     let has = has.expect("a certificate").expect("a signing CA");
     assert_eq!(of_user(&first, &has, &signers, day(200)), has);
     assert_ne!(of_user(&first, &has, &signers, day(250)), has, "in time");
     let new_cas = ClusterCas::new("demo", day(1)).expect("authorities");
     assert_eq!(of_user(&first, &has, &new_cas, day(1)), has, "not yet");
-    let none = first.user_certificate("new", None, &new_cas, day(1)).expect("none");
+    let none = first.issue_or_renew_user_certificate("new", None, &new_cas, day(1)).expect("none");
     assert_eq!(none, None, "members do not know the next signer yet");
     let last = rotate_until_stable(day(1), &first, &new_cas, None);
     let next = of_user(&last, &has, &new_cas, day(2));
@@ -206,7 +208,8 @@ fn a_user_gets_another_certificate_when_all_clients_do() {
 
 #[test]
 fn legacy_ed25519_keys_are_replaced_without_a_new_ca() {
-    let (signers, first) = legacy_fixtures::legacy_certificates(&server_names(), day(0));
+    let (signers, first) =
+        legacy_fixtures::certificates_from_earlier_release(&server_names(), day(0));
     let last = rotate_until_stable(day(1), &first, &signers, None);
     for pair in [&last.server, &last.user, &last.operator, &last.peer] {
         assert!(!has_ed25519_key(&pair.certificate));
@@ -214,14 +217,15 @@ fn legacy_ed25519_keys_are_replaced_without_a_new_ca() {
     }
     assert_eq!(last.accepted, first.accepted, "no member restarts for it");
     let has = first.user.clone();
-    let user = last.user_certificate("billing", Some(has), &signers, day(1));
+    let user = last.issue_or_renew_user_certificate("billing", Some(has), &signers, day(1));
     let user = user.expect("a certificate").expect("a signing CA");
     assert!(!has_ed25519_key(&user.certificate));
 }
 
 #[test]
 fn client_that_reloads_yearly_survives_legacy_ca_rotation() {
-    let (mut signers, mut in_use) = legacy_fixtures::legacy_certificates(&server_names(), day(0));
+    let (mut signers, mut in_use) =
+        legacy_fixtures::certificates_from_earlier_release(&server_names(), day(0));
     let mut clients = vec![in_use.clone()];
     for month in 0..30 {
         for round in 0..8 {
@@ -250,7 +254,8 @@ fn client_that_reloads_yearly_survives_legacy_ca_rotation() {
 
 #[test]
 fn user_supplied_ca_is_not_rotated() {
-    let (mut signers, _) = legacy_fixtures::legacy_certificates(&server_names(), day(0));
+    let (mut signers, _) =
+        legacy_fixtures::certificates_from_earlier_release(&server_names(), day(0));
     signers.clients.current = legacy_fixtures::external_ca(day(0));
     for year in 0..3 {
         let after = signers.rotate_if_due("demo", day(400 * year));
@@ -263,12 +268,12 @@ fn user_supplied_ca_is_not_rotated() {
 #[test]
 fn certificate_for_password_clients_has_no_common_name() {
     let (signers, first) = new_cluster_certificates();
-    let made = first.cert_without_common_name(None, &signers, day(0));
+    let made = first.client_cert_without_common_name(None, &signers, day(0));
     let made = made.expect("a certificate").expect("a signing CA");
     let (_, pem) = x509_parser::pem::parse_x509_pem(made.certificate.as_bytes()).expect("PEM");
     let certificate = pem.parse_x509().expect("a certificate");
     assert_eq!(certificate.subject().iter_common_name().count(), 0);
-    let again = first.cert_without_common_name(Some(made.clone()), &signers, day(1));
+    let again = first.client_cert_without_common_name(Some(made.clone()), &signers, day(1));
     assert_eq!(again.expect("a certificate"), Some(made));
 }
 

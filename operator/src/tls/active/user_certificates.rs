@@ -13,28 +13,38 @@ impl ActiveCertificates {
     /// A new certificate is signed by the CA that signed the shared client certificate (`self.user`). If a CA rotation
     /// has already removed that CA from `signers`, nothing can be issued, so this returns `existing`. That is safe
     /// because members trust the removed CA until the shared certificate is reissued.
-    pub fn user_certificate(
+    pub fn issue_or_renew_user_certificate(
         &self,
         name: &str,
         existing: Option<CertKeyPair>,
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.issue_or_renew_leaf(&CertificateSubject::Client(name), existing, signers, now)
+        self.issue_or_renew_client_certificate(
+            &CertificateSubject::Client(name),
+            existing,
+            signers,
+            now,
+        )
     }
 
     /// Returns a client certificate without a common name, for clients that log in with a password. Reuses `existing`
     /// unless it needs renewal.
-    pub fn cert_without_common_name(
+    pub fn client_cert_without_common_name(
         &self,
         existing: Option<CertKeyPair>,
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.issue_or_renew_leaf(&CertificateSubject::Nameless, existing, signers, now)
+        self.issue_or_renew_client_certificate(
+            &CertificateSubject::Nameless,
+            existing,
+            signers,
+            now,
+        )
     }
 
-    fn issue_or_renew_leaf(
+    fn issue_or_renew_client_certificate(
         &self,
         subject: &CertificateSubject<'_>,
         existing: Option<CertKeyPair>,

@@ -15,7 +15,7 @@ use super::{
 /// Validation checks each certificate of one bundle against each CA of another. With large bundles, this would block
 /// the thread that serves all clusters.
 const MAX_BUNDLE_CERTIFICATES: usize = 16;
-const MAX_BUNDLE_BYTES: usize = 64 << 10;
+const MAX_CERTIFICATE_BUNDLE_BYTES: usize = 64 << 10;
 
 /// The name and password of an etcd user.
 #[derive(Clone, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl fmt::Debug for PasswordLogin {
 /// The CAs of the existing etcd cluster that `spec.bootstrap.join` names. The members that the operator runs use these
 /// CAs in addition to the EtcdCluster's own CAs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct JoinedClusterCas {
+pub struct CaCertsOfJoinedCluster {
     /// The CAs of the joined cluster's client certificates.
     pub clients: Vec<String>,
     /// The CAs of the external members' peer certificates.
@@ -49,7 +49,7 @@ pub(crate) struct JoinCredentials {
     pub(crate) server_cas: Vec<String>,
     pub(crate) client: Option<CertKeyPair>,
     pub(crate) login: Option<PasswordLogin>,
-    pub(crate) cas: JoinedClusterCas,
+    pub(crate) cas: CaCertsOfJoinedCluster,
     /// The peer CAs of the existing etcd cluster that this EtcdCluster joined, once that cluster's original members are
     /// removed. The remaining members keep trusting these CAs until the CA rotation finishes.
     pub(crate) former_peer_cas: Vec<String>,
@@ -128,7 +128,7 @@ impl JoinCredentials {
         let line = |key| text(key).map(|it| it.trim_end_matches(['\r', '\n']).to_owned());
         let login = line("username").zip(line("password"));
         let login = login.map(|(username, password)| PasswordLogin { username, password });
-        let cas = JoinedClusterCas { clients, peers, peer_signer };
+        let cas = CaCertsOfJoinedCluster { clients, peers, peer_signer };
         let parsed = Self { server_cas, client, login, cas, former_peer_cas: Vec::new() };
         if parsed == Self::default() { Err(InvalidJoinSecret::Empty) } else { Ok(parsed) }
     }
@@ -138,9 +138,9 @@ impl JoinCredentials {
     pub(crate) fn without_keys_and_password(&self, trusted_peers: &[String]) -> Self {
         let former = self.cas.peers.iter().chain(&self.former_peer_cas);
         Self {
-            cas: JoinedClusterCas {
+            cas: CaCertsOfJoinedCluster {
                 clients: self.cas.clients.clone(),
-                ..JoinedClusterCas::default()
+                ..CaCertsOfJoinedCluster::default()
             },
             former_peer_cas: former.filter(|it| trusted_peers.contains(it)).cloned().collect(),
             ..Self::default()
@@ -174,7 +174,7 @@ impl JoinCredentials {
 
 /// Splits the certificate bundle `file` into PEM certificates. Errors name its Secret `key`, such as `ca.crt`.
 fn parse_bundle(key: &'static str, file: &[u8]) -> Result<Vec<String>, InvalidJoinSecret> {
-    if file.len() > MAX_BUNDLE_BYTES {
+    if file.len() > MAX_CERTIFICATE_BUNDLE_BYTES {
         return Err(InvalidJoinSecret::BundleTooLarge(key));
     }
     let entries = read_bundle(file).map_err(|_| InvalidJoinSecret::NotABundle(key))?;

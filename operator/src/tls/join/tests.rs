@@ -92,7 +92,7 @@ fn the_old_peer_ca_is_rotated_out_once_its_members_have_left() {
         let desired = DesiredCertificates { joined: Some(joined), now, ..desired };
         active.next_rotation_step(&desired).expect("a step")
     };
-    let first = ActiveCertificates::issue_initial(&desired).expect("certificates");
+    let first = ActiveCertificates::issue_for_new_cluster(&desired).expect("certificates");
     assert!(first.peer.is_signed_by(&old) && first.peer_client.is_signed_by(&old));
     assert_eq!(step(&first, &joined.cas, 60), first);
 
@@ -104,7 +104,7 @@ fn the_old_peer_ca_is_rotated_out_once_its_members_have_left() {
     assert!(left.is_any_peer_ca_trusted(&reissued));
     let rotated = step(&reissued, &left.cas, 70);
     assert!(!left.is_any_peer_ca_trusted(&rotated) && rotated.accepted.contains(&old));
-    let none = JoinedClusterCas::default();
+    let none = CaCertsOfJoinedCluster::default();
     assert!(!step(&rotated, &none, 80).accepted.contains(&old));
 }
 
@@ -136,7 +136,7 @@ fn an_oversized_bundle_is_rejected() {
     let too_large = Err(InvalidJoinSecret::BundleTooLarge("ca.crt"));
     assert_eq!(parse_cas(ca.repeat(MAX_BUNDLE_CERTIFICATES)), Ok(()));
     assert_eq!(parse_cas(ca.repeat(MAX_BUNDLE_CERTIFICATES + 1)), too_large);
-    assert_eq!(parse_cas(format!("{ca}{}", " ".repeat(MAX_BUNDLE_BYTES))), too_large);
+    assert_eq!(parse_cas(format!("{ca}{}", " ".repeat(MAX_CERTIFICATE_BUNDLE_BYTES))), too_large);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn edits_of_the_secret_do_not_accumulate_cas_without_limit() {
     let many: Vec<String> = (0..MAX_BUNDLE_CERTIFICATES).map(|it| format!("CA {it}")).collect();
     let last = many.last().cloned().expect("a CA");
     let peer_signer = Some(CertKeyPair { certificate: last, key: String::new() });
-    let cas = JoinedClusterCas { clients: many.clone(), peers: many, peer_signer };
+    let cas = CaCertsOfJoinedCluster { clients: many.clone(), peers: many, peer_signer };
     let updated =
         joined.merged_with_edited_secret(JoinCredentials { cas, ..JoinCredentials::default() }).cas;
     assert_eq!(updated.clients.len(), MAX_BUNDLE_CERTIFICATES);

@@ -9,7 +9,7 @@ use crate::scenario::{EtcdVersion, parse_version};
 /// Options of `scenarios run` for testing an operator through an adapter.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Testing other operators")]
-pub struct AdapterOptions {
+pub struct OperatorAdapterOptions {
     /// The adapter that describes the operator under test: a file, or a built-in name (`ours`, `etcd-io`, `cozystack`,
     /// `etcd-k8s-operator`). --world then defaults to `serve`, and --operator is the command that starts the operator.
     #[arg(long, value_name = "FILE|NAME")]
@@ -23,7 +23,7 @@ pub struct AdapterOptions {
     pub fair: bool,
 }
 
-impl AdapterOptions {
+impl OperatorAdapterOptions {
     /// Returns these options as command-line arguments.
     #[must_use]
     pub fn to_args(&self) -> Vec<String> {
@@ -36,7 +36,7 @@ impl AdapterOptions {
 
 /// Options of `scenarios adapter`.
 #[derive(Debug, Args)]
-pub struct TestAdapterArgs {
+pub struct AdapterCommandArgs {
     /// The adapter to test: a file or a built-in name.
     #[arg(value_name = "FILE|NAME")]
     pub adapter: PathBuf,

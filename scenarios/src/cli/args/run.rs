@@ -6,7 +6,7 @@ use chaos::mutants::PlantedBug;
 use clap::{Args, builder::ArgPredicate};
 
 use crate::{
-    cli::{AdapterOptions, Shard, WorldKind, parse_report_path},
+    cli::{OperatorAdapterOptions, Shard, WorldKind, parse_report_path},
     scenario::{EtcdVersion, Span, parse_version},
     worlds::kube::KubeOptions,
 };
@@ -81,7 +81,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "TEXT")]
     pub as_of: Option<String>,
     #[command(flatten)]
-    pub any: AdapterOptions,
+    pub any: OperatorAdapterOptions,
     /// Options for running on a real Kubernetes cluster.
     #[command(flatten)]
     pub kube: KubeOptions,

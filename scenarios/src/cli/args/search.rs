@@ -51,7 +51,7 @@ pub struct FuzzArgs {
     pub shrink_total: Span,
     /// The scenario generator. The default is `mixed`, or `scripted` with --planted.
     #[arg(long, value_enum)]
-    pub generator: Option<GeneratorKind>,
+    pub generator: Option<ScenarioGeneratorKind>,
     /// Only inject faults whose name in reports contains this text; may be repeated. If no name does, the text is
     /// matched against the fault sentences in `scenarios language`.
     #[arg(long, value_name = "WORDS")]
@@ -130,7 +130,7 @@ impl Args for ShouldWriteShardResult {
 
 /// The generator that turns a seed into a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum GeneratorKind {
+pub enum ScenarioGeneratorKind {
     /// Use `unscripted` for 75% of the seeds, and `scripted` for the rest.
     Mixed,
     /// Random spec edits, annotation changes and faults, which may overlap in time, in a random environment.
@@ -165,7 +165,7 @@ pub struct CiArgs {
     pub out: PathBuf,
     /// The scenario generator. The default is `mixed`.
     #[arg(long, value_enum)]
-    pub generator: Option<GeneratorKind>,
+    pub generator: Option<ScenarioGeneratorKind>,
     /// Do not shrink failing scenarios. Use this if you run `scenarios merge` afterwards, which shrinks them.
     #[arg(long)]
     pub no_shrink: bool,
@@ -176,7 +176,7 @@ pub struct CiArgs {
 
 /// Options of `scenarios merge`.
 #[derive(Debug, Args)]
-pub struct MergeArgs {
+pub struct MergeShardResultsArgs {
     /// The output folders of the shards of `fuzz` or `ci`, or a folder that contains them.
     #[arg(required = true, value_name = "DIR")]
     pub folders: Vec<PathBuf>,

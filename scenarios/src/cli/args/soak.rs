@@ -95,7 +95,7 @@ pub struct SoakArgs {
 
 /// Options of `scenarios compare`.
 #[derive(Debug, Args)]
-pub struct CompareArgs {
+pub struct CompareSoakRunsArgs {
     /// The --out directory of the first soak run.
     #[arg(value_name = "FOLDER")]
     pub one: PathBuf,

@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
-use chaos::adapter::EvaluationSummary;
+use chaos::adapter::ExpressionEvaluationSummary;
 
 use super::{CommandError, adapter_setup};
 use crate::{
-    cli::TestAdapterArgs,
+    cli::AdapterCommandArgs,
     report::{
         AdapterNotes, Verdict,
         run::{RunEvent, RunRequest, WorldKind},
@@ -26,10 +26,16 @@ step \"create\"
   wait 2s
 ";
 
-pub(super) fn test_adapter(options: &TestAdapterArgs) -> Result<Verdict, CommandError> {
-    let adapter = adapter_setup::load_adapter(&options.adapter)?;
-    let entered =
-        worlds::prepare_with_operator(WorldKind::Serve, None, &adapter, (&options.operator, None));
+pub(super) fn run_adapter_smoke_test(
+    options: &AdapterCommandArgs,
+) -> Result<Verdict, CommandError> {
+    let adapter = adapter_setup::load_operator_adapter_config(&options.adapter)?;
+    let entered = worlds::prepare_world_for_third_party_operator(
+        WorldKind::Serve,
+        None,
+        &adapter,
+        (&options.operator, None),
+    );
     let world = adapter_setup::into_prepared_world(entered)?;
     let mut scenario =
         parse(SMOKE_SCENARIO).expect("the scenario is a constant that a test covers");
@@ -46,7 +52,7 @@ pub(super) fn test_adapter(options: &TestAdapterArgs) -> Result<Verdict, Command
     println!();
     let mut verdict = outcome.verdict;
     for (key, expression) in adapter.expressions() {
-        let EvaluationSummary { last, has_said } = expression.evaluation_summary();
+        let ExpressionEvaluationSummary { last, has_said } = expression.evaluation_summary();
         let last = last.map(|it| it.unwrap_or_else(|why| why));
         let input = if key == "pods" { "pod" } else { "custom resource for the etcd cluster" };
         let unevaluated = format!("never evaluated, because the test found no {input}");

@@ -5,13 +5,13 @@ use std::{path::Path, sync::Arc};
 
 use chaos::{adapter::Adapter, world::WorldSetupError};
 
-use super::{CommandError, bad_input};
+use super::{CommandError, bad_input_error};
 use crate::{
     cli::RunArgs,
     report::{
         card::{
-            fair::relax_scenario,
-            offered::{find_typo_in_unsupported_list, remove_unsupported_lines},
+            fair::relax_timeouts_and_expectations,
+            offered::{find_typo_in_unsupported_lines, remove_unsupported_scenario_lines},
         },
         run::WorldKind,
     },
@@ -22,11 +22,11 @@ use crate::{
     },
 };
 
-pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
-    let adapter = Adapter::load(path).map_err(|why| bad_input(format!("failed to {why}")))?;
-    if let Some(entry) = find_typo_in_unsupported_list(&adapter) {
+pub(super) fn load_operator_adapter_config(path: &Path) -> Result<Arc<Adapter>, CommandError> {
+    let adapter = Adapter::load(path).map_err(|why| bad_input_error(format!("failed to {why}")))?;
+    if let Some(entry) = find_typo_in_unsupported_lines(&adapter) {
         let path = path.display();
-        return Err(bad_input(format!(
+        return Err(bad_input_error(format!(
             "{path}: `{entry}` is not a valid entry of the adapter's `cannot` list. Each entry \
              must be the first words of a scenario line. To list the valid lines, run `scenarios \
              language`"
@@ -41,19 +41,21 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
     let kube_args =
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
     match (options.world, &options.kube.operator, kube_args.first()) {
-        (WorldKind::Sim, ..) => Err(bad_input(
+        (WorldKind::Sim, ..) => Err(bad_input_error(
             "--adapter runs the operator in real time, but `--world sim` uses virtual time. Remove \
              `--world sim`",
         )),
-        (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
-        (WorldKind::Kube, ..) => Err(bad_input(
+        (WorldKind::Kube, OperatorChoice::Deployed, _) => {
+            load_operator_adapter_config(path).map(Some)
+        }
+        (WorldKind::Kube, ..) => Err(bad_input_error(
             "--operator cannot start an operator when you pass both --adapter and `--world \
              kube`. Remove --operator to test the operator that is already deployed in your \
              Kubernetes cluster",
         )),
-        (_, _, Some(option)) => Err(bad_input(format!("{option} requires `--world kube`"))),
-        (_, OperatorChoice::Program(_), None) => load_adapter(path).map(Some),
-        _ => Err(bad_input(
+        (_, _, Some(option)) => Err(bad_input_error(format!("{option} requires `--world kube`"))),
+        (_, OperatorChoice::Program(_), None) => load_operator_adapter_config(path).map(Some),
+        _ => Err(bad_input_error(
             "--adapter also requires --operator. Add that option with the command that starts \
              your operator, for example --operator './manager'",
         )),
@@ -67,13 +69,13 @@ pub(super) fn retain_supported_scenarios(
 ) -> Result<Vec<String>, CommandError> {
     let mut skipped = Vec::new();
     entries.retain(|entry| {
-        let why =
-            adapter.and_then(|adapter| remove_unsupported_lines(adapter, &entry.scenario).err());
+        let why = adapter
+            .and_then(|adapter| remove_unsupported_scenario_lines(adapter, &entry.scenario).err());
         skipped.extend(why.iter().map(|why| format!("{}: {why}", entry.name)));
         why.is_none()
     });
     if entries.is_empty() && !skipped.is_empty() {
-        return Err(bad_input(skipped.join("\n")));
+        return Err(bad_input_error(skipped.join("\n")));
     }
     Ok(skipped)
 }
@@ -86,9 +88,12 @@ pub(super) fn adapt_scenario_to_operator(
     scenario: &Scenario,
 ) -> Result<(Scenario, Vec<String>), CommandError> {
     let Some(adapter) = adapter else { return Ok((scenario.clone(), Vec::new())) };
-    let offered = remove_unsupported_lines(adapter, scenario).map_err(bad_input)?;
-    let scenario =
-        if options.any.fair { relax_scenario(offered.scenario) } else { offered.scenario };
+    let offered = remove_unsupported_scenario_lines(adapter, scenario).map_err(bad_input_error)?;
+    let scenario = if options.any.fair {
+        relax_timeouts_and_expectations(offered.scenario)
+    } else {
+        offered.scenario
+    };
     Ok((scenario, [offered.undone, offered.unjudged].concat()))
 }
 
@@ -100,7 +105,7 @@ pub(super) fn prepare_world_for_run(
         (options.world, options.etcd.as_deref(), options.kube.operator.to_string());
     let commands = (operator.as_str(), options.any.beside.as_deref());
     into_prepared_world(match adapter.filter(|_| world != WorldKind::Kube) {
-        Some(it) => worlds::prepare_with_operator(world, etcd, it, commands),
+        Some(it) => worlds::prepare_world_for_third_party_operator(world, etcd, it, commands),
         None => worlds::prepare_world(world, etcd, &options.kube),
     })
 }

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::{
-    CommandError, adapter_setup, bad_input, load_scenarios, operation_error,
+    CommandError, adapter_setup, bad_input_error, failed_operation_error, load_scenarios,
     outputs::write_output_file,
 };
 use crate::{
@@ -30,9 +30,9 @@ use crate::{
     report::{
         EXIT_BAD_INPUT, Verdict,
         card::{
-            fair::is_scored_by_default,
-            offered::remove_unsupported_lines,
-            score::{CheckCategory, ScoreCard, ScoredRun},
+            fair::is_on_score_card_by_default,
+            offered::remove_unsupported_scenario_lines,
+            score::{ScoreCard, ScoreCardFailureCategory, ScoredRun},
         },
         reproduce,
     },
@@ -43,11 +43,11 @@ use crate::{
 const RUNS_PER_CORE: usize = 8;
 
 /// The delay between starting runs. Processes that start together would slow each other down.
-const RUN_START_INTERVAL: Duration = Duration::from_millis(500);
+const DELAY_BETWEEN_RUN_STARTS: Duration = Duration::from_millis(500);
 
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-struct PlannedRun {
+struct PlannedScoreCardRun {
     card: usize,
     args: Vec<String>,
     page: Option<PathBuf>,
@@ -59,9 +59,9 @@ pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> Result<Verdict, C
     let all = runs.len();
     // Keep the previous page until there is a run to show.
     if !options.html.as_deref().is_some_and(Path::is_file) {
-        write_html_page(options, &cards, all).map_err(CommandError::into_bad_input)?;
+        write_html_page(options, &cards, all).map_err(CommandError::reclassify_as_bad_input)?;
     }
-    let runtime = stop_signal::install_handlers()
+    let runtime = stop_signal::install_stop_signal_handlers()
         .and_then(|()| tokio::runtime::Builder::new_current_thread().enable_all().build());
     let ended = runtime.map_err(spawn_error)?.block_on(execute_runs(options, &mut cards, runs));
     let left = all - cards.iter().map(|card| card.runs.len()).sum::<usize>();
@@ -80,37 +80,37 @@ pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> Result<Verdict, C
     }
     let wrong = cards.iter().flat_map(|card| &card.runs).flat_map(|run| run.wrong.keys());
     let verdicts = wrong.map(|it| {
-        if *it == CheckCategory::GetsThere { Verdict::Liveness } else { Verdict::Safety }
+        if *it == ScoreCardFailureCategory::GetsThere { Verdict::Liveness } else { Verdict::Safety }
     });
     let is_blank = cards.iter().any(|card| card.conclusive_runs().next().is_none());
     Ok(verdicts.fold(if is_blank { Verdict::Crash } else { Verdict::Pass }, Verdict::worse))
 }
 
 fn spawn_error(error: io::Error) -> CommandError {
-    operation_error(format!("start a run: {error}"))
+    failed_operation_error(format!("start a run: {error}"))
 }
 
 fn select_scenarios(options: &cli::ScoreCardArgs) -> Result<Vec<NamedScenario>, CommandError> {
     let mut found = load_scenarios(&options.scenarios)?;
-    found.retain(|it| !options.scenarios.is_empty() || is_scored_by_default(&it.scenario));
+    found.retain(|it| !options.scenarios.is_empty() || is_on_score_card_by_default(&it.scenario));
     Ok(found)
 }
 
 fn plan_runs(
     options: &cli::ScoreCardArgs,
     scenarios: &[NamedScenario],
-) -> Result<(Vec<ScoreCard>, Vec<PlannedRun>), CommandError> {
+) -> Result<(Vec<ScoreCard>, Vec<PlannedScoreCardRun>), CommandError> {
     if options.operator.len() != options.adapter.len() {
-        return Err(bad_input("give one --adapter for each --operator"));
+        return Err(bad_input_error("give one --adapter for each --operator"));
     }
     let (mut cards, mut runs) = (Vec::new(), Vec::new());
     for (index, path) in options.adapter.iter().enumerate() {
-        let adapter = adapter_setup::load_adapter(path)?;
+        let adapter = adapter_setup::load_operator_adapter_config(path)?;
         let mut card = ScoreCard { operator: adapter.operator.clone(), ..ScoreCard::default() };
         for story in scenarios {
             // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
             // they only apply to objects that exist.
-            let reduced = remove_unsupported_lines(&adapter, &story.scenario);
+            let reduced = remove_unsupported_scenario_lines(&adapter, &story.scenario);
             match reduced.map_or_else(|it| Some(it.0), |it| it.essential) {
                 Some(sentence) => drop(card.not_offered.insert(story.name.clone(), sentence)),
                 None => (1..=options.seeds).for_each(|seed| {
@@ -129,7 +129,7 @@ fn plan_run(
     card_index: usize,
     (scenario, seed): (&str, u64),
     run_number: usize,
-) -> PlannedRun {
+) -> PlannedScoreCardRun {
     let (operator, adapter) =
         (&options.operator[card_index], options.adapter[card_index].to_string_lossy());
     let args = ["run", scenario, "--operator", operator, "--adapter", &adapter, "--fair", "--seed"];
@@ -150,23 +150,24 @@ fn plan_run(
         page: link,
         ..ScoredRun::default()
     };
-    PlannedRun { card: card_index, args, page, scored }
+    PlannedScoreCardRun { card: card_index, args, page, scored }
 }
 
 async fn execute_runs(
     options: &cli::ScoreCardArgs,
     cards: &mut [ScoreCard],
-    runs: Vec<PlannedRun>,
+    runs: Vec<PlannedScoreCardRun>,
 ) -> Result<(), CommandError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_PER_CORE, usize::from));
     let total = left;
     eprintln!("starting {left} runs in real time, {jobs} in parallel");
     let one_by_one = stream::iter(runs).then(async |run| {
-        sleep(RUN_START_INTERVAL).await;
+        sleep(DELAY_BETWEEN_RUN_STARTS).await;
         run
     });
-    let mut ending = std::pin::pin!(one_by_one.map(execute_run).buffer_unordered(jobs));
+    let mut ending =
+        std::pin::pin!(one_by_one.map(run_and_score_in_child_process).buffer_unordered(jobs));
     while left > 0 && stop_signal::received_stop_signal().is_none() {
         let Ok(Some(ended)) = timeout(SIGNAL_POLL_INTERVAL, ending.next()).await else { continue };
         let (index, scored, failed_to_start) = ended?;
@@ -197,8 +198,10 @@ async fn execute_runs(
 
 /// Executes `run` in a child process. Returns three values: the index of the run's score card (there is one card per
 /// operator), the run's result, and whether the child crashed without printing a report.
-async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), CommandError> {
-    let PlannedRun { card, args, page, scored } = run;
+async fn run_and_score_in_child_process(
+    run: PlannedScoreCardRun,
+) -> Result<(usize, ScoredRun, bool), CommandError> {
+    let PlannedScoreCardRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
     command.args(args).arg("--json").stdin(Stdio::null()).kill_on_drop(true);
     command.env(stop_signal::EXIT_WITH_PARENT_ENV, "1");

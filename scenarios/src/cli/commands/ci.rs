@@ -8,10 +8,10 @@ use std::{
     path::Path,
 };
 
-use super::{CommandError, bad_input, fuzz, run, save_report};
+use super::{CommandError, bad_input_error, fuzz, run, save_report};
 use crate::{
     cli::{CiArgs, Cli, Command, FuzzArgs, RunArgs, output::summary},
-    fuzz::shard::{SuiteResult, result_file},
+    fuzz::shard::{ScenarioSuiteResult, shard_result_path},
     report::Verdict,
 };
 
@@ -25,11 +25,11 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
     let counted = reports.iter().map(crate::report::Report::verdict_ignoring_known_failure);
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
     println!("\nfuzzing for {}:", options.lasting);
-    let suite = Some(SuiteResult::from_reports(&reports));
+    let suite = Some(ScenarioSuiteResult::from_reports(&reports));
     let role = fuzz::FuzzCampaignMode::Shard { folder: options.out.clone(), suite };
     let campaign = fuzz::run_campaign(&campaign_options, role)?;
     let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
-    publish_summary(&options.out, &page)?;
+    publish_ci_job_summary(&options.out, &page)?;
     if verdict != Verdict::Pass {
         // The campaign's last line covers only the generated scenarios.
         println!(
@@ -46,17 +46,17 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
 /// Deletes this shard's result file from an earlier run. Otherwise `scenarios merge` would read the stale file if this
 /// run ended before writing a new one.
 fn remove_old_shard_result(options: &CiArgs) -> Result<(), CommandError> {
-    let path = result_file(&options.out, options.shard);
+    let path = shard_result_path(&options.out, options.shard);
     match fs::remove_file(&path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(bad_input(format!("failed to remove {}: {error}", path.display())))
+            Err(bad_input_error(format!("failed to remove {}: {error}", path.display())))
         }
         _ => Ok(()),
     }
 }
 
 /// Writes `summary.md`, and appends it to the job summary when running on GitHub Actions.
-pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandError> {
+pub(super) fn publish_ci_job_summary(folder: &Path, page: &str) -> Result<(), CommandError> {
     save_report(&folder.join("summary.md"), page)?;
     if let Some(path) = std::env::var_os(JOB_SUMMARY_ENV).filter(|path| !path.is_empty()) {
         append_job_summary(Path::new(&path), page);
@@ -75,7 +75,7 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> Result<(RunArgs, FuzzArgs),
         [] => run.push("*".to_owned()),
         named => run.extend(named.iter().cloned()),
     }
-    let skipped = fuzz::files_not_loaded_as_saved_failures(&options.out.join("found"));
+    let skipped = fuzz::unloadable_scenario_files(&options.out.join("found"));
     run.extend(skipped.iter().map(|path| path.to_string_lossy().into_owned()));
     let mut fuzz = vec!["fuzz".to_owned(), "--keep-going".to_owned(), "--html".to_owned()];
     let (seed, jobs) = (options.seed.to_string(), options.jobs.to_string());
@@ -93,7 +93,7 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> Result<(RunArgs, FuzzArgs),
             let CiArgs { no_shrink, require_coverage, generator, .. } = *options;
             Ok((run, FuzzArgs { no_shrink, require_coverage, generator, ..fuzz }))
         }
-        _ => Err(bad_input(
+        _ => Err(bad_input_error(
             "internal error: failed to convert the options of `scenarios ci` into \
          `run` and `fuzz` commands. Report this as a bug",
         )),

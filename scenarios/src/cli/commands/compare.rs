@@ -6,22 +6,22 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{CommandError, bad_input, soak::journal};
-use crate::{cli::CompareArgs, report::Verdict};
+use super::{CommandError, bad_input_error, soak::journal};
+use crate::{cli::CompareSoakRunsArgs, report::Verdict};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// A row of the comparison table: its label, and a function that formats its value for one soak run.
-type TableRow = (&'static str, fn(&SoakRun) -> String);
+type ComparisonRowDefinition = (&'static str, fn(&SoakRunSummary) -> String);
 
 /// The first record, last report and verdict of the latest soak run in a directory.
-struct SoakRun {
+struct SoakRunSummary {
     begin: Value,
     last: Value,
     verdict: Value,
 }
 
-const TABLE_ROWS: [TableRow; 10] = [
+const SOAK_COMPARISON_TABLE_ROWS: [ComparisonRowDefinition; 10] = [
     ("begun", |soak| format_json_value(&soak.begin["at"])),
     ("seed", |soak| format_json_value(&soak.begin["seed"])),
     ("etcd", |soak| format_json_value(&soak.begin["etcd_version"])),
@@ -34,11 +34,15 @@ const TABLE_ROWS: [TableRow; 10] = [
     ("verdict", |soak| format_json_value(&soak.verdict["verdict"])),
 ];
 
-pub(super) fn compare_soak_runs(options: &CompareArgs) -> Result<Verdict, CommandError> {
-    let (one, other) = (SoakRun::read(&options.one)?, SoakRun::read(&options.other)?);
+pub(super) fn compare_soak_runs(options: &CompareSoakRunsArgs) -> Result<Verdict, CommandError> {
+    let (one, other) = (SoakRunSummary::read(&options.one)?, SoakRunSummary::read(&options.other)?);
     let (left, right) = (options.one.display().to_string(), options.other.display().to_string());
     let mut rows = vec![(String::new(), left, right)];
-    rows.extend(TABLE_ROWS.iter().map(|(name, of)| ((*name).to_owned(), of(&one), of(&other))));
+    rows.extend(
+        SOAK_COMPARISON_TABLE_ROWS
+            .iter()
+            .map(|(name, of)| ((*name).to_owned(), of(&one), of(&other))),
+    );
     let width = |of: fn(&(String, String, String)) -> &String| {
         rows.iter().map(|row| of(row).chars().count()).max().unwrap_or_default()
     };
@@ -49,16 +53,17 @@ pub(super) fn compare_soak_runs(options: &CompareArgs) -> Result<Verdict, Comman
     Ok(Verdict::Pass)
 }
 
-impl SoakRun {
+impl SoakRunSummary {
     fn read(folder: &Path) -> Result<Self, CommandError> {
         let read_error = |why: String| {
             let folder = folder.display();
-            bad_input(format!(
+            bad_input_error(format!(
                 "failed to read the soak run in {folder}: {why}\n  hint: pass the folders of two runs \
                  of `scenarios soak --out FOLDER`"
             ))
         };
-        let lines = journal::read_log(folder).map_err(|error| read_error(error.to_string()))?;
+        let lines =
+            journal::read_soak_log(folder).map_err(|error| read_error(error.to_string()))?;
         let start = lines.iter().rposition(|line| line["what"] == "begin");
         let why = "soak.jsonl does not record the start of a soak run";
         let start = start.ok_or_else(|| read_error(why.to_owned()))?;

@@ -11,7 +11,7 @@ use std::{
 
 use serde_json::Value;
 
-use super::{CommandError, operation_error};
+use super::{CommandError, failed_operation_error};
 use crate::{
     cli::{CheckDeterminism, output::progress::ProgressSpinner},
     report::Verdict,
@@ -26,7 +26,7 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
     for seed in 1..=options.seeds {
         progress.show(&format!("seed {seed} of {}", options.seeds));
         let traces = ["a", "b"].map(|name| folder.path().join(name));
-        let hashes = run_twice(&options.scenario, seed, &traces)?;
+        let hashes = trace_hashes_of_two_runs(&options.scenario, seed, &traces)?;
         progress.clear();
         if hashes[0] != hashes[1] {
             println!(
@@ -57,20 +57,24 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
 }
 
 fn wrap_io_error(operation: &'static str) -> impl FnOnce(io::Error) -> CommandError {
-    move |error| operation_error(format!("{operation}: {error}"))
+    move |error| failed_operation_error(format!("{operation}: {error}"))
 }
 
-fn run_twice(
+fn trace_hashes_of_two_runs(
     scenario: &str,
     seed: u64,
     traces: &[PathBuf; 2],
 ) -> Result<[String; 2], CommandError> {
-    let first = spawn_run(scenario, seed, &traces[0])?;
-    let second = spawn_run(scenario, seed, &traces[1])?;
+    let first = spawn_scenario_run_process(scenario, seed, &traces[0])?;
+    let second = spawn_scenario_run_process(scenario, seed, &traces[1])?;
     Ok([wait_for_trace_hash(first, seed)?, wait_for_trace_hash(second, seed)?])
 }
 
-fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandError> {
+fn spawn_scenario_run_process(
+    scenario: &str,
+    seed: u64,
+    trace: &Path,
+) -> Result<Child, CommandError> {
     Command::new(std::env::current_exe().map_err(wrap_io_error("find this program's executable"))?)
         .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
         .arg("--trace")
@@ -89,7 +93,7 @@ fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> 
     let hash = document["runs"][0]["trace_hash"].as_str();
     hash.map(str::to_owned).ok_or_else(|| {
         let reason = document["runs"][0]["reason"].as_str().unwrap_or("the run printed no report");
-        operation_error(format!(
+        failed_operation_error(format!(
             "get the trace of the run with seed {seed}: {reason} (the process ended with {})",
             output.status
         ))

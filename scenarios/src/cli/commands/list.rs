@@ -17,7 +17,7 @@ pub(super) fn list_scenarios(options: &ListArgs) -> Result<(), CommandError> {
     }
     if options.text {
         for NamedScenario { name, scenario } in &entries {
-            let text = library::built_in_source(name).map(str::to_owned);
+            let text = library::built_in_scenario_text(name).map(str::to_owned);
             print!("{}", text.unwrap_or_else(|| scenario.to_string()));
         }
         return Ok(());

@@ -37,7 +37,7 @@ use crate::{
     report::{EXIT_BAD_INPUT, Verdict},
     scenario::{
         library::{self, LoadError, NamedScenario},
-        sentence::{FileSection, format_pattern, sentences},
+        sentence::{ScenarioFileSection, format_pattern_for_help, sentences},
     },
     stop_signal::StopSignal,
 };
@@ -62,7 +62,7 @@ pub enum CommandError {
 impl CommandError {
     /// Reclassifies an environment error ([`Self::Cannot`]) as invalid input. Used while checking the command line, for
     /// example if an output path is not writable.
-    fn into_bad_input(self) -> Self {
+    fn reclassify_as_bad_input(self) -> Self {
         match self {
             Self::Cannot(text) => Self::BadInput(text),
             other => other,
@@ -76,11 +76,11 @@ impl From<LoadError> for CommandError {
     }
 }
 
-fn bad_input(reason: impl Display) -> CommandError {
+fn bad_input_error(reason: impl Display) -> CommandError {
     CommandError::BadInput(format!("error: {reason}"))
 }
 
-fn operation_error(failed_operation: impl Display) -> CommandError {
+fn failed_operation_error(failed_operation: impl Display) -> CommandError {
     CommandError::Cannot(format!("error: failed to {failed_operation}"))
 }
 
@@ -110,12 +110,12 @@ fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
 
 fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
     write_atomically(path, text)
-        .map_err(|why| operation_error(format!("write {}: {why}", path.display())))
+        .map_err(|why| failed_operation_error(format!("write {}: {why}", path.display())))
 }
 
 /// Returns a path at which `text` can be saved without overwriting different content. Tries `preferred` first, and then
 /// appends `-2`, `-3` and so on to its file stem.
-fn non_conflicting_path(preferred: &Path, text: &str) -> PathBuf {
+fn path_that_avoids_overwriting(preferred: &Path, text: &str) -> PathBuf {
     let stem = preferred.file_stem().unwrap_or_default().to_string_lossy();
     let (mut path, mut number) = (preferred.to_owned(), 1);
     while path.symlink_metadata().is_ok() && !fs::read(&path).is_ok_and(|it| it == text.as_bytes())
@@ -138,7 +138,7 @@ pub fn execute(cli: Cli) -> ExitCode {
         Command::Ci(options) => ci::run_ci(&options),
         Command::Merge(options) => fuzz::merge_shards(&options),
         Command::Card(options) => card::score_operators(&options),
-        Command::Adapter(options) => adapter::test_adapter(&options),
+        Command::Adapter(options) => adapter::run_adapter_smoke_test(&options),
         Command::Shrink(options) => shrink::run(&options),
         Command::Sweep(options) => sweep::run(&options),
         Command::Planted(options) => planted::run(&options),
@@ -168,16 +168,20 @@ pub fn execute(cli: Cli) -> ExitCode {
 fn print_language_reference() {
     let in_header = "In the header of a scenario file, below its opening `# ...` description:";
     let parts = [
-        (FileSection::Heading, in_header),
-        (FileSection::Step, "In a step:"),
-        (FileSection::End, "After `finally`:"),
+        (ScenarioFileSection::Heading, in_header),
+        (ScenarioFileSection::Step, "In a step:"),
+        (ScenarioFileSection::End, "After `finally`:"),
     ];
-    let wordings = sentences().map(|sentence| format_pattern(&sentence.form).len());
+    let wordings = sentences().map(|sentence| format_pattern_for_help(&sentence.form).len());
     let width = wordings.max().unwrap_or_default();
     for (place, heading) in parts {
         println!("{heading}");
         for sentence in sentences().filter(|sentence| sentence.places.contains(&place)) {
-            println!("  {:<width$}   {}", format_pattern(&sentence.form), sentence.meaning);
+            println!(
+                "  {:<width$}   {}",
+                format_pattern_for_help(&sentence.form),
+                sentence.meaning
+            );
         }
         println!();
     }

@@ -12,7 +12,7 @@ use std::{
 
 use chaos::history::{History, export};
 
-use super::{CommandError, operation_error, write_atomically};
+use super::{CommandError, failed_operation_error, write_atomically};
 use crate::{
     cli::{
         RunArgs,
@@ -21,10 +21,10 @@ use crate::{
     report::{Report, RunParameters, Verdict},
 };
 
-pub(super) struct RunOutputs<'a> {
+pub(super) struct RunOutputWriter<'a> {
     options: &'a RunArgs,
     /// The index and per-run HTML pages, if `--html` names a directory or is used with several runs.
-    pages: Option<HtmlPages>,
+    pages: Option<MultiRunHtmlOutput>,
     has_trace_of_a_failure: bool,
     /// The open `--history` file, which receives the client operations. `None` until the first run has ended.
     histories: Option<BufWriter<File>>,
@@ -33,7 +33,7 @@ pub(super) struct RunOutputs<'a> {
 }
 
 /// The HTML output for several runs: a page for each failed run, and an index of all runs.
-struct HtmlPages {
+struct MultiRunHtmlOutput {
     index: PathBuf,
     folder: PathBuf,
     /// The URL prefix for links from the index page to the pages in `folder`.
@@ -41,10 +41,11 @@ struct HtmlPages {
     names: Vec<Option<String>>,
 }
 
-impl<'a> RunOutputs<'a> {
+impl<'a> RunOutputWriter<'a> {
     pub(super) fn new(options: &'a RunArgs, several: bool) -> Result<Self, CommandError> {
         let html = options.html.as_deref();
-        let pages = html.filter(|path| several || path.is_dir()).map(HtmlPages::for_output_path);
+        let pages =
+            html.filter(|path| several || path.is_dir()).map(MultiRunHtmlOutput::for_output_path);
         let html = pages.as_ref().map(|pages| pages.index.as_path()).or(html);
         let asked = [
             ("junit", options.junit.as_deref()),
@@ -54,8 +55,9 @@ impl<'a> RunOutputs<'a> {
             ("html", html),
         ];
         for (option, path) in asked.into_iter().filter_map(|(it, path)| Some((it, path?))) {
-            check_writable(path)
-                .map_err(|error| output_file_error(option, path, &error).into_bad_input())?;
+            check_writable(path).map_err(|error| {
+                output_file_error(option, path, &error).reclassify_as_bad_input()
+            })?;
         }
         Ok(Self {
             options,
@@ -79,7 +81,7 @@ impl<'a> RunOutputs<'a> {
     }
 
     /// Appends the client histories of a run to the `--history` file.
-    pub(super) fn add_histories(
+    pub(super) fn append_client_histories(
         &mut self,
         subject: &RunParameters,
         histories: &[History],
@@ -98,7 +100,8 @@ impl<'a> RunOutputs<'a> {
                 unopened => unopened.insert(BufWriter::new(File::create(path)?)),
             };
             for (number, history) in histories.iter().enumerate() {
-                let header = export::HistoryHeader::new(&subject.scenario, subject.seed, number);
+                let header =
+                    export::OperationHistoryHeader::new(&subject.scenario, subject.seed, number);
                 export::write_history(file, &header, history)?;
             }
             file.flush()
@@ -133,7 +136,7 @@ impl<'a> RunOutputs<'a> {
     }
 }
 
-impl HtmlPages {
+impl MultiRunHtmlOutput {
     /// Chooses the layout for `--html path`. If `path` is an `.html` file, it becomes the index, and the pages go in a
     /// sibling directory of the same name. Otherwise `path` is a directory that holds the pages and `index.html`.
     fn for_output_path(path: &Path) -> Self {
@@ -179,7 +182,7 @@ pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> Result
 }
 
 fn output_file_error(option: &str, path: &Path, error: &std::io::Error) -> CommandError {
-    operation_error(format!("write --{option} {}: {error}", path.display()))
+    failed_operation_error(format!("write --{option} {}: {error}", path.display()))
 }
 
 #[cfg(test)]
@@ -192,7 +195,8 @@ mod tests {
             ("out/last.html", ["out/last.html", "out/last", "last/"]),
             ("out/runs", ["out/runs/index.html", "out/runs", ""]),
         ] {
-            let HtmlPages { index, folder, link, .. } = HtmlPages::for_output_path(Path::new(path));
+            let MultiRunHtmlOutput { index, folder, link, .. } =
+                MultiRunHtmlOutput::for_output_path(Path::new(path));
             assert_eq!([index.display().to_string(), folder.display().to_string(), link], expected);
         }
     }

@@ -14,7 +14,7 @@ use chaos::{
 use serde_json::json;
 use simulator::determinism::real_monotonic_time;
 
-use super::{CommandError, bad_input, operation_error};
+use super::{CommandError, bad_input_error, failed_operation_error};
 use crate::{
     cli::PlantedBugsArgs,
     fuzz::{
@@ -36,7 +36,7 @@ const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 const DEFAULT_SEED_COUNT: u64 = 30;
 
 pub(super) fn run(options: &PlantedBugsArgs) -> Result<Verdict, CommandError> {
-    if !should_run_bug_search(options) {
+    if !should_search_for_planted_bugs(options) {
         list_bugs();
         return Ok(Verdict::Pass);
     }
@@ -56,13 +56,13 @@ pub(super) fn run(options: &PlantedBugsArgs) -> Result<Verdict, CommandError> {
         scores.push(score);
         if let Some(path) = &options.card {
             // Write the score card after each bug, so that an interrupted search keeps its results.
-            let page = card::render_markdown(
+            let page = card::render_score_card_markdown(
                 &scores,
                 PLANTED_BUGS.len(),
                 &command_to_regenerate_score_card(options),
             );
             fs::write(path, page).map_err(|why| {
-                operation_error(format!("write the --card file {}: {why}", path.display()))
+                failed_operation_error(format!("write the --card file {}: {why}", path.display()))
             })?;
         }
     }
@@ -71,7 +71,7 @@ pub(super) fn run(options: &PlantedBugsArgs) -> Result<Verdict, CommandError> {
     Ok(if missed { Verdict::Liveness } else { Verdict::Pass })
 }
 
-fn should_run_bug_search(options: &PlantedBugsArgs) -> bool {
+fn should_search_for_planted_bugs(options: &PlantedBugsArgs) -> bool {
     let PlantedBugsArgs { names, run, seeds, shard, card, json } = options;
     let has_options = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
     *run || has_options || *json
@@ -100,7 +100,7 @@ fn selected_bugs(options: &PlantedBugsArgs) -> Result<Vec<&'static PlantedBug>, 
         return Ok(options.shard.select_shard_items(PLANTED_BUGS.iter()));
     }
     let named: Result<Vec<_>, _> = options.names.iter().map(|it| PlantedBug::parse(it)).collect();
-    let selected = options.shard.select_shard_items(named.map_err(bad_input)?);
+    let selected = options.shard.select_shard_items(named.map_err(bad_input_error)?);
     if selected.is_empty() {
         eprintln!(
             "shard {}/{} has nothing to test, which is not an error. The planted bugs that you \
@@ -152,12 +152,13 @@ impl PlantedBugSearch {
         options: &PlantedBugsArgs,
     ) -> BugDetectionResult {
         let began = real_monotonic_time();
-        let by_walk = self.try_detect_bug(bug, 0);
+        let by_walk = self.try_detect_bug_with_scenario(bug, 0);
         let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
-            .find_map(|seed| self.try_detect_bug(bug, seed));
+            .find_map(|seed| self.try_detect_bug_with_scenario(bug, seed));
         let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
         let by_file = runs.into_iter().flatten().find_map(|index| {
-            let detection = self.try_detect_bug(bug, FIRST_BUILT_IN_SCENARIO_ID + index as u64)?;
+            let detection =
+                self.try_detect_bug_with_scenario(bug, FIRST_BUILT_IN_SCENARIO_ID + index as u64)?;
             Some((self.files[index].name.clone(), detection))
         });
         let (file, by_file) = by_file.unzip();
@@ -181,7 +182,7 @@ impl PlantedBugSearch {
         }
     }
 
-    fn try_detect_bug(
+    fn try_detect_bug_with_scenario(
         &mut self,
         bug: &'static PlantedBug,
         scenario_id: u64,

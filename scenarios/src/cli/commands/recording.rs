@@ -39,7 +39,7 @@ impl RunRecording {
 
     /// Returns the time from the start of the run to the end of the last completed step. In a simulation, this is
     /// simulated time.
-    pub(super) fn last_step_end(&self) -> Duration {
+    pub(super) fn elapsed_at_end_of_last_step(&self) -> Duration {
         self.steps.last().map_or(Duration::ZERO, |step| step.began + step.took)
     }
 
@@ -52,7 +52,7 @@ impl RunRecording {
         let RunOutcome {
             verdict, reason, traffic, violations, said, remarks, untested, took, ..
         } = result.outcome;
-        let never_came = untested.iter().filter(|it| it.never_triggered());
+        let never_came = untested.iter().filter(|it| it.has_never_triggered());
         Report {
             subject: parameters,
             verdict,

@@ -9,7 +9,7 @@ use chaos::text;
 use clap::Parser;
 use serde_json::Value;
 
-use super::{CommandError, bad_input, run};
+use super::{CommandError, bad_input_error, run};
 use crate::{
     cli::{Cli, Command, ReplayArgs},
     report::{Verdict, reproduce},
@@ -60,7 +60,7 @@ fn find_recorded_run(input: &str) -> Result<RecordedRun, CommandError> {
         return find_run_in_text_output(input).ok_or_else(|| nothing_to_replay_error(input));
     }
     let text = text::read_file(Path::new(input))
-        .map_err(|error| bad_input(format!("failed to read {input}: {error}")))?;
+        .map_err(|error| bad_input_error(format!("failed to read {input}: {error}")))?;
     if parse(&text).is_ok() {
         // The scenario file contains its own seed.
         let words = ["scenarios", "run", input].map(str::to_owned);
@@ -71,7 +71,7 @@ fn find_recorded_run(input: &str) -> Result<RecordedRun, CommandError> {
 }
 
 fn nothing_to_replay_error(input: &str) -> CommandError {
-    bad_input(format!(
+    bad_input_error(format!(
         "there is nothing to replay in `{input}`\n  pass the command that a run printed after \
          `reproduce:` (in quotes), or a file that contains a run's output or JSON report"
     ))
@@ -151,7 +151,7 @@ fn is_run_command(line: &str) -> bool {
 }
 
 pub(super) fn parse_run_command(line: &str) -> Result<crate::cli::RunArgs, CommandError> {
-    let words = reproduce::split(line).map_err(|why| bad_input(format!("{why}: {line}")))?;
+    let words = reproduce::split(line).map_err(|why| bad_input_error(format!("{why}: {line}")))?;
     match Cli::try_parse_from(words).map(|cli| cli.command) {
         Ok(Command::Run(options)) => Ok(options),
         Ok(_) => Err(nothing_to_replay_error(line)),

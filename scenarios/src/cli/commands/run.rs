@@ -12,8 +12,8 @@ use chaos::{adapter::Adapter, history::History, mutants::PlantedBug};
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    CommandError, adapter_setup, bad_input, jobs, load_scenarios, operation_error,
-    outputs::{RunOutputs, write_output_file},
+    CommandError, adapter_setup, bad_input_error, failed_operation_error, jobs, load_scenarios,
+    outputs::{RunOutputWriter, write_output_file},
     recording::RunRecording,
     timeout,
 };
@@ -43,7 +43,7 @@ pub(super) fn print_json_and_get_verdict(
 ) -> Result<Verdict, CommandError> {
     if options.json {
         let document = json::render_json(reports)
-            .map_err(|error| operation_error(format!("write the report: {error}")))?;
+            .map_err(|error| failed_operation_error(format!("write the report: {error}")))?;
         println!("{document}");
     }
     Ok(reports
@@ -58,7 +58,7 @@ pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandErr
     let adapter = adapter_setup::adapter_for_run(options)?;
     let not_offered = adapter_setup::retain_supported_scenarios(adapter.as_deref(), &mut entries)?;
     let runs = options.shard.select_shard_items(plan_runs(options, &entries)?);
-    let mut outputs = RunOutputs::new(options, runs.len() > 1)?;
+    let mut outputs = RunOutputWriter::new(options, runs.len() > 1)?;
     if runs.is_empty() {
         eprintln!(
             "shard {}/{} has nothing to do, because there are more shards than scenario runs",
@@ -78,7 +78,7 @@ pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandErr
     };
     let mut reports = Vec::new();
     let mut keep = |ran: FinishedRun| {
-        outputs.add_histories(&ran.report.subject, &ran.histories)?;
+        outputs.append_client_histories(&ran.report.subject, &ran.histories)?;
         reports.push(ran.report);
         let page = |report: &Report| ran.recording.render_page(report, &ran.scenario);
         outputs.record_run(&reports, &ran.trace, page)
@@ -141,7 +141,8 @@ pub(super) fn resolve_planted_bug(
 ) -> Result<Option<&'static PlantedBug>, CommandError> {
     let named = entry.scenario.run_as.planted.as_ref().filter(|_| from_command_line.is_none());
     let named = named.map(|name| PlantedBug::parse(name)).transpose();
-    Ok(from_command_line.or(named.map_err(|why| bad_input(format!("{}: {why}", entry.name)))?))
+    Ok(from_command_line
+        .or(named.map_err(|why| bad_input_error(format!("{}: {why}", entry.name)))?))
 }
 
 fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
@@ -168,11 +169,11 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
     } else if !kube && options.any.adapter.is_none() && !options.kube.to_arguments().is_empty() {
         let args = options.kube.to_arguments();
         let or = if args[0] == "--operator" { " or --adapter" } else { "" };
-        return Err(bad_input(format!("{} requires `--world kube`{or}", args[0])));
+        return Err(bad_input_error(format!("{} requires `--world kube`{or}", args[0])));
     } else {
         return Ok(());
     };
-    Err(bad_input(text))
+    Err(bad_input_error(text))
 }
 
 struct FinishedRun {
@@ -221,9 +222,10 @@ fn execute_run(
     let wall = real_monotonic_time() - began;
     let mut ran = match ran {
         Ok(ran) => ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?,
-        Err(panic) => {
-            RunOutcomeWithTrace::from_crash(panic_message(&*panic), recording.last_step_end())
-        }
+        Err(panic) => RunOutcomeWithTrace::from_crash(
+            panic_message(&*panic),
+            recording.elapsed_at_end_of_last_step(),
+        ),
     };
     if let Some(remarks) = &mut ran.outcome.remarks {
         remarks.left_out = left_out;
@@ -231,7 +233,7 @@ fn execute_run(
     let trace = std::mem::take(&mut ran.trace);
     let histories = std::mem::take(&mut ran.outcome.histories);
     let report = recording.build_report(subject, ran, wall);
-    let report = if options.strict { report.with_strict_checks() } else { report };
+    let report = if options.strict { report.fail_if_anything_untested() } else { report };
     let report = report.with_known_failure(scenario.run_as.known.as_deref());
     reporter.end(&report);
     Ok(FinishedRun { report, scenario, recording, trace, histories })

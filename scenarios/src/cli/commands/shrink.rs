@@ -5,9 +5,8 @@
 use std::time::Duration;
 
 use super::{
-    CommandError, bad_input,
-    fuzz::worker_args,
-    operation_error,
+    CommandError, bad_input_error, failed_operation_error,
+    fuzz::worker_command_line_args,
     run::{resolve_planted_bug, resolve_seed},
     save_report,
 };
@@ -33,7 +32,7 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let failed = run_with_planted_bug(&entry.scenario, seed, planted);
     if failed.passed() {
         let why = format!("nothing to shrink: {} passes with seed {seed}", entry.name);
-        return Err(bad_input(why));
+        return Err(bad_input_error(why));
     }
     eprintln!("the scenario fails: {}", failed.reason.as_deref().unwrap_or_default());
     eprintln!(
@@ -41,7 +40,7 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
         options.lasting
     );
     // Without a handler, a signal ends the search with no result.
-    let _ = stop_signal::install_handlers();
+    let _ = stop_signal::install_stop_signal_handlers();
     let time = options.lasting.duration();
     let limits = ShrinkLimits { tries: options.budget, time, run: Duration::MAX };
     let mut progress = ProgressSpinner::on_stderr();
@@ -56,12 +55,12 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
             eprintln!("{line}");
         }
     };
-    let arguments = worker_args(planted);
+    let arguments = worker_command_line_args(planted);
     let smallest =
         shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut on_progress);
     progress.clear();
     let smallest =
-        smallest.map_err(|why| operation_error(format!("start a worker process: {why}")))?;
+        smallest.map_err(|why| failed_operation_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
         0 => eprintln!(
             "the scenario is unchanged, because no smaller version was tried. Shrinking skips \

@@ -15,7 +15,7 @@ use chaos::{
 };
 use simulator::determinism::real_monotonic_time;
 
-use super::{CommandError, bad_input, non_conflicting_path, save_report};
+use super::{CommandError, bad_input_error, path_that_avoids_overwriting, save_report};
 use crate::{
     cli::{
         SweepArgs,
@@ -33,7 +33,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     let baseline = run_fuzz_scenario(&entry.scenario, options.seed);
     if !baseline.passed() {
         let why = baseline.reason.unwrap_or_default();
-        return Err(bad_input(format!(
+        return Err(bad_input_error(format!(
             "scenario {} already fails without an added fault, but `scenarios sweep` needs a \
              scenario that passes. Failure: {why}",
             entry.name
@@ -41,12 +41,12 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     }
     let took = Duration::from_millis(baseline.world_ms);
     let scheduled_faults = match &options.fault {
-        None => operator_kill_faults_around_writes(baseline.writes),
-        Some(text) => faults_at_intervals(text, options.every, took)?,
+        None => faults_to_kill_operator_at_each_write(baseline.writes),
+        Some(text) => schedule_fault_at_intervals(text, options.every, took)?,
     };
     if scheduled_faults.is_empty() {
         let took = format_seconds(took);
-        return Err(bad_input(format!(
+        return Err(bad_input_error(format!(
             "scenario {} ends after {took}, before the first fault would be injected. Choose a \
              shorter --every",
             entry.name
@@ -62,8 +62,10 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     for (index, scheduled) in share.iter().enumerate() {
         let with_fault = insert_fault(&entry.scenario, *scheduled);
         let attempt = run_fuzz_scenario(&with_fault, options.seed);
-        let mut more =
-            object_churn::churn_above_baseline(&baseline.object_counts, &attempt.object_counts);
+        let mut more = object_churn::describe_object_churn_above_baseline(
+            &baseline.object_counts,
+            &attempt.object_counts,
+        );
         more.retain(|_| is_operator_or_api_fault(&scheduled.fault));
         if !attempt.passed() || !more.is_empty() {
             failed += 1;
@@ -111,10 +113,12 @@ fn is_operator_or_api_fault(fault: &Fault) -> bool {
 
 /// Returns two faults for each of the operator's first `write_count` write requests. One kills the operator just before
 /// the request, the other just after.
-fn operator_kill_faults_around_writes(write_count: u64) -> Vec<ScheduledFault> {
+fn faults_to_kill_operator_at_each_write(write_count: u64) -> Vec<ScheduledFault> {
     let last = u32::try_from(write_count).unwrap_or(u32::MAX);
-    let kills: Vec<Fault> =
-        Fault::one_of_each_kind().into_iter().filter(|it| it.trigger_call().is_some()).collect();
+    let kills: Vec<Fault> = Fault::one_of_each_kind()
+        .into_iter()
+        .filter(|it| it.triggering_call_number_and_kind().is_some())
+        .collect();
     let scheduled_faults = (1..=last).flat_map(|nth| {
         let faults = kills.iter().map(move |kill| kill.with_trigger_call(nth, OperatorCall::Write));
         faults.map(|fault| ScheduledFault { trigger: FaultTrigger::Now, fault })
@@ -123,22 +127,22 @@ fn operator_kill_faults_around_writes(write_count: u64) -> Vec<ScheduledFault> {
 }
 
 /// Parses a fault such as `kill the leader`, and schedules it at each multiple of `every`, up to `run_duration`.
-fn faults_at_intervals(
+fn schedule_fault_at_intervals(
     fault_text: &str,
     every: Span,
     run_duration: Duration,
 ) -> Result<Vec<ScheduledFault>, CommandError> {
     let line = lexer::split_words(fault_text).unwrap_or_default();
-    let read = matching::parse_statement(&line, sentence::FileSection::Step);
+    let read = matching::parse_statement(&line, sentence::ScenarioFileSection::Step);
     let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
     else {
-        return Err(bad_input(format!(
+        return Err(bad_input_error(format!(
             "`{fault_text}` is not a fault. To list the valid faults, \
             run `scenarios language`"
         )));
     };
     if trigger != FaultTrigger::Now {
-        return Err(bad_input(format!(
+        return Err(bad_input_error(format!(
             "the sweep chooses when to inject the fault, so --fault cannot include a time or \
              condition. Instead, write only `{fault}`"
         )));
@@ -174,7 +178,7 @@ fn save_failing_scenario(
     let name = name.trim_end_matches(".scenario");
     let file = options.out.join(format!("sweep-{name}-{index}.scenario"));
     let text = scenario.to_string();
-    let file = non_conflicting_path(&file, &text);
+    let file = path_that_avoids_overwriting(&file, &text);
     save_report(&file, &text)?;
     let seed = options.seed.to_string();
     let words = ["scenarios", "run", &file.to_string_lossy(), "--seed", &seed];
@@ -187,7 +191,7 @@ mod tests {
 
     #[test]
     fn the_operator_is_killed_before_and_after_every_write() {
-        let scheduled_faults = operator_kill_faults_around_writes(3);
+        let scheduled_faults = faults_to_kill_operator_at_each_write(3);
         let texts: Vec<String> = scheduled_faults.iter().map(ScheduledFault::to_string).collect();
         assert_eq!(texts.len(), 6);
         assert_eq!(texts[0], "kill the operator before its next write");
@@ -206,10 +210,11 @@ mod tests {
     #[test]
     fn a_fault_is_scheduled_at_every_interval() {
         let (text, every) = ("stall the watches for 10s", Span::SECOND);
-        let scheduled_faults = faults_at_intervals(text, every, Duration::from_millis(3_500));
+        let scheduled_faults =
+            schedule_fault_at_intervals(text, every, Duration::from_millis(3_500));
         let scheduled_faults = scheduled_faults.unwrap_or_default();
         assert_eq!(scheduled_faults.len(), 3);
         assert_eq!(scheduled_faults[2].to_string(), "in 3s: stall the watches for 10s");
-        assert!(faults_at_intervals("wait 5s", every, Duration::from_secs(9)).is_err());
+        assert!(schedule_fault_at_intervals("wait 5s", every, Duration::from_secs(9)).is_err());
     }
 }

@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::markup::escape_markup;
-use crate::report::card::score::{CheckCategory, ScoreCard, ScoredRun};
+use crate::report::card::score::{ScoreCard, ScoreCardFailureCategory, ScoredRun};
 
 #[must_use]
 pub fn summarize_run(run: &ScoredRun) -> String {
-    let end = match (&run.not_judged, run.wrong.contains_key(&CheckCategory::GetsThere)) {
+    let end = match (&run.not_judged, run.wrong.contains_key(&ScoreCardFailureCategory::GetsThere))
+    {
         (Some(_), _) => "inconclusive".to_owned(),
         (None, true) => "the etcd cluster does not reach the desired state".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
@@ -20,11 +21,11 @@ pub fn summarize_run(run: &ScoredRun) -> String {
             )
         }
     };
-    let failed = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
+    let failed = run.wrong.keys().filter(|it| **it != ScoreCardFailureCategory::GetsThere);
     failed.fold(end, |text, aspect| format!("{text}, fails the {} checks", aspect.name()))
 }
 
-fn problems_by_category(run: &ScoredRun) -> Vec<(&str, &String)> {
+fn problems_with_category_labels(run: &ScoredRun) -> Vec<(&str, &String)> {
     let wrong = run.wrong.iter().map(|(aspect, what)| (aspect.name(), what));
     let never_came = run.never_came.iter().map(|fault| ("not injected", fault));
     wrong.chain(run.not_judged.iter().map(|why| ("inconclusive", why))).chain(never_came).collect()
@@ -37,9 +38,9 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
     let mut text = String::new();
     for card in cards {
-        for run in card.runs.iter().filter(|run| !problems_by_category(run).is_empty()) {
+        for run in card.runs.iter().filter(|run| !problems_with_category_labels(run).is_empty()) {
             text += &format!("{}, {}\n", card.operator, run.story);
-            let problems = problems_by_category(run).into_iter();
+            let problems = problems_with_category_labels(run).into_iter();
             text.extend(problems.map(|(heading, what)| line(heading, what)));
             text += &line("reproduce:", &run.reproduce);
         }
@@ -99,7 +100,7 @@ fn render_run_details(run: &ScoredRun) -> String {
         (None, true) => "pass",
         (_, false) => "fail",
     };
-    let found = problems_by_category(run)
+    let found = problems_with_category_labels(run)
         .into_iter()
         .map(|(heading, what)| format!("<p>{heading}: {}</p>", escape_markup(what)));
     let link =

@@ -75,7 +75,10 @@ impl RunReporter for ConsoleReporter {
     }
 
     fn end(&mut self, report: &Report) {
-        if self.quiet && (report.untested_reasons().is_empty() || report.verdict != Verdict::Pass) {
+        if self.quiet
+            && (report.why_run_is_incompletely_tested().is_empty()
+                || report.verdict != Verdict::Pass)
+        {
             return;
         }
         if self.brief && report.verdict == Verdict::Pass {
@@ -145,7 +148,7 @@ impl RunReporter for ConsoleReporter {
 
 impl ConsoleReporter {
     fn print_coverage_warnings(&mut self, report: &Report) {
-        for line in report.untested_reasons() {
+        for line in report.why_run_is_incompletely_tested() {
             self.print_line(&self.paint.red(&line));
         }
     }

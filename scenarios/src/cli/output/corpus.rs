@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{format_seconds, format_short_duration};
 use crate::{
     report::{Report, Verdict},
-    scenario::{Scenario, library::built_in_source},
+    scenario::{Scenario, library::built_in_scenario_text},
 };
 
 /// Renders a Markdown page with one table row per run. `code_version` names the tested code, such as a commit and date.
@@ -34,7 +34,7 @@ pub fn render_markdown(runs: &[(&Report, &Scenario)], code_version: &str) -> Str
             other => format!("**{other}**"),
         };
         // Only built-in scenarios have a file in the repository to link to.
-        let name = match built_in_source(&subject.scenario) {
+        let name = match built_in_scenario_text(&subject.scenario) {
             Some(_) => format!("[{0}](files/{0}.scenario)", subject.scenario),
             None => subject.scenario.clone(),
         };

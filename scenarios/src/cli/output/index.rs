@@ -16,7 +16,7 @@ pub fn render_html(runs: &[(&Report, Option<&str>)]) -> String {
     let mut html = render_header(&format!("{failed} of {} runs failed", runs.len()), failed == 0);
     let passed = runs.iter().filter(|run| !has_failed(run));
     for (report, page) in runs.iter().filter(has_failed).chain(passed) {
-        write_row(&mut html, report, *page);
+        write_report_row(&mut html, report, *page);
     }
     html.push_str("</table>\n</body>\n</html>\n");
     html
@@ -28,7 +28,7 @@ pub(crate) fn render_campaign_html(
     url_for_seed: impl Fn(u64) -> Option<String>,
 ) -> String {
     let mut html = render_header(&campaign.headline(), campaign.verdict == Verdict::Pass);
-    for failure in campaign.failures() {
+    for failure in campaign.all_failure_entries() {
         let name = render_link(&failure.name, failure.seed.and_then(&url_for_seed).as_deref());
         let lines = std::iter::once(&failure.reason).chain(&failure.details);
         let lines: Vec<String> = lines.map(|line| escape_markup(line)).collect();
@@ -41,7 +41,7 @@ pub(crate) fn render_campaign_html(
     }
     html.push_str("</table>\n<ul>\n");
     let known = campaign.known.iter().map(findings::format_known_cause);
-    let coverage = findings::coverage_lines(campaign.tally);
+    let coverage = findings::format_coverage_section(campaign.tally);
     let notes = campaign.campaign_level_errors().into_iter().chain(known).chain(coverage);
     html.extend(notes.map(|note| format!("<li>{}</li>\n", escape_markup(&note))));
     html + "</ul>\n</body>\n</html>\n"
@@ -65,7 +65,7 @@ fn render_link(name: &str, page: Option<&str>) -> String {
     }
 }
 
-fn write_row(html: &mut String, report: &Report, page: Option<&str>) {
+fn write_report_row(html: &mut String, report: &Report, page: Option<&str>) {
     let subject = &report.subject;
     let name = render_link(&format!("{}, seed {}", subject.scenario, subject.seed), page);
     let why = report.reason.as_ref().map_or(String::new(), |reason| {

@@ -3,10 +3,10 @@
 
 use super::campaign::{
     CampaignResult,
-    findings::{self, FailureEntry},
+    findings::{self, FailureReportEntry},
 };
 use crate::{
-    fuzz::{failure::FuzzFailure, shard::SuiteResult},
+    fuzz::{failure::FuzzFailure, shard::ScenarioSuiteResult},
     report::{Report, Verdict},
 };
 
@@ -16,7 +16,7 @@ pub fn render_markdown(
     fuzz_failures: &[FuzzFailure],
     fuzz_run_count: u64,
 ) -> String {
-    let suite = SuiteResult::from_reports(reports);
+    let suite = ScenarioSuiteResult::from_reports(reports);
     let (count, of, new) = (suite.failed.len(), suite.runs, fuzz_failures.len());
     let mut page = format!(
         "### {count} of {of} scenario files and {new} of {fuzz_run_count} generated scenarios failed\n\n"
@@ -28,7 +28,7 @@ pub fn render_markdown(
 pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String {
     let verdict = if campaign.verdict == Verdict::Pass { "PASS" } else { "FAILED" };
     let mut page = format!("### {verdict}: {}\n\n", campaign.headline());
-    page.extend(campaign.failures().iter().map(render_failure));
+    page.extend(campaign.all_failure_entries().iter().map(render_failure));
     page.extend(campaign.merged.map(|merged| known_failures_note(&merged.suite)));
     page + &render_errors_and_coverage(campaign)
 }
@@ -38,11 +38,11 @@ pub(crate) fn render_errors_and_coverage(campaign: &CampaignResult<'_>) -> Strin
     let errors = campaign.campaign_level_errors().into_iter();
     let problems = errors.map(|it| format!("**{}**\n\n", escape_markdown(&it)));
     let known = campaign.known.iter().map(findings::format_known_cause);
-    let items = known.chain(findings::coverage_lines(campaign.tally));
+    let items = known.chain(findings::format_coverage_section(campaign.tally));
     problems.chain(items.map(|item| format!("- {}\n", escape_markdown(&item)))).collect()
 }
 
-fn known_failures_note(suite: &SuiteResult) -> String {
+fn known_failures_note(suite: &ScenarioSuiteResult) -> String {
     match suite.known {
         0 => String::new(),
         1 => "Not counted as failed: 1 scenario that is marked `known to fail`.\n\n".to_owned(),
@@ -52,8 +52,8 @@ fn known_failures_note(suite: &SuiteResult) -> String {
     }
 }
 
-fn render_failure(failure: &FailureEntry) -> String {
-    let FailureEntry { name, verdict, reason, details, reproduce, .. } = failure;
+fn render_failure(failure: &FailureReportEntry) -> String {
+    let FailureReportEntry { name, verdict, reason, details, reproduce, .. } = failure;
     let [name, verdict, reason] = [name, verdict, reason].map(|it| escape_markdown(it));
     let mut entry = format!("**{name}**: {verdict}: {reason}\n\n");
     entry.extend(details.iter().map(|detail| format!("> {}\n\n", escape_markdown(detail))));
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn no_field_of_a_failure_is_read_as_markup() {
         let text = "- <i>&[a](b)*\u{1b}\r\n```";
-        let failure = FailureEntry {
+        let failure = FailureReportEntry {
             name: text.to_owned(),
             verdict: text.to_owned(),
             reason: text.to_owned(),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chaos::world::CallCounts;
+use chaos::world::ApiAndEtcdCallCounts;
 
 use super::format_short_duration;
 use crate::report::StepReport;
@@ -44,14 +44,19 @@ pub fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
     let time = if world == "sim" { "simulated" } else { "time" };
     let heading = ["step", time, "wall", "API calls (writes)", "etcd calls (changes)"];
     let mut rows = vec![heading.map(str::to_owned)];
-    rows.extend(
-        steps.iter().map(|step| row_cells(&step.title, step.took, step.wall, step.calls.as_ref())),
-    );
+    rows.extend(steps.iter().map(|step| {
+        format_timing_and_call_cells(&step.title, step.took, step.wall, step.calls.as_ref())
+    }));
     let sum = |time: fn(&StepReport) -> Duration| steps.iter().map(time).sum();
     let counted = steps.iter().filter_map(|step| step.calls.as_ref());
     let calls =
         counted.fold(None, |sum, calls| Some(add_call_counts(sum.unwrap_or_default(), calls)));
-    rows.push(row_cells("all", sum(|step| step.took), sum(|step| step.wall), calls.as_ref()));
+    rows.push(format_timing_and_call_cells(
+        "all",
+        sum(|step| step.took),
+        sum(|step| step.wall),
+        calls.as_ref(),
+    ));
     let mut widths = [0; 5];
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -61,11 +66,11 @@ pub fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
     rows.iter().map(|row| format_row(row, &widths)).collect()
 }
 
-fn row_cells(
+fn format_timing_and_call_cells(
     title: &str,
     scenario_time: Duration,
     wall_time: Duration,
-    calls: Option<&CallCounts>,
+    calls: Option<&ApiAndEtcdCallCounts>,
 ) -> [String; 5] {
     let kubernetes = format_call_counts(calls.map(|calls| &calls.kubernetes));
     let etcd = format_call_counts(calls.map(|calls| &calls.etcd));
@@ -78,7 +83,10 @@ fn row_cells(
     ]
 }
 
-fn add_call_counts(mut sum: CallCounts, more: &CallCounts) -> CallCounts {
+fn add_call_counts(
+    mut sum: ApiAndEtcdCallCounts,
+    more: &ApiAndEtcdCallCounts,
+) -> ApiAndEtcdCallCounts {
     for (all, part) in [(&mut sum.kubernetes, &more.kubernetes), (&mut sum.etcd, &more.etcd)] {
         for (kind, count) in part {
             *all.entry(kind.clone()).or_default() += count;
@@ -100,7 +108,7 @@ mod tests {
     use super::*;
 
     fn sample_step(title: &str, millis: u64, gets: u64, adds: u64) -> StepReport {
-        let calls = CallCounts {
+        let calls = ApiAndEtcdCallCounts {
             kubernetes: BTreeMap::from([("GET".to_owned(), gets), ("PATCH".to_owned(), 2)]),
             etcd: BTreeMap::from([("Status".to_owned(), 3), ("MemberAdd".to_owned(), adds)]),
         };

@@ -13,14 +13,14 @@ use rand::Rng;
 
 use super::{
     ScenarioGenerator, condition_expectation, expect_within_convergence_timeout,
-    push_heal_all_faults, wait_instruction,
+    push_heal_all_instruction, wait_instruction,
 };
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Step,
     actions::{
         cluster::{CREATE, DELETE, GROW_VOLUMES, RECREATE_FROM_MANIFEST, UPGRADE},
         data::{
-            APPROVE_RECOVERY, BACK_UP, CREATE_FROM_BACKUP, DELETE_FILLER_DATA,
+            APPROVE_RECOVERY, BACK_UP, CREATE_CLUSTER_FROM_BACKUP, DELETE_FILLER_DATA,
             ENABLE_CONTINUOUS_BACKUP, FILL_DATABASE, RECORD_RESTORE_TARGET, RESTORE_IN_PLACE,
             RESTORE_TO_TARGET,
         },
@@ -30,7 +30,7 @@ use crate::scenario::{
         },
     },
     slot::SlotValue,
-    state::RestoreTargetStage,
+    state::PointInTimeRestorePreparationStage,
 };
 
 /// The timeout, in milliseconds, for continuous backup to archive the writes that a point-in-time recovery needs. It is
@@ -52,12 +52,12 @@ const LAGGING_MEMBER_PROBABILITY: f64 = 0.7;
 const BACKUP_STATUS_LOSS_PROBABILITY: f64 = 0.2;
 
 /// The probability that a ResourceQuota temporarily blocks the backup pod.
-const POD_QUOTA_PROBABILITY: f64 = 0.2;
+const QUOTA_BLOCKS_BACKUP_POD_PROBABILITY: f64 = 0.2;
 
 impl ScenarioGenerator {
     /// Generates a step in which the user makes a mistake. If `deletes_pvcs` is true, the user deletes all PVCs while
     /// the pods run. Otherwise the user force-applies a manifest that is either invalid or the outdated original.
-    pub(in crate::fuzz) fn user_error_step(&mut self, deletes_pvcs: bool) -> Step {
+    pub(in crate::fuzz) fn user_mistake_step(&mut self, deletes_pvcs: bool) -> Step {
         let (version, volume) = (self.state.version, self.state.volume);
         let mut instructions = Vec::new();
         if deletes_pvcs {
@@ -90,13 +90,13 @@ impl ScenarioGenerator {
     /// Generates a step that backs up the cluster and deletes it along with its volumes. The step then recreates the
     /// cluster from the backup while faults are active.
     pub(in crate::fuzz) fn delete_and_restore_step(&mut self) -> Step {
-        let mut instructions = self.backup_instructions();
+        let mut instructions = self.instructions_for_backup_under_faults();
         self.push_action(&mut instructions, DELETE.to_instruction());
         instructions.extend(expect_within_convergence_timeout(|within| Expectation::NothingLeft {
             within,
         }));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), false, false));
-        self.push_action(&mut instructions, CREATE_FROM_BACKUP.to_instruction());
+        self.push_action(&mut instructions, CREATE_CLUSTER_FROM_BACKUP.to_instruction());
         self.push_convergence_checks(&mut instructions, true);
         instructions.push(Instruction::Expect(Expectation::BackupReadable));
         if self.random.random_bool(REPEAT_RESTORE_PROBABILITY) {
@@ -114,7 +114,7 @@ impl ScenarioGenerator {
 
     /// Generates a step that deletes the cluster and recreates it under faults. The new cluster must refuse to
     /// bootstrap, because the retained PVCs still hold the old cluster's data.
-    pub(in crate::fuzz) fn recreate_with_volumes_step(&mut self) -> Step {
+    pub(in crate::fuzz) fn step_to_recreate_with_retained_pvcs(&mut self) -> Step {
         let mut instructions = vec![Instruction::Expect(Expectation::WritesReadable)];
         self.push_action(&mut instructions, DELETE.to_instruction());
         instructions.extend(expect_within_convergence_timeout(|within| {
@@ -123,7 +123,7 @@ impl ScenarioGenerator {
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(5), false, false));
         self.push_action(&mut instructions, CREATE.to_instruction());
         self.push_short_wait(&mut instructions);
-        push_heal_all_faults(&mut instructions);
+        push_heal_all_instruction(&mut instructions);
         // The status must keep reporting this, not only at first.
         instructions.extend(wait_instruction(20_000));
         instructions.extend(expect_status_contains("EarlierClusterKept"));
@@ -131,7 +131,7 @@ impl ScenarioGenerator {
     }
 
     pub(in crate::fuzz) fn in_place_restore_step(&mut self) -> Step {
-        let mut instructions = self.backup_instructions();
+        let mut instructions = self.instructions_for_backup_under_faults();
         if self.random.random_bool(BACKUP_STATUS_LOSS_PROBABILITY) {
             self.push_action(&mut instructions, RECREATE_BACKUP_OBJECTS.to_instruction());
             instructions.extend(expect_within_convergence_timeout(|within| {
@@ -143,7 +143,7 @@ impl ScenarioGenerator {
             instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
             self.push_action(&mut instructions, RESTORE_IN_PLACE.to_instruction());
             instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
-            push_heal_all_faults(&mut instructions);
+            push_heal_all_instruction(&mut instructions);
             instructions.extend(expect_within_convergence_timeout(|within| {
                 Expectation::Restored { within }
             }));
@@ -156,21 +156,21 @@ impl ScenarioGenerator {
     /// Generates a step that deletes all keys and then performs a point-in-time recovery under faults.
     pub(in crate::fuzz) fn point_in_time_recovery_step(&mut self) -> Step {
         let mut instructions = Vec::new();
-        self.push_enable_continuous_backup(&mut instructions);
+        self.push_action_to_enable_continuous_backup(&mut instructions);
         instructions.extend(wait_instruction(self.random.random_range(1..=12) * 5_000));
         instructions.extend(self.maybe_partition_member());
         self.push_action(&mut instructions, RECORD_RESTORE_TARGET.to_instruction());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), true, false));
         instructions.extend(wait_instruction(self.random.random_range(3..=24) * 5_000));
-        push_heal_all_faults(&mut instructions);
+        push_heal_all_instruction(&mut instructions);
         let stored = Span::from_millis(LOG_ARCHIVING_TIMEOUT_MS)
             .map(|within| Expectation::MomentStored { within });
         instructions.extend(stored.map(Instruction::Expect));
         instructions.extend(self.pick_random_faults(1, Duration::from_secs(15), false, false));
-        self.state.moment = Some(RestoreTargetStage::Stored);
+        self.state.moment = Some(PointInTimeRestorePreparationStage::Stored);
         self.push_action(&mut instructions, RESTORE_TO_TARGET.to_instruction());
         instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
-        push_heal_all_faults(&mut instructions);
+        push_heal_all_instruction(&mut instructions);
         instructions
             .extend(expect_within_convergence_timeout(|within| Expectation::Restored { within }));
         self.push_convergence_checks(&mut instructions, false);
@@ -182,30 +182,32 @@ impl ScenarioGenerator {
     ///
     /// The backup store holds writes that the lagging member never received. The rebuilt cluster reuses their revision
     /// numbers for new writes. The restore must not mix up the two histories.
-    pub(in crate::fuzz) fn restore_after_quorum_loss_steps(&mut self) -> Vec<Step> {
+    pub(in crate::fuzz) fn steps_to_restore_after_quorum_loss(&mut self) -> Vec<Step> {
         if !self.can_add_restore_step() {
-            return vec![self.quorum_loss_step(), self.final_step()];
+            return vec![self.quorum_loss_step(), self.generate_final_step()];
         }
         let mut instructions = Vec::new();
-        self.push_enable_continuous_backup(&mut instructions);
+        self.push_action_to_enable_continuous_backup(&mut instructions);
         let survivors = self.desired_size() / 2 + 1..self.desired_size();
         instructions.extend(
-            survivors.filter_map(|ordinal| self.member_fault_until_healed("cut off", ordinal)),
+            survivors.filter_map(|ordinal| {
+                self.instruction_for_lasting_member_fault("cut off", ordinal)
+            }),
         );
         instructions.extend(wait_instruction(3_000));
         instructions.push(FILL_DATABASE.to_instruction_with_args([SlotValue::Number(1)]));
         self.push_action(&mut instructions, RECORD_RESTORE_TARGET.to_instruction());
         instructions.extend(wait_instruction(15_000));
-        instructions.extend(self.faults_destroying_majority());
+        instructions.extend(self.faults_that_destroy_majority());
         instructions.extend(wait_instruction(POD_TERMINATION_DELAY_MS));
-        push_heal_all_faults(&mut instructions);
+        push_heal_all_instruction(&mut instructions);
         self.push_quorum_recovery(&mut instructions);
         let recovery =
             Step { title: "recover quorum using a lagging member".to_owned(), instructions };
-        vec![recovery, self.point_in_time_recovery_step(), self.final_step()]
+        vec![recovery, self.point_in_time_recovery_step(), self.generate_final_step()]
     }
 
-    fn push_enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
+    fn push_action_to_enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
         if let (None, Some(span)) = (self.state.moment, Span::from_millis(10_000)) {
             let enable = ENABLE_CONTINUOUS_BACKUP.to_instruction_with_args([SlotValue::Span(span)]);
             self.push_action(instructions, enable);
@@ -220,15 +222,15 @@ impl ScenarioGenerator {
         if self.desired_size() < 3 || !self.random.random_bool(LAGGING_MEMBER_PROBABILITY) {
             return Vec::new();
         }
-        self.member_fault_until_healed("cut off", 2)
+        self.instruction_for_lasting_member_fault("cut off", 2)
             .into_iter()
             .chain(wait_instruction(3_000))
             .collect()
     }
 
-    fn backup_instructions(&mut self) -> Vec<Instruction> {
+    fn instructions_for_backup_under_faults(&mut self) -> Vec<Instruction> {
         // With a pod quota, the backup would start only after the lagging member has caught up.
-        let fits = self.random.random_bool(POD_QUOTA_PROBABILITY);
+        let fits = self.random.random_bool(QUOTA_BLOCKS_BACKUP_POD_PROBABILITY);
         let mut instructions = if fits { Vec::new() } else { self.maybe_partition_member() };
         // The faults are delayed until the user has read the expected backup contents, which needs a quorum.
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
@@ -240,7 +242,7 @@ impl ScenarioGenerator {
         if fits {
             self.push_action(&mut instructions, REMOVE_POD_QUOTA.to_instruction());
         }
-        push_heal_all_faults(&mut instructions);
+        push_heal_all_instruction(&mut instructions);
         instructions
             .extend(expect_within_convergence_timeout(|within| Expectation::BackedUp { within }));
         instructions
@@ -249,12 +251,12 @@ impl ScenarioGenerator {
     /// Generates a step that destroys a majority of the members and their volumes. The simulated user then approves the
     /// quorum recovery that the EtcdCluster's status recommends.
     fn quorum_loss_step(&mut self) -> Step {
-        let mut instructions = self.faults_destroying_majority();
+        let mut instructions = self.faults_that_destroy_majority();
         self.push_quorum_recovery(&mut instructions);
         Step { title: "quorum is lost".to_owned(), instructions }
     }
 
-    fn faults_destroying_majority(&self) -> Vec<Instruction> {
+    fn faults_that_destroy_majority(&self) -> Vec<Instruction> {
         let lost = Fault::from_name("delete the pod and the volume of");
         let lose = |ordinal| {
             let (trigger, fault) =
@@ -272,7 +274,7 @@ impl ScenarioGenerator {
 
     /// Generates a step that fills the database to its quota, frees space by deleting keys or expanding volumes, and
     /// then injects faults.
-    pub(in crate::fuzz) fn full_database_step(&mut self) -> Step {
+    pub(in crate::fuzz) fn database_quota_exhaustion_step(&mut self) -> Step {
         let quota = (self.state.volume * 1024 - 512) / 2;
         let mut instructions =
             vec![FILL_DATABASE.to_instruction_with_args([SlotValue::Number(quota)])];

@@ -11,7 +11,7 @@ use rand::Rng;
 
 use super::{
     ScenarioGenerator, disasters::expect_status_contains, expect_within_convergence_timeout,
-    push_heal_all_faults, wait_instruction,
+    push_heal_all_instruction, wait_instruction,
 };
 use crate::scenario::{
     Expectation, Instruction, Step,
@@ -25,7 +25,7 @@ use crate::scenario::{
 
 /// Milliseconds that a scenario waits during a CA rotation before it injects faults. The delay makes the faults hit
 /// while members restart with their new certificates.
-const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
+const CA_ROTATION_FAULT_DELAY_MS: u64 = 280_000;
 
 /// Milliseconds to wait for the last phase of a CA rotation, in which members restart to stop trusting the old CA. The
 /// scenario injects faults during those restarts.
@@ -33,16 +33,16 @@ const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
 
 /// The probability that a CA rotation step also waits until the old CA is removed. It is low because simulating that
 /// wait takes as long as running two whole scenarios.
-const OLD_CA_REMOVAL_PROBABILITY: f64 = 0.25;
+const WAIT_FOR_OLD_CA_REMOVAL_PROBABILITY: f64 = 0.25;
 
 /// Milliseconds until Kubernetes marks the pods of an unresponsive kubelet as not ready.
 const POD_NOT_READY_DELAY_MS: u64 = 60_000;
 
 impl ScenarioGenerator {
     /// Generates a step that pauses the cluster, injects faults, changes `spec.size`, and then resumes.
-    pub(in crate::fuzz) fn paused_cluster_step(&mut self) -> Step {
+    pub(in crate::fuzz) fn generate_pause_and_resume_step(&mut self) -> Step {
         let mut instructions = vec![PAUSE.to_instruction()];
-        instructions.extend(wait_for_pause_to_take_effect());
+        instructions.extend(instruction_to_wait_for_pause());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         self.push_random_size_change(&mut instructions);
         instructions.extend(self.random_wait_instruction());
@@ -53,9 +53,9 @@ impl ScenarioGenerator {
 
     /// Generates a step that tests manual approval of restarts. The user edits the spec and later approves the rolling
     /// restart, which then runs under faults.
-    pub(in crate::fuzz) fn restart_approval_step(&mut self) -> Step {
+    pub(in crate::fuzz) fn step_testing_restart_approval(&mut self) -> Step {
         let mut instructions = vec![REQUIRE_RESTART_APPROVAL.to_instruction()];
-        instructions.extend(wait_for_pause_to_take_effect());
+        instructions.extend(instruction_to_wait_for_pause());
         // No other edit uses this value, so it always changes the spec.
         instructions.push(LIMIT_MEMORY.to_instruction_with_args([SlotValue::Number(768)]));
         instructions.extend(self.random_wait_instruction());
@@ -73,8 +73,9 @@ impl ScenarioGenerator {
     /// 4. The PDB denies the eviction, because pod 0 is already unavailable.
     ///
     /// The kubelet stays stopped, so the next step must heal that fault.
-    pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
-        let mut instructions = vec![self.member_fault_until_healed("stop the kubelet of", 0)?];
+    pub(in crate::fuzz) fn step_with_eviction_blocked_by_pdb(&mut self) -> Option<Step> {
+        let mut instructions =
+            vec![self.instruction_for_lasting_member_fault("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));
         self.push_action(
             &mut instructions,
@@ -93,14 +94,16 @@ impl ScenarioGenerator {
         let mut instructions = self.pick_random_faults(2, Duration::from_secs(20), true, false);
         self.push_action(&mut instructions, DELETE_CA_SECRET.to_instruction());
         instructions.extend(self.random_wait_instruction());
-        push_heal_all_faults(&mut instructions);
-        let forgets =
-            self.random.random_bool(OLD_CA_REMOVAL_PROBABILITY).then_some(OLD_CA_REMOVAL_DELAY_MS);
-        for soon in [NEW_CA_RESTART_DELAY_MS].into_iter().chain(forgets) {
+        push_heal_all_instruction(&mut instructions);
+        let forgets = self
+            .random
+            .random_bool(WAIT_FOR_OLD_CA_REMOVAL_PROBABILITY)
+            .then_some(OLD_CA_REMOVAL_DELAY_MS);
+        for soon in [CA_ROTATION_FAULT_DELAY_MS].into_iter().chain(forgets) {
             instructions.extend(wait_instruction(soon));
             instructions.extend(self.pick_random_faults(2, Duration::from_secs(40), true, false));
             instructions.extend(wait_instruction(40_000));
-            push_heal_all_faults(&mut instructions);
+            push_heal_all_instruction(&mut instructions);
         }
         let count = self.desired_size();
         instructions.extend(expect_within_convergence_timeout(|within| Expectation::Members {
@@ -115,6 +118,6 @@ impl ScenarioGenerator {
     }
 }
 
-fn wait_for_pause_to_take_effect() -> Option<Instruction> {
+fn instruction_to_wait_for_pause() -> Option<Instruction> {
     wait_instruction((PAUSE_GRACE_PERIOD.as_secs() + 1) * 1_000)
 }

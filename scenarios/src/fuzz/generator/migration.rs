@@ -7,8 +7,8 @@ use std::time::Duration;
 use rand::{Rng, rngs::SmallRng};
 
 use super::{
-    ScenarioGenerator, disasters::expect_status_contains, push_heal_all_faults,
-    remove_stability_checks, wait_instruction,
+    ScenarioGenerator, disasters::expect_status_contains, push_heal_all_instruction,
+    remove_stable_size_expectations, wait_instruction,
 };
 use crate::scenario::{
     Action, Expectation, Instruction, Step,
@@ -17,10 +17,10 @@ use crate::scenario::{
         cluster::SCALE,
         external::{
             ADD_EXTERNAL_MEMBERS, APPROVE_EXTERNAL_MEMBER_REMOVAL, JOIN_EXTERNAL_CLUSTER,
-            RUN_EXTERNAL_CLUSTER,
+            START_EXTERNAL_CLUSTER,
         },
         secure_join::{
-            CONFIGURE_BACKUP_STORE, DELETE_JOIN_SETTINGS, ENABLE_EXTERNAL_PASSWORD,
+            CONFIGURE_BACKUP_STORE, DELETE_JOIN_SETTINGS, ENABLE_PASSWORD_ON_EXTERNAL_CLUSTER,
             MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA, REMOVE_EXTERNAL_PEER_CA_KEY,
             RUN_EXTERNAL_TLS_CLUSTER,
         },
@@ -30,10 +30,10 @@ use crate::scenario::{
 
 impl ScenarioGenerator {
     /// Generates a step in which the cluster joins an external etcd cluster under faults and then replaces its members.
-    pub(in crate::fuzz) fn join_external_cluster_step(&mut self) -> Step {
+    pub(in crate::fuzz) fn step_to_join_external_cluster(&mut self) -> Step {
         let hosts = if self.random.random_bool(0.3) { 1 } else { 3 };
         let mut instructions =
-            vec![RUN_EXTERNAL_CLUSTER.to_instruction_with_args([SlotValue::Number(hosts)])];
+            vec![START_EXTERNAL_CLUSTER.to_instruction_with_args([SlotValue::Number(hosts)])];
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
         instructions.push(JOIN_EXTERNAL_CLUSTER.to_instruction());
         self.push_external_member_removal(&mut instructions);
@@ -49,7 +49,7 @@ impl ScenarioGenerator {
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         self.push_action(&mut instructions, SCALE.to_instruction_with_args([SlotValue::Number(0)]));
         instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));
-        push_heal_all_faults(&mut instructions);
+        push_heal_all_instruction(&mut instructions);
         instructions.extend(expect_status_contains("MovedOut"));
         instructions.push(Instruction::Expect(Expectation::WritesReadable));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
@@ -66,7 +66,7 @@ impl ScenarioGenerator {
     fn push_external_member_removal(&mut self, instructions: &mut Vec<Instruction>) {
         self.has_moved = true;
         instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));
-        push_heal_all_faults(instructions);
+        push_heal_all_instruction(instructions);
         instructions.extend(expect_status_contains("OthersStay"));
         instructions.push(APPROVE_EXTERNAL_MEMBER_REMOVAL.to_instruction());
         instructions.extend(self.pick_random_faults(1, Duration::from_secs(5), true, false));
@@ -83,8 +83,8 @@ impl ScenarioGenerator {
 pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut SmallRng) -> bool {
     let Some(lines) = steps.first_mut().map(|it| &mut it.instructions) else { return false };
     let (Some((start, size)), Some((approval, _))) = (
-        find_action(lines, &RUN_EXTERNAL_CLUSTER),
-        find_action(lines, &APPROVE_EXTERNAL_MEMBER_REMOVAL),
+        find_action_index_and_number_arg(lines, &START_EXTERNAL_CLUSTER),
+        find_action_index_and_number_arg(lines, &APPROVE_EXTERNAL_MEMBER_REMOVAL),
     ) else {
         return false;
     };
@@ -104,20 +104,23 @@ pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut 
         lines.insert(start + 1, REMOVE_EXTERNAL_PEER_CA_KEY.to_instruction());
     }
     if has_password {
-        lines.insert(start + 1, ENABLE_EXTERNAL_PASSWORD.to_instruction());
+        lines.insert(start + 1, ENABLE_PASSWORD_ON_EXTERNAL_CLUSTER.to_instruction());
     }
     if has_tls {
         lines[start] = RUN_EXTERNAL_TLS_CLUSTER.to_instruction_with_args([SlotValue::Number(size)]);
         // The members restart some minutes after the join, when they stop trusting the external cluster's peer CA.
-        remove_stability_checks(steps);
+        remove_stable_size_expectations(steps);
     }
     has_tls || has_password
 }
 
 /// Returns the position and the numeric argument of the first action of this `kind`.
-fn find_action(lines: &[Instruction], kind: &'static ActionDefinition) -> Option<(usize, u32)> {
+fn find_action_index_and_number_arg(
+    lines: &[Instruction],
+    kind: &'static ActionDefinition,
+) -> Option<(usize, u32)> {
     lines.iter().enumerate().find_map(|(at, line)| match line {
-        Instruction::Do(Action::User(action)) if action.is_kind(kind) => {
+        Instruction::Do(Action::User(action)) if action.matches_definition(kind) => {
             Some((at, action.number_arg()))
         }
         _ => None,

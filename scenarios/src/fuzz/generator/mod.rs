@@ -20,7 +20,7 @@ use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
 pub(super) use self::migration::randomize_join_settings;
-use self::triggers::{ResizeDirection, UNLIKELY_TRIGGER_PROBABILITY};
+use self::triggers::{ClusterResizeDirection, FAULT_WITH_UNLIKELY_TRIGGER_PROBABILITY};
 use super::swarm::FaultGenerator;
 use crate::scenario::{
     Action, Cluster, Condition, EtcdVersion, Expectation, Instruction, Step,
@@ -43,13 +43,13 @@ const MAX_VOLUME_GIB: u32 = 5;
 
 /// The etcd versions that generated scenarios upgrade to, in order. etcd supports an upgrade to 3.6 only from a recent
 /// 3.5 patch release, so such a release comes first.
-pub const UPGRADE_VERSIONS: [EtcdVersion; 2] =
+pub const UPGRADE_TARGET_VERSIONS: [EtcdVersion; 2] =
     [EtcdVersion { major: 3, minor: 5, patch: 26 }, EtcdVersion { major: 3, minor: 6, patch: 17 }];
 
 /// Generates random scenario steps, and tracks the cluster state that they lead to.
 pub struct ScenarioGenerator {
     /// Whether the current step adds or removes members. Some faults can trigger only during such a change.
-    resizes: ResizeDirection,
+    resizes: ClusterResizeDirection,
     random: SmallRng,
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
@@ -87,12 +87,12 @@ impl ScenarioGenerator {
         // Every generated step assumes that the cluster exists or is being created.
         let _ = state.apply_instruction(&CREATE.to_instruction());
         Self {
-            resizes: ResizeDirection::default(),
+            resizes: ClusterResizeDirection::default(),
             random,
             swarm,
             state,
             runs_version: true,
-            upgrades: UPGRADE_VERSIONS.to_vec(),
+            upgrades: UPGRADE_TARGET_VERSIONS.to_vec(),
             volumes_grow: true,
             volumes: VolumeTopology::default(),
             fewest: 0,
@@ -117,7 +117,7 @@ impl ScenarioGenerator {
     }
 
     /// Picks a new random subset of `kinds`. Steps generated from now on inject only faults from that subset.
-    pub fn redraw_fault_kinds(&mut self, kinds: &[Fault]) {
+    pub fn pick_new_subset_of_fault_kinds(&mut self, kinds: &[Fault]) {
         self.swarm = FaultGenerator::new(Seed(self.random.random()), kinds);
     }
 
@@ -163,18 +163,18 @@ impl ScenarioGenerator {
             self.push_random_edit(&mut edits);
         }
         let sizes = edits.iter().filter_map(|edit| match edit {
-            Instruction::Do(Action::User(action)) if action.is_kind(&SCALE) => {
+            Instruction::Do(Action::User(action)) if action.matches_definition(&SCALE) => {
                 Some(action.number_arg())
             }
             _ => None,
         });
         let least = sizes.clone().chain([before]).min().unwrap_or(0);
         self.resizes =
-            ResizeDirection { grows: sizes.max() > Some(before), shrinks: least < before };
+            ClusterResizeDirection { grows: sizes.max() > Some(before), shrinks: least < before };
         let count = self.random.random_range(1..=4);
         let mut instructions =
             self.pick_random_faults(count, Duration::from_secs(20), true, least >= 3);
-        self.resizes = ResizeDirection::default();
+        self.resizes = ClusterResizeDirection::default();
         instructions.extend(edits);
         self.push_convergence_checks(&mut instructions, true);
         Step { title: format!("change {step_number}"), instructions }
@@ -204,11 +204,11 @@ impl ScenarioGenerator {
         has_data && !self.fills && !self.fills_up && self.volumes == VolumeTopology::Everywhere
     }
 
-    pub(super) fn has_restore_target(&self) -> bool {
+    pub(super) fn has_point_in_time_restore_setup_begun(&self) -> bool {
         self.state.moment.is_some()
     }
 
-    pub(super) fn final_step(&mut self) -> Step {
+    pub(super) fn generate_final_step(&mut self) -> Step {
         let mut instructions = Vec::new();
         if self.desired_size() > 0 && !self.loses_quorum {
             instructions.push(Instruction::Expect(Expectation::WritesReadable));
@@ -221,7 +221,7 @@ impl ScenarioGenerator {
             self.push_action(&mut instructions, DELETE.to_instruction());
             if has_faults {
                 instructions.extend(wait_instruction(10_000));
-                push_heal_all_faults(&mut instructions);
+                push_heal_all_instruction(&mut instructions);
             }
             instructions.extend(expect_within_convergence_timeout(|within| {
                 Expectation::NothingLeft { within }
@@ -255,14 +255,14 @@ impl ScenarioGenerator {
     ) -> Vec<Instruction> {
         let mut faults = Vec::new();
         for _ in 0..count * 8 {
-            let Some(scheduled) = self.swarm.draw_scheduled_fault(max_delay) else { break };
+            let Some(scheduled) = self.swarm.pick_random_scheduled_fault(max_delay) else { break };
             if scheduled.fault.target().is_some() && !may_target_members
                 || !self.is_node_loss_survivable(&scheduled.fault)
             {
                 continue;
             }
-            if !self.resizes.will_trigger(&scheduled)
-                && !self.swarm.random_bool(UNLIKELY_TRIGGER_PROBABILITY)
+            if !self.resizes.will_trigger_fault(&scheduled)
+                && !self.swarm.random_bool(FAULT_WITH_UNLIKELY_TRIGGER_PROBABILITY)
             {
                 continue;
             }
@@ -281,8 +281,13 @@ impl ScenarioGenerator {
 
     /// Returns an instruction that injects fault `kind` into member `ordinal`, to last until the next `heal
     /// everything`. Returns `None` if `kind` is disabled.
-    fn member_fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
-        let fault = self.swarm.allowed_kind(kind)?.with_target(FaultTarget::Ordinal(ordinal));
+    fn instruction_for_lasting_member_fault(
+        &self,
+        kind: &str,
+        ordinal: u32,
+    ) -> Option<Instruction> {
+        let fault =
+            self.swarm.find_allowed_fault_kind(kind)?.with_target(FaultTarget::Ordinal(ordinal));
         let fault = fault.with_duration(Span::from_millis(1_200_000)?);
         // Delayed by 1 ms, because an immediate fault fails the run if the member's pod is missing.
         let trigger = FaultTrigger::In(Span::from_millis(1)?);
@@ -293,7 +298,7 @@ impl ScenarioGenerator {
         if has_faults {
             let time = self.random.random_range(3..=25);
             instructions.extend(wait_instruction(time * 1_000));
-            push_heal_all_faults(instructions);
+            push_heal_all_instruction(instructions);
         }
         let count = self.desired_size();
         // The stability check is slow, so only some steps include it.
@@ -314,7 +319,7 @@ impl ScenarioGenerator {
 }
 
 /// Removes every `expect N members for ...` line from `steps`. Such a line fails when a member restarts.
-pub(super) fn remove_stability_checks(steps: &mut [Step]) {
+pub(super) fn remove_stable_size_expectations(steps: &mut [Step]) {
     for step in steps {
         step.instructions
             .retain(|it| !matches!(it, Instruction::Expect(Expectation::Stays { .. })));
@@ -333,7 +338,7 @@ fn condition_expectation(kind: Condition) -> Option<Instruction> {
 
 /// Appends a `heal everything` instruction. If delayed faults have yet to fire, first appends a wait for them, because
 /// healing would cancel them.
-fn push_heal_all_faults(instructions: &mut Vec<Instruction>) {
+fn push_heal_all_instruction(instructions: &mut Vec<Instruction>) {
     let heal = Instruction::Do(Action::Heal);
     let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);
     let mut left = Duration::ZERO;

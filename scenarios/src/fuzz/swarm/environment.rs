@@ -5,49 +5,56 @@
 use rand::{Rng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
-use crate::scenario::{Environment, Span};
+use crate::scenario::{ScenarioInfrastructure, Span};
 
 /// Picks random infrastructure settings, such as latency and node count. Each has its own RNG, derived from `seed`.
-pub(crate) fn random_environment(seed: Seed) -> Environment {
+pub(crate) fn random_environment(seed: Seed) -> ScenarioInfrastructure {
     let seed = seed.derive("environment");
     let span = |dimension, millis: &[u64]| {
-        choose_or_none(seed, dimension, millis).and_then(Span::from_millis)
+        choose_value_half_the_time(seed, dimension, millis).and_then(Span::from_millis)
     };
-    let default = Environment::default();
-    Environment {
+    let default = ScenarioInfrastructure::default();
+    ScenarioInfrastructure {
         // Large factors are rare, because they make a run several times as expensive.
-        kubernetes_slowdown: choose_or_none(seed, "timings", &[2, 2, 3, 3, 5, 5, 10, 20, 50])
-            .unwrap_or(default.kubernetes_slowdown),
+        kubernetes_slowdown: choose_value_half_the_time(
+            seed,
+            "timings",
+            &[2, 2, 3, 3, 5, 5, 10, 20, 50],
+        )
+        .unwrap_or(default.kubernetes_slowdown),
         dns_cache: span("DNS cache", &[1_000, 5_000, 30_000]),
         latency: span("latency", &[2, 5, 10, 25]),
-        nodes: choose_or_none(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
+        nodes: choose_value_half_the_time(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
         // Taints are rare, because every spec then needs a toleration.
-        tainted: choose_or_none(seed, "taint", &[true, false, false]).unwrap_or(default.tainted),
+        tainted: choose_value_half_the_time(seed, "taint", &[true, false, false])
+            .unwrap_or(default.tainted),
         clock_skew: span("clock skew", &[1_000, 5_000, 30_000, 120_000]),
         snapshot_transfer: span("store", &[1_000, 5_000, 20_000, 90_000]),
-        two_operators: choose_or_none(seed, "operators", &[true]).unwrap_or(default.two_operators),
+        two_operators: choose_value_half_the_time(seed, "operators", &[true])
+            .unwrap_or(default.two_operators),
     }
 }
 
 /// Picks one of `values` at random, or `None` with a probability of 50%. The choice is determined by `seed` and
 /// `stream_label`.
-fn choose_or_none<T: Copy>(seed: Seed, stream_label: &str, values: &[T]) -> Option<T> {
+fn choose_value_half_the_time<T: Copy>(seed: Seed, stream_label: &str, values: &[T]) -> Option<T> {
     let mut random = seed.stream(stream_label);
     values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))
 }
 
-impl Environment {
+impl ScenarioInfrastructure {
     /// Returns the factor by which to multiply a scenario's timeouts in this environment.
     ///
     /// Slow Kubernetes, DNS caching and slow snapshot transfers each raise the factor, because they delay pod starts.
     /// Small delays add up: about ten pods may have to start, one after another, within a timeout of a few minutes.
-    pub(crate) fn timeout_factor(&self) -> u32 {
-        const TOLERATED_POD_START_DELAY_SECS: u64 = 15;
+    pub(crate) fn scenario_timeout_multiplier(&self) -> u32 {
+        const POD_START_DELAY_SECS_PER_TIMEOUT_FACTOR: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());
         let per_start = u64::from(self.kubernetes_slowdown.saturating_sub(1)) * 2
             + seconds(self.dns_cache)
             + seconds(self.snapshot_transfer) / 3;
-        u32::try_from(1 + per_start.div_ceil(TOLERATED_POD_START_DELAY_SECS)).unwrap_or(u32::MAX)
+        u32::try_from(1 + per_start.div_ceil(POD_START_DELAY_SECS_PER_TIMEOUT_FACTOR))
+            .unwrap_or(u32::MAX)
     }
 }
 
@@ -93,10 +100,21 @@ mod tests {
 
     #[test]
     fn deadlines_grow_only_in_a_slow_environment() {
-        let default = Environment::default();
-        assert_eq!(Environment { nodes: 6, tainted: true, ..default }.timeout_factor(), 1);
-        assert_eq!(Environment { kubernetes_slowdown: 50, ..default }.timeout_factor(), 8);
+        let default = ScenarioInfrastructure::default();
+        assert_eq!(
+            ScenarioInfrastructure { nodes: 6, tainted: true, ..default }
+                .scenario_timeout_multiplier(),
+            1
+        );
+        assert_eq!(
+            ScenarioInfrastructure { kubernetes_slowdown: 50, ..default }
+                .scenario_timeout_multiplier(),
+            8
+        );
         let dns_cache = Span::from_millis(30_000);
-        assert_eq!(Environment { dns_cache, ..default }.timeout_factor(), 3);
+        assert_eq!(
+            ScenarioInfrastructure { dns_cache, ..default }.scenario_timeout_multiplier(),
+            3
+        );
     }
 }

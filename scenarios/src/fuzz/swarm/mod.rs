@@ -53,14 +53,14 @@ impl FaultGenerator {
     /// Picks the next random fault for an unscripted (fully random) scenario. Returns `None` if no kind is enabled.
     ///
     /// The fault suits any cluster size and lasts up to 15 minutes. It can be of any kind that was passed to
-    /// [`FaultGenerator::new`], even a kind that [`Self::draw_scheduled_fault`] never picks.
+    /// [`FaultGenerator::new`], even a kind that [`Self::pick_random_scheduled_fault`] never picks.
     pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
-        self.unscripted.draw()
+        self.unscripted.draw_fault()
     }
 
     /// Returns the fault kind with this name, or `None` if the campaign excludes it.
     #[must_use]
-    pub fn allowed_kind(&self, name: &str) -> Option<Fault> {
+    pub fn find_allowed_fault_kind(&self, name: &str) -> Option<Fault> {
         self.allowed.iter().copied().find(|it| it.kind_name() == name)
     }
 
@@ -72,13 +72,13 @@ impl FaultGenerator {
 
     /// Picks a random fault and its trigger. The trigger is either a delay of at most `max_delay`, or the cluster
     /// reaching a randomly chosen state. Returns `None` if no fault kind is enabled.
-    pub fn draw_scheduled_fault(&mut self, max_delay: Duration) -> Option<ScheduledFault> {
+    pub fn pick_random_scheduled_fault(&mut self, max_delay: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
-        let target = self.draw_target();
+        let target = self.pick_random_fault_target();
         let lasts =
             draw_log_uniform(&mut self.random, Duration::from_millis(500), MAX_FAULT_DURATION)?;
         let mut fault = kind.with_target(target).with_duration(lasts);
-        if fault.trigger_call().is_some() {
+        if fault.triggering_call_number_and_kind().is_some() {
             let (_, call) = *OperatorCall::ALL.choose(&mut self.random)?;
             let last = if call == OperatorCall::Write { 12 } else { 2 };
             fault = fault.with_trigger_call(self.random.random_range(1..=last), call);
@@ -96,7 +96,7 @@ impl FaultGenerator {
         Some(ScheduledFault { trigger, fault })
     }
 
-    fn draw_target(&mut self) -> FaultTarget {
+    fn pick_random_fault_target(&mut self) -> FaultTarget {
         match self.random.random_range(0..6) {
             0 | 1 => FaultTarget::Leader,
             2 => FaultTarget::OrAny(TargetRole::Follower),
@@ -132,7 +132,9 @@ mod tests {
 
     fn draw_faults(seed: u64, count: usize) -> Vec<ScheduledFault> {
         let mut swarm = FaultGenerator::new(Seed(seed), &Fault::one_of_each_kind());
-        (0..count).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30))).collect()
+        (0..count)
+            .filter_map(|_| swarm.pick_random_scheduled_fault(Duration::from_secs(30)))
+            .collect()
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chaos::{
     Span,
     faults::{Fault, FaultLocation},
-    targeting::{DamageKind, FaultTarget, OperatorCall, TargetRole},
+    targeting::{FaultDamageKind, FaultTarget, OperatorCall, TargetRole},
 };
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
@@ -18,7 +18,7 @@ const MAX_SHORT_FAULT_DURATION: Duration = Duration::from_secs(45);
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
 /// The maximum duration of a fault that is expensive to simulate. It is still long enough to outlast the node monitor
 /// grace period (50 s) and the operator's member timeout (60 s).
-const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
+const MAX_DURATION_OF_SLOW_TO_SIMULATE_FAULT: Duration = Duration::from_secs(70);
 
 /// Some faults are timed to end just before or just after one of these timeouts:
 /// - 50 s: Kubernetes' node monitor grace period.
@@ -50,19 +50,20 @@ impl UnscriptedFaultPicker {
         Self { random, kinds }
     }
 
-    pub(super) fn draw(&mut self) -> Option<Fault> {
+    pub(super) fn draw_fault(&mut self) -> Option<Fault> {
         let kind = *self.kinds.choose(&mut self.random)?;
-        if kind.definition().damage == Some(DamageKind::Database) {
+        if kind.definition().damage == Some(FaultDamageKind::Database) {
             // Two simulated bit flips give the same hash, and would outvote the healthy member.
             self.kinds.retain(|other| *other != kind);
         }
-        let mut fault =
-            kind.with_target(self.draw_target(&kind)?).with_duration(self.draw_duration(&kind)?);
+        let mut fault = kind
+            .with_target(self.pick_random_target(&kind)?)
+            .with_duration(self.pick_fault_duration(&kind)?);
         if fault.peer().is_some() {
-            fault = fault.with_peer(FaultTarget::Any);
+            fault = fault.with_other_end_of_link(FaultTarget::Any);
         }
-        if fault.traffic_factor().is_some() {
-            fault = fault.with_traffic_factor(self.random.random_range(2..=10));
+        if fault.client_traffic_multiplier().is_some() {
+            fault = fault.with_traffic_multiplier(self.random.random_range(2..=10));
         }
         if fault.delay().is_some() {
             let (least, most) = (Duration::from_millis(100), Duration::from_secs(30));
@@ -75,8 +76,8 @@ impl UnscriptedFaultPicker {
         })
     }
 
-    fn draw_target(&mut self, kind: &Fault) -> Option<FaultTarget> {
-        const WEIGHTED_TARGETS: [(FaultTarget, usize); 6] = [
+    fn pick_random_target(&mut self, kind: &Fault) -> Option<FaultTarget> {
+        const FAULT_TARGET_WEIGHTS: [(FaultTarget, usize); 6] = [
             (FaultTarget::Any, 6),
             (FaultTarget::OrAny(TargetRole::Leader), 7),
             (FaultTarget::OrAny(TargetRole::Follower), 2),
@@ -87,7 +88,7 @@ impl UnscriptedFaultPicker {
         let definition = kind.definition();
         let removes_nodes = definition.place == FaultLocation::Node && definition.destroys_data;
         let hits_one = kind.peer().is_some() || definition.damage.is_some() || removes_nodes;
-        let all = WEIGHTED_TARGETS.into_iter();
+        let all = FAULT_TARGET_WEIGHTS.into_iter();
         let possible = all.filter(|(target, _)| !(hits_one && target.selects_multiple_members()));
         let weighted: Vec<FaultTarget> =
             possible.flat_map(|(target, weight)| std::iter::repeat_n(target, weight)).collect();
@@ -95,7 +96,7 @@ impl UnscriptedFaultPicker {
     }
 
     /// Picks a fault duration: 70% are short, 10% long, and 20% near one of [`FAILURE_DETECTION_TIMEOUTS_SECS`].
-    fn draw_duration(&mut self, kind: &Fault) -> Option<Span> {
+    fn pick_fault_duration(&mut self, kind: &Fault) -> Option<Span> {
         let random = &mut self.random;
         let drawn = match random.random_range(0..10) {
             0..7 => draw_log_uniform(random, MIN_FAULT_DURATION, MAX_SHORT_FAULT_DURATION)?,
@@ -106,7 +107,8 @@ impl UnscriptedFaultPicker {
             _ => draw_log_uniform(random, MAX_SHORT_FAULT_DURATION, MAX_FAULT_DURATION)?,
         };
         let is_expensive = kind.definition().is_expensive;
-        let longest = if is_expensive { MAX_EXPENSIVE_FAULT_DURATION } else { MAX_FAULT_DURATION };
+        let longest =
+            if is_expensive { MAX_DURATION_OF_SLOW_TO_SIMULATE_FAULT } else { MAX_FAULT_DURATION };
         Span::from_millis(u64::try_from(drawn.duration().min(longest).as_millis()).ok()?)
     }
 }
@@ -163,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_seed_flips_at_most_one_bit() {
-        let is_flip = |it: &Fault| it.definition().damage == Some(DamageKind::Database);
+        let is_flip = |it: &Fault| it.definition().damage == Some(FaultDamageKind::Database);
         let flips = |seed| draw_faults(seed).into_iter().filter(is_flip).count();
         assert_eq!((0..100).map(flips).max(), Some(1));
     }

@@ -1,6 +1,6 @@
 //! Generates the end of an unscripted scenario: remove whatever blocks the operator, then run the final checks.
 
-use chaos::targeting::DamageKind;
+use chaos::targeting::FaultDamageKind;
 use rand::Rng;
 
 use super::{UnscriptedScenarioGenerator, span_from_secs};
@@ -33,35 +33,35 @@ impl UnscriptedScenarioGenerator {
             FOLLOW_URGENT_STATUS_ADVICE.to_instruction_with_args([SlotValue::Span(Span::SECOND)]),
         );
         self.push_if_valid(REMOVE_POD_QUOTA.to_instruction());
-        let patch = self.spec.remove_convergence_blockers();
-        self.push_patch(patch);
+        let patch = self.spec.patch_to_let_cluster_converge();
+        self.try_add_spec_patch_to_scenario(patch);
         // An older CRD may have pruned fields.
-        if self.damages.contains(&DamageKind::Schema) {
-            self.push_patch(Some(self.spec.full_spec_patch()));
+        if self.damages.contains(&FaultDamageKind::Schema) {
+            self.try_add_spec_patch_to_scenario(Some(self.spec.patch_rewriting_whole_spec()));
         }
         let is_blocking = |key: &&&str| INPUT_TABLE.annotations[**key].blocks;
         let blocking: Vec<&str> = self.annotations.iter().filter(is_blocking).copied().collect();
         if !blocking.is_empty() {
             // Give a pending request time to take effect before its annotation is removed.
             let millis = self.random.random_range(0..=12) * 10_000;
-            self.push_wait(millis);
+            self.push_wait_instruction(millis);
         }
         for key in blocking {
-            self.remove_annotation(key);
+            self.try_push_annotation_removal(key);
         }
         if self.is_safety_only {
-            self.push_wait(150_000);
+            self.push_wait_instruction(150_000);
         } else {
             self.push_oracle_expectation(Oracle::Recovers, CONVERGE_TIMEOUT_SECS);
         }
     }
 
-    pub(super) fn push_convergence_phase(&mut self) {
+    pub(super) fn append_convergence_steps(&mut self) {
         self.push_if_valid(
             FOLLOW_ALL_STATUS_ADVICE.to_instruction_with_args([SlotValue::Span(Span::SECOND)]),
         );
         self.push_oracle_expectation(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
-        if INPUT_TABLE.has_reachable_store(self.spec.valid_spec()) {
+        if INPUT_TABLE.has_simulated_backup_store(self.spec.valid_spec()) {
             // A cluster runs one backup at a time, and all requested backups may still be queued.
             let queue_secs = self.requested_backups * self.snapshot_transfer_secs;
             let timeout_secs = BACKUP_OR_STARTUP_TIMEOUT_SECS + queue_secs;
@@ -69,7 +69,7 @@ impl UnscriptedScenarioGenerator {
         }
         // Each of the last two checks costs as much as a short scenario, so a seed gets at most one of them.
         match self.random.random_range(0..3) {
-            0 => self.push_check_that_edit_takes_effect(),
+            0 => self.push_edit_and_expect_its_effect(),
             // A cluster that has joined another one keeps etcd's defaults, which a new cluster does not have.
             1 if !self.spec.has_field("bootstrap.join") => {
                 self.push_oracle_expectation(Oracle::SameAsNew, BACKUP_OR_STARTUP_TIMEOUT_SECS)
@@ -78,12 +78,12 @@ impl UnscriptedScenarioGenerator {
         }
     }
 
-    fn push_check_that_edit_takes_effect(&mut self) {
+    fn push_edit_and_expect_its_effect(&mut self) {
         let patch = match self.random.random_bool(0.4) {
-            true => self.spec.set_invalid_value(&mut self.random),
-            false => self.spec.edit_with_immediate_effect(&mut self.random),
+            true => self.spec.set_random_field_to_invalid_value(&mut self.random),
+            false => self.spec.make_edit_with_immediate_effect(&mut self.random),
         };
-        self.create_prerequisites();
+        self.create_objects_referenced_by_spec();
         if let Some(patch) = patch {
             let oracle = Oracle::EditHasEffect(patch);
             self.push_oracle_expectation(oracle, BACKUP_OR_STARTUP_TIMEOUT_SECS);

@@ -9,7 +9,7 @@ use crate::{
     scenario::{
         Action, Expectation, Instruction, Oracle, Scenario, UserAction,
         actions::{
-            DataEffect,
+            EffectOnClusterData,
             generic::{
                 self, CREATE_WITH_SPEC, FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_STATUS_ADVICE,
                 IGNORE_STATUS_ADVICE, PATCH_SPEC,
@@ -20,18 +20,20 @@ use crate::{
     },
 };
 
-pub(in crate::fuzz) fn check_scenario_is_passable(scenario: &Scenario) -> Result<(), &'static str> {
+pub(in crate::fuzz) fn check_scenario_is_feasible(scenario: &Scenario) -> Result<(), &'static str> {
     let (done, obstacles) = (Vec::new(), BTreeSet::new());
-    let mut state = PassableScenarioChecker { scenario, spec: Value::Null, done, obstacles };
+    let mut state = ScenarioFeasibilityChecker { scenario, spec: Value::Null, done, obstacles };
     for line in scenario.instructions() {
         match line {
             Instruction::Do(Action::User(action)) => state.apply_action(action)?,
             Instruction::Do(Action::Strike(_)) => {
-                state.obstacles.insert(OperatorBlocker::Fault);
+                state.obstacles.insert(ObstacleToOperator::Fault);
             }
-            Instruction::Do(Action::Heal) => drop(state.obstacles.remove(&OperatorBlocker::Fault)),
+            Instruction::Do(Action::Heal) => {
+                drop(state.obstacles.remove(&ObstacleToOperator::Fault))
+            }
             Instruction::Expect(Expectation::Oracle { oracle, .. }) => {
-                state.check_expectation_is_passable(oracle)?
+                state.check_oracle_can_be_satisfied(oracle)?
             }
             Instruction::Do(Action::Wait(_)) | Instruction::Expect(_) => {}
         }
@@ -41,37 +43,37 @@ pub(in crate::fuzz) fn check_scenario_is_passable(scenario: &Scenario) -> Result
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum OperatorBlocker<'a> {
+enum ObstacleToOperator<'a> {
     Fault,
     PodQuota,
     Annotation(&'a str),
 }
 
-struct PassableScenarioChecker<'a> {
+struct ScenarioFeasibilityChecker<'a> {
     scenario: &'a Scenario,
     spec: Value,
     done: Vec<&'a Instruction>,
-    obstacles: BTreeSet<OperatorBlocker<'a>>,
+    obstacles: BTreeSet<ObstacleToOperator<'a>>,
 }
 
-impl<'a> PassableScenarioChecker<'a> {
+impl<'a> ScenarioFeasibilityChecker<'a> {
     fn apply_action(&mut self, action: &'a UserAction) -> Result<(), &'static str> {
-        if action.row.data == DataEffect::Begins {
+        if action.row.data == EffectOnClusterData::Begins {
             self.spec = self.scenario.cluster.to_etcd_cluster_spec();
-            self.obstacles.retain(|it| !matches!(it, OperatorBlocker::Annotation(_)));
+            self.obstacles.retain(|it| !matches!(it, ObstacleToOperator::Annotation(_)));
         }
         let blocks =
             || INPUT_TABLE.annotations.get(action.annotation_key()).is_some_and(|it| it.blocks);
-        if action.is_kind(&CREATE_WITH_SPEC) || action.is_kind(&PATCH_SPEC) {
+        if action.matches_definition(&CREATE_WITH_SPEC) || action.matches_definition(&PATCH_SPEC) {
             return self.apply_patch(action.yaml_argument());
-        } else if action.is_kind(&generic::ANNOTATE_CLUSTER) && blocks() {
-            self.obstacles.insert(OperatorBlocker::Annotation(action.annotation_key()));
-        } else if action.is_kind(&generic::REMOVE_ANNOTATION) {
-            self.obstacles.remove(&OperatorBlocker::Annotation(action.annotation_key()));
-        } else if action.is_kind(&SET_POD_QUOTA) {
-            self.obstacles.insert(OperatorBlocker::PodQuota);
-        } else if action.is_kind(&REMOVE_POD_QUOTA) {
-            self.obstacles.remove(&OperatorBlocker::PodQuota);
+        } else if action.matches_definition(&generic::ANNOTATE_CLUSTER) && blocks() {
+            self.obstacles.insert(ObstacleToOperator::Annotation(action.annotation_key()));
+        } else if action.matches_definition(&generic::REMOVE_ANNOTATION) {
+            self.obstacles.remove(&ObstacleToOperator::Annotation(action.annotation_key()));
+        } else if action.matches_definition(&SET_POD_QUOTA) {
+            self.obstacles.insert(ObstacleToOperator::PodQuota);
+        } else if action.matches_definition(&REMOVE_POD_QUOTA) {
+            self.obstacles.remove(&ObstacleToOperator::PodQuota);
         }
         Ok(())
     }
@@ -81,14 +83,14 @@ impl<'a> PassableScenarioChecker<'a> {
         let was_done =
             |line: &String| parse_instruction(line).is_some_and(|it| self.done.contains(&&it));
         let mut needed =
-            INPUT_TABLE.fields_set_in(&self.spec).flat_map(|(_, field)| &field.prepare);
+            INPUT_TABLE.fields_set_in_spec(&self.spec).flat_map(|(_, field)| &field.prepare);
         if !needed.all(|name| INPUT_TABLE.prerequisites[name].iter().any(was_done)) {
             return Err("the spec refers to an object that does not exist");
         }
         Ok(())
     }
 
-    fn check_expectation_is_passable(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
+    fn check_oracle_can_be_satisfied(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
         let reaction = self.done.iter().rev().find_map(|line| match line {
             Instruction::Do(Action::User(action)) => {
                 let policies = [
@@ -96,7 +98,10 @@ impl<'a> PassableScenarioChecker<'a> {
                     &FOLLOW_URGENT_STATUS_ADVICE,
                     &IGNORE_STATUS_ADVICE,
                 ];
-                policies.into_iter().any(|policy| action.is_kind(policy)).then_some(action)
+                policies
+                    .into_iter()
+                    .any(|policy| action.matches_definition(policy))
+                    .then_some(action)
             }
             _ => None,
         });
@@ -105,9 +110,11 @@ impl<'a> PassableScenarioChecker<'a> {
             checks.any(|it| matches!(it, Instruction::Expect(Expectation::Oracle { oracle, .. }) if *oracle == earlier))
         };
         let is_in_order = match oracle {
-            Oracle::Recovers => reaction.is_some_and(|it| !it.is_kind(&IGNORE_STATUS_ADVICE)),
+            Oracle::Recovers => {
+                reaction.is_some_and(|it| !it.matches_definition(&IGNORE_STATUS_ADVICE))
+            }
             Oracle::Converges => {
-                reaction.is_some_and(|it| it.is_kind(&FOLLOW_ALL_STATUS_ADVICE))
+                reaction.is_some_and(|it| it.matches_definition(&FOLLOW_ALL_STATUS_ADVICE))
                     && follows(Oracle::Recovers)
             }
             _ => follows(Oracle::Converges),
@@ -123,7 +130,8 @@ impl<'a> PassableScenarioChecker<'a> {
             return Err("the scenario checks the cluster while a fault, a quota or an annotation \
              still blocks the operator");
         }
-        if INPUT_TABLE.validity(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0 {
+        if INPUT_TABLE.validity_of_spec(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0
+        {
             return Err(
                 "the scenario expects a running cluster, but spec.size is 0 or the spec is not \
                  known to be valid",

@@ -14,11 +14,11 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use chaos::{faults::Fault, targeting::DamageKind};
+use chaos::{faults::Fault, targeting::FaultDamageKind};
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
-pub(super) use self::fairness::check_scenario_is_passable;
+pub(super) use self::fairness::check_scenario_is_feasible;
 use self::spec::SpecGenerator;
 use super::{
     generate,
@@ -26,7 +26,7 @@ use super::{
     swarm::{FaultGenerator, environment},
 };
 use crate::{
-    inputs::{INPUT_TABLE, ScenarioPrefix},
+    inputs::{INPUT_TABLE, ScenarioOpeningLines},
     scenario::{
         Action, Cluster, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioOptions,
         Span, Step, Traffic, parse::parse_instruction, state::ScenarioState,
@@ -40,7 +40,7 @@ const SKIP_FINAL_CHECKS_PROBABILITY: f64 = 0.25;
 ///
 /// Some cluster states arise only when two particular operations run back to back. The fewer kinds there are, the less
 /// likely it is that a third operation comes in between.
-const LIMIT_OPERATION_KINDS_PROBABILITY: f64 = 0.5;
+const FEW_OPERATION_KINDS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
@@ -50,8 +50,9 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
     let mut surroundings =
         KubernetesSetup { environment, ..generate::random_kubernetes_setup(seed, false) };
     let mut generator = UnscriptedScenarioGenerator::new(seed, kinds, &surroundings);
-    let mut steps =
-        vec![generator.build_step("create", UnscriptedScenarioGenerator::push_creation_phase)];
+    let mut steps = vec![
+        generator.build_step("create", UnscriptedScenarioGenerator::push_cluster_creation_phase),
+    ];
     let push_operations = UnscriptedScenarioGenerator::push_random_operations;
     steps.push(generator.build_step("overlapping operations", push_operations));
     steps.push(
@@ -59,7 +60,7 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
     );
     if !generator.is_safety_only {
         steps.push(
-            generator.build_step("converge", UnscriptedScenarioGenerator::push_convergence_phase),
+            generator.build_step("converge", UnscriptedScenarioGenerator::append_convergence_steps),
         );
     }
     // A restore pod mounts the backup volume and a member's, so both have to be on one node.
@@ -96,10 +97,10 @@ struct UnscriptedScenarioGenerator {
     /// run while the cluster is still starting.
     short_waits_left: u32,
     /// The kinds of data corruption that faults have caused so far.
-    damages: Vec<DamageKind>,
+    damages: Vec<FaultDamageKind>,
     cluster: Cluster,
     spec: SpecGenerator,
-    prefix: Option<&'static ScenarioPrefix>,
+    prefix: Option<&'static ScenarioOpeningLines>,
     /// The cluster state after the instructions so far. Used to drop a new instruction that is invalid in that state.
     state: ScenarioState,
     annotations: BTreeSet<&'static str>,
@@ -112,14 +113,15 @@ impl UnscriptedScenarioGenerator {
     fn new(seed: Seed, kinds: &[Fault], surroundings: &KubernetesSetup) -> Self {
         let mut random = seed.stream("operations");
         let is_tainted = surroundings.environment.tainted;
-        let mut spec = SpecGenerator::with_random_spec(&mut seed.stream("spec"), is_tainted);
+        let mut spec =
+            SpecGenerator::with_random_initial_spec(&mut seed.stream("spec"), is_tainted);
         let prefix =
-            prefix::maybe_choose_opening_sequence(&mut seed.stream("prefix"), kinds, &mut spec);
-        let is_narrow = random.random_bool(LIMIT_OPERATION_KINDS_PROBABILITY);
+            prefix::maybe_choose_scenario_prefix(&mut seed.stream("prefix"), kinds, &mut spec);
+        let is_narrow = random.random_bool(FEW_OPERATION_KINDS_PROBABILITY);
         if is_narrow {
-            spec.restrict_to_few_fields(&mut random);
+            spec.restrict_edits_to_one_or_two_fields(&mut random);
         }
-        let cluster = spec.cluster_declaration();
+        let cluster = spec.declared_cluster_for_scenario();
         let mut state = ScenarioState::new(&cluster, true, &surroundings.own);
         state.unscripted = true;
         Self {
@@ -132,7 +134,7 @@ impl UnscriptedScenarioGenerator {
             random,
             swarm: FaultGenerator::new(seed, kinds),
             kinds: kinds.to_vec(),
-            slowdown: surroundings.environment.timeout_factor().into(),
+            slowdown: surroundings.environment.scenario_timeout_multiplier().into(),
             snapshot_transfer_secs: surroundings
                 .environment
                 .snapshot_transfer
@@ -163,23 +165,23 @@ impl UnscriptedScenarioGenerator {
     }
 
     /// Parses a random one of `lines` and appends it. Returns whether it was appended.
-    fn push_random_line(&mut self, lines: &[String]) -> bool {
+    fn try_append_random_instruction(&mut self, lines: &[String]) -> bool {
         let line = lines.choose(&mut self.random).and_then(|line| parse_instruction(line));
         line.is_some_and(|line| self.push_if_valid(line))
     }
 
     /// Creates the objects that the spec refers to, and that do not exist yet.
-    fn create_prerequisites(&mut self) {
-        let fields = INPUT_TABLE.fields_set_in(self.spec.valid_spec());
+    fn create_objects_referenced_by_spec(&mut self) {
+        let fields = INPUT_TABLE.fields_set_in_spec(self.spec.valid_spec());
         let names: Vec<_> = fields.flat_map(|(_, it)| &it.prepare).collect();
         for name in names {
             if self.prepared.insert(name) {
-                self.push_random_line(&INPUT_TABLE.prerequisites[name]);
+                self.try_append_random_instruction(&INPUT_TABLE.prerequisites[name]);
             }
         }
     }
 
-    fn push_wait(&mut self, millis: u64) {
+    fn push_wait_instruction(&mut self, millis: u64) {
         self.lines.extend(Span::from_millis(millis).map(|it| Instruction::Do(Action::Wait(it))));
     }
 
@@ -196,7 +198,7 @@ impl UnscriptedScenarioGenerator {
             _ => self.random.random_range(10..35) * 10_000,
         };
         self.short_waits_left = self.short_waits_left.saturating_sub(1);
-        self.push_wait(millis);
+        self.push_wait_instruction(millis);
     }
 }
 

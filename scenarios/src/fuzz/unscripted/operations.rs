@@ -2,7 +2,7 @@
 
 use chaos::{
     faults::{Fault, FaultLocation, ScheduledFault},
-    targeting::{DamageKind, FaultTarget, FaultTrigger, TargetRole},
+    targeting::{FaultDamageKind, FaultTarget, FaultTrigger, TargetRole},
 };
 use rand::{Rng, seq::IndexedRandom};
 
@@ -11,7 +11,7 @@ use super::{
     span_from_secs,
 };
 use crate::{
-    inputs::{AnnotationEntry, INPUT_TABLE, WhenSettable, YamlFlowMapping},
+    inputs::{AnnotationTestInputs, INPUT_TABLE, WhenInputCanBeSet, YamlFlowMapping},
     scenario::{
         Action, Instruction,
         actions::{cluster::DELETE, generic},
@@ -25,7 +25,7 @@ enum RandomOperationKind {
     /// An edit that the user reverts, often while the operator is still carrying it out.
     EditAndUndo,
     Mistake,
-    Annotate(&'static str, &'static AnnotationEntry),
+    Annotate(&'static str, &'static AnnotationTestInputs),
     /// A user action from `inputs/table.yaml`, as `(scenario lines, spec fields that must be set)`. The generator picks
     /// one of the lines at random.
     Other(&'static [String], &'static [String]),
@@ -53,46 +53,46 @@ const BUILT_IN_OPERATIONS: [(RandomOperationKind, f64, u32); 9] = [
     (RandomOperationKind::RepeatAdvice, 0.3, 1),
 ];
 
-const YAML_DEFINED_OPERATION_WEIGHT: u32 = 2;
+const WEIGHT_OF_OPERATIONS_FROM_YAML: u32 = 2;
 
 impl UnscriptedScenarioGenerator {
-    pub(super) fn push_creation_phase(&mut self) {
-        self.create_prerequisites();
+    pub(super) fn push_cluster_creation_phase(&mut self) {
+        self.create_objects_referenced_by_spec();
         self.push_create_cluster();
-        self.push_random_reaction_to_status_advice();
+        self.try_push_reaction_to_status_advice();
         match self.prefix {
-            Some(prefix) => self.push_opening_sequence(prefix),
-            None if self.short_waits_left > 0 => self.push_wait(100),
-            None => self.push_wait(10_000 * (1 + self.slowdown)),
+            Some(prefix) => self.push_prefix_instructions(prefix),
+            None if self.short_waits_left > 0 => self.push_wait_instruction(100),
+            None => self.push_wait_instruction(10_000 * (1 + self.slowdown)),
         }
     }
 
     pub(super) fn push_random_operations(&mut self) {
-        let operations = self.choose_operations();
+        let operations = self.choose_operation_kinds_with_weights();
         let mut left = self.random.random_range(if self.is_narrow { 4..=8 } else { 5..=16 });
         // An operation that is impossible in the current state does not count.
         for _ in 0..100 {
             let chosen = choose_weighted(&mut self.random, &operations, |it| it.1.into());
             let Some((operation, _)) = chosen else { break };
-            if left > 0 && self.push_operation(operation) {
+            if left > 0 && self.try_append_operation_to_scenario(operation) {
                 left -= 1;
                 self.push_random_wait();
             }
         }
-        self.push_wait(1_000);
+        self.push_wait_instruction(1_000);
     }
 
-    fn choose_operations(&mut self) -> Vec<(RandomOperationKind, u32)> {
+    fn choose_operation_kinds_with_weights(&mut self) -> Vec<(RandomOperationKind, u32)> {
         use RandomOperationKind::{Annotate, Other};
-        let weight = YAML_DEFINED_OPERATION_WEIGHT;
+        let weight = WEIGHT_OF_OPERATIONS_FROM_YAML;
         let annotations =
-            INPUT_TABLE.annotations.iter().filter(|(_, it)| it.when == WhenSettable::Always);
+            INPUT_TABLE.annotations.iter().filter(|(_, it)| it.when == WhenInputCanBeSet::Always);
         let annotations = annotations.map(|(key, it)| (Annotate(key, it), it.odds, weight));
         let actions = INPUT_TABLE.actions.iter();
         let actions = actions.map(|it| (Other(&it.lines, &it.needs), it.odds, weight));
         let all = BUILT_IN_OPERATIONS.into_iter().chain(annotations).chain(actions);
         if self.is_narrow {
-            return self.choose_few_operations(all.collect());
+            return self.choose_small_operation_set(all.collect());
         }
         let chosen = all.filter(|(_, odds, _)| self.random.random_bool(*odds));
         chosen.map(|(operation, _, weight)| (operation, weight)).collect()
@@ -100,15 +100,15 @@ impl UnscriptedScenarioGenerator {
 
     /// Picks a small set of operations for a scenario: spec edits, plus one or two `candidates` that the current spec
     /// allows. Returns each operation with its weight for random selection.
-    fn choose_few_operations(
+    fn choose_small_operation_set(
         &mut self,
         mut candidates: Vec<(RandomOperationKind, f64, u32)>,
     ) -> Vec<(RandomOperationKind, u32)> {
         use RandomOperationKind::*;
         candidates.retain(|(operation, ..)| match operation {
             Edit | EditAndUndo | Mistake | ChangeReaction | RepeatAdvice => false,
-            Annotate(_, row) => self.spec_has_paths(&row.needs),
-            Other(_, needs) => self.spec_has_paths(needs),
+            Annotate(_, row) => self.spec_has_all_fields(&row.needs),
+            Other(_, needs) => self.spec_has_all_fields(needs),
             Fault | LoseData | Damage | Recreate => true,
         });
         let count = self.random.random_range(1..=2);
@@ -119,39 +119,44 @@ impl UnscriptedScenarioGenerator {
     }
 
     /// Appends the instructions for `operation`. Returns false if it is impossible in the current state.
-    fn push_operation(&mut self, operation: RandomOperationKind) -> bool {
+    fn try_append_operation_to_scenario(&mut self, operation: RandomOperationKind) -> bool {
         use RandomOperationKind::*;
         match operation {
             Edit => {
                 let patch = self.spec.random_edit(&mut self.random);
-                self.push_patch(patch)
+                self.try_add_spec_patch_to_scenario(patch)
             }
             EditAndUndo => {
-                self.push_operation(Edit) && {
+                self.try_append_operation_to_scenario(Edit) && {
                     self.push_random_wait();
                     let patch = self.spec.undo_last_edit();
-                    self.push_patch(patch);
+                    self.try_add_spec_patch_to_scenario(patch);
                     true
                 }
             }
             Mistake => {
-                let patch = self.spec.set_invalid_value(&mut self.random);
-                self.push_patch(patch)
+                let patch = self.spec.set_random_field_to_invalid_value(&mut self.random);
+                self.try_add_spec_patch_to_scenario(patch)
             }
-            Annotate(key, row) => self.push_annotation_change(key, row),
-            Other(lines, needs) => self.spec_has_paths(needs) && self.push_random_line(lines),
-            Fault => self.swarm.draw_unscripted_fault().is_some_and(|fault| self.push_fault(fault)),
-            LoseData => self.push_data_loss_fault(),
-            Damage => self.push_corruption_fault(|_| true),
+            Annotate(key, row) => self.try_push_annotation_instruction(key, row),
+            Other(lines, needs) => {
+                self.spec_has_all_fields(needs) && self.try_append_random_instruction(lines)
+            }
+            Fault => self
+                .swarm
+                .draw_unscripted_fault()
+                .is_some_and(|fault| self.try_add_fault_to_scenario(fault)),
+            LoseData => self.try_push_data_loss_fault(),
+            Damage => self.try_push_corruption_fault(|_| true),
             Recreate => self.try_push_cluster_recreation(),
-            ChangeReaction => self.push_random_reaction_to_status_advice(),
+            ChangeReaction => self.try_push_reaction_to_status_advice(),
             RepeatAdvice => {
                 self.push_if_valid(generic::RERUN_LAST_ADVISED_COMMAND.to_instruction())
             }
         }
     }
 
-    fn spec_has_paths(&self, paths: &[String]) -> bool {
+    fn spec_has_all_fields(&self, paths: &[String]) -> bool {
         paths.iter().all(|path| self.spec.has_field(path))
     }
 
@@ -160,26 +165,33 @@ impl UnscriptedScenarioGenerator {
     }
 
     fn push_create_cluster(&mut self) {
-        let patch = self.spec.patch_from_declared_spec(&self.cluster);
+        let patch = self.spec.diff_from_declared_spec(&self.cluster);
         self.push_if_valid(
             generic::CREATE_WITH_SPEC.to_instruction_with_args([SlotValue::Yaml(patch)]),
         );
     }
 
-    pub(super) fn push_patch(&mut self, patch: Option<YamlFlowMapping>) -> bool {
-        self.create_prerequisites();
+    pub(super) fn try_add_spec_patch_to_scenario(
+        &mut self,
+        patch: Option<YamlFlowMapping>,
+    ) -> bool {
+        self.create_objects_referenced_by_spec();
         let Some(patch) = patch else { return false };
         self.push_if_valid(generic::PATCH_SPEC.to_instruction_with_args([SlotValue::Yaml(patch)]))
     }
 
     /// Appends an instruction that sets the annotation `key` to a random valid value, or that removes the annotation.
     /// Returns whether an instruction was appended.
-    fn push_annotation_change(&mut self, key: &'static str, entry: &AnnotationEntry) -> bool {
+    fn try_push_annotation_instruction(
+        &mut self,
+        key: &'static str,
+        entry: &AnnotationTestInputs,
+    ) -> bool {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
-            return self.remove_annotation(key);
+            return self.try_push_annotation_removal(key);
         }
         let value =
-            entry.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&entry.needs));
+            entry.valid.choose(&mut self.random).filter(|_| self.spec_has_all_fields(&entry.needs));
         let Some(value) = value else { return false };
         let mut values = vec![SlotValue::Text(key.to_owned()), SlotValue::Quoted(value.clone())];
         if entry.pod {
@@ -194,22 +206,27 @@ impl UnscriptedScenarioGenerator {
         self.push_if_valid(generic::ANNOTATE_CLUSTER.to_instruction_with_args(values))
     }
 
-    pub(super) fn remove_annotation(&mut self, key: &str) -> bool {
+    pub(super) fn try_push_annotation_removal(&mut self, key: &str) -> bool {
         self.annotations.remove(key);
         self.push_if_valid(
             generic::REMOVE_ANNOTATION.to_instruction_with_args([SlotValue::Text(key.to_owned())]),
         )
     }
 
-    pub(super) fn push_fault(&mut self, fault: Fault) -> bool {
+    pub(super) fn try_add_fault_to_scenario(&mut self, fault: Fault) -> bool {
         let damage = fault.definition().damage;
         let has_victim = match damage {
-            Some(DamageKind::StoreObject) => {
-                self.may_have_backup() && INPUT_TABLE.has_reachable_store(self.spec.valid_spec())
+            Some(FaultDamageKind::StoreObject) => {
+                self.may_have_backup()
+                    && INPUT_TABLE.has_simulated_backup_store(self.spec.valid_spec())
             }
-            Some(DamageKind::Rollback) => self.spec.cluster_size() >= 3,
+            Some(FaultDamageKind::Rollback) => self.spec.cluster_size() >= 3,
             // Two simulated bit flips give the same hash, and would outvote the healthy member.
-            Some(DamageKind::Database) if self.damages.contains(&DamageKind::Database) => false,
+            Some(FaultDamageKind::Database)
+                if self.damages.contains(&FaultDamageKind::Database) =>
+            {
+                false
+            }
             _ => {
                 let members =
                     u64::from(fault.target().is_some()) + u64::from(fault.peer().is_some());
@@ -222,7 +239,7 @@ impl UnscriptedScenarioGenerator {
         has_victim && self.push_if_valid(line)
     }
 
-    fn push_corruption_fault(&mut self, is_wanted: fn(DamageKind) -> bool) -> bool {
+    fn try_push_corruption_fault(&mut self, is_wanted: fn(FaultDamageKind) -> bool) -> bool {
         let mut kinds = self.kinds.clone();
         kinds.retain(|it| it.definition().damage.is_some_and(is_wanted));
         let kind = choose_weighted(&mut self.random, &kinds, |it| it.definition().odds.max(0.3));
@@ -230,18 +247,20 @@ impl UnscriptedScenarioGenerator {
         let target =
             if hits_any { FaultTarget::Any } else { FaultTarget::OrAny(TargetRole::Leader) };
         let lasts = span_from_secs(self.random.random_range(5..=120));
-        kind.is_some_and(|kind| self.push_fault(kind.with_target(target).with_duration(lasts)))
+        kind.is_some_and(|kind| {
+            self.try_add_fault_to_scenario(kind.with_target(target).with_duration(lasts))
+        })
     }
 
     /// Damages an object in the backup store, with a probability of 50%. Called only before operations that read the
     /// store, because other operations would not notice the damage.
     fn maybe_corrupt_backup(&mut self) {
         if self.random.random_bool(0.5) {
-            self.push_corruption_fault(|it| it == DamageKind::StoreObject);
+            self.try_push_corruption_fault(|it| it == FaultDamageKind::StoreObject);
         }
     }
 
-    fn push_data_loss_fault(&mut self) -> bool {
+    fn try_push_data_loss_fault(&mut self) -> bool {
         let destroys = |it: &&Fault| {
             let row = it.definition();
             row.destroys_data && row.place == FaultLocation::Member && row.damage.is_none()
@@ -256,7 +275,9 @@ impl UnscriptedScenarioGenerator {
         if loses_all && !self.may_have_backup() && self.random.random_bool(0.7) {
             return false;
         }
-        fault.zip(target).is_some_and(|(fault, target)| self.push_fault(fault.with_target(target)))
+        fault.zip(target).is_some_and(|(fault, target)| {
+            self.try_add_fault_to_scenario(fault.with_target(target))
+        })
     }
 
     /// Deletes the cluster and creates one of the same name: empty, from a backup, or on the retained volumes.
@@ -272,25 +293,25 @@ impl UnscriptedScenarioGenerator {
         self.push_if_valid(DELETE.to_instruction());
         self.annotations.clear();
         let millis = *[0, 1_000, 40_000].choose(&mut self.random).unwrap_or(&0);
-        self.push_wait(millis);
+        self.push_wait_instruction(millis);
         // Without a backup the operator can only reject a restore, which leaves little to test.
         let restores = self.may_have_backup() || self.random.random_bool(0.1);
-        self.spec.prepare_recreation(restores, &mut self.random);
+        self.spec.prepare_for_cluster_recreation(restores, &mut self.random);
         if self.spec.has_field("bootstrap.restore") {
             self.maybe_corrupt_backup();
         }
-        self.create_prerequisites();
+        self.create_objects_referenced_by_spec();
         self.push_create_cluster();
         let annotations = INPUT_TABLE.annotations.iter();
-        for (key, row) in annotations.filter(|(_, it)| it.when == WhenSettable::Recreation) {
+        for (key, row) in annotations.filter(|(_, it)| it.when == WhenInputCanBeSet::Recreation) {
             if self.annotations.is_empty() && self.random.random_bool(row.odds) {
-                self.push_annotation_change(key, row);
+                self.try_push_annotation_instruction(key, row);
             }
         }
         true
     }
 
-    fn push_random_reaction_to_status_advice(&mut self) -> bool {
+    fn try_push_reaction_to_status_advice(&mut self) -> bool {
         let seconds = *[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1);
         let delay = [SlotValue::Span(span_from_secs(seconds))];
         let line = match self.random.random_range(0..10) {

@@ -7,17 +7,19 @@ use serde_json::{Value, json};
 
 use super::{choose_weighted, choose_weighted_subset};
 use crate::{
-    inputs::{INPUT_TABLE, SpecFieldInputs, SpecValidity, WhenSettable, YamlFlowMapping},
+    inputs::{
+        INPUT_TABLE, SpecValidity, TestValuesForSpecField, WhenInputCanBeSet, YamlFlowMapping,
+    },
     scenario::{Cluster, VolumeRetention, parse_version},
 };
 
-type FieldPathAndInputs = (&'static String, &'static SpecFieldInputs);
+type FieldPathAndInputs = (&'static String, &'static TestValuesForSpecField);
 
 /// Returns the probability that `field` is already set when the cluster is created.
 ///
 /// Fields that need time to take effect, such as a backup schedule, are usually set from the start. Other fields are
 /// more often left unset, so that setting them later tests a rollout.
-fn probability_set_at_creation(field: &SpecFieldInputs) -> f64 {
+fn probability_field_is_set_at_creation(field: &TestValuesForSpecField) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
@@ -27,7 +29,7 @@ const MAX_EDIT_ATTEMPTS: usize = 8;
 
 /// Random edits pick a spec field by weight. A field's weight is this constant plus its probability in `table.yaml`.
 /// Without the constant, rarely used fields such as labels would almost never be edited.
-const BASE_FIELD_WEIGHT: f64 = 0.2;
+const BASE_WEIGHT_FOR_EDITING_FIELD: f64 = 0.2;
 
 pub(super) struct SpecGenerator {
     /// The current spec with only its valid values. A deliberately invalid value is kept separately, in `mistake`.
@@ -46,9 +48,9 @@ pub(super) struct SpecGenerator {
 
 impl SpecGenerator {
     /// Randomly chooses the spec fields that this scenario may edit, and generates the initial spec.
-    pub(super) fn with_random_spec(random: &mut SmallRng, needs_toleration: bool) -> Self {
+    pub(super) fn with_random_initial_spec(random: &mut SmallRng, needs_toleration: bool) -> Self {
         let fields = INPUT_TABLE.fields.iter();
-        let rows = fields.filter(|(_, it)| random.random_bool(it.probability())).collect();
+        let rows = fields.filter(|(_, it)| random.random_bool(it.probability_of_use())).collect();
         let valid = json!({"storage": {"size": "1Gi"}});
         let mut spec = Self {
             valid,
@@ -60,23 +62,31 @@ impl SpecGenerator {
         };
         for path in ["size", "version", "storage.retentionPolicy"] {
             let field = INPUT_TABLE.fields_under(path).take(1).collect();
-            spec.try_set_fields(field, WhenSettable::FirstCreation, random);
+            spec.try_set_fields_to_random_values(field, WhenInputCanBeSet::FirstCreation, random);
         }
         if needs_toleration {
             let tolerating: Vec<FieldPathAndInputs> =
                 INPUT_TABLE.fields.iter().filter(|(_, it)| it.tolerates).collect();
             let row = tolerating.choose(random).copied();
-            spec.try_set_fields(row.into_iter().collect(), WhenSettable::FirstCreation, random);
+            spec.try_set_fields_to_random_values(
+                row.into_iter().collect(),
+                WhenInputCanBeSet::FirstCreation,
+                random,
+            );
             spec.needs_toleration = true;
         }
         for row in spec.rows.clone() {
             // External etcd members have no tolerations.
-            let is_first = row.1.when == WhenSettable::FirstCreation && !needs_toleration;
+            let is_first = row.1.when == WhenInputCanBeSet::FirstCreation && !needs_toleration;
             let is_chosen = is_first
-                || row.1.when == WhenSettable::Always
-                    && random.random_bool(probability_set_at_creation(row.1));
+                || row.1.when == WhenInputCanBeSet::Always
+                    && random.random_bool(probability_field_is_set_at_creation(row.1));
             if is_chosen && !spec.has_field(row.0) {
-                spec.try_set_fields(vec![row], WhenSettable::FirstCreation, random);
+                spec.try_set_fields_to_random_values(
+                    vec![row],
+                    WhenInputCanBeSet::FirstCreation,
+                    random,
+                );
             }
         }
         spec
@@ -84,11 +94,11 @@ impl SpecGenerator {
 
     /// Restricts random edits to one or two spec fields, preferring commonly used ones. Never picks a field whose
     /// effect is delayed, such as a backup schedule.
-    pub(super) fn restrict_to_few_fields(&mut self, random: &mut SmallRng) {
+    pub(super) fn restrict_edits_to_one_or_two_fields(&mut self, random: &mut SmallRng) {
         let fields = INPUT_TABLE.fields.iter();
-        let rows = fields.filter(|(_, it)| !it.latent && it.when == WhenSettable::Always);
+        let rows = fields.filter(|(_, it)| !it.latent && it.when == WhenInputCanBeSet::Always);
         let count = random.random_range(1..=2);
-        let weight = |(_, field): &FieldPathAndInputs| field.probability().powi(2);
+        let weight = |(_, field): &FieldPathAndInputs| field.probability_of_use().powi(2);
         self.rows = choose_weighted_subset(random, rows.collect(), count, weight);
     }
 
@@ -104,7 +114,7 @@ impl SpecGenerator {
         self.valid["size"].as_u64().unwrap_or(0)
     }
 
-    pub(super) fn cluster_declaration(&self) -> Cluster {
+    pub(super) fn declared_cluster_for_scenario(&self) -> Cluster {
         let is_retained = self.valid["storage"]["retentionPolicy"] == "Retain";
         Cluster {
             name: "demo".to_owned(),
@@ -118,12 +128,12 @@ impl SpecGenerator {
     }
 
     /// Returns the merge patch that turns `declared`, the spec in the scenario header, into the generated spec.
-    pub(super) fn patch_from_declared_spec(&self, declared: &Cluster) -> YamlFlowMapping {
+    pub(super) fn diff_from_declared_spec(&self, declared: &Cluster) -> YamlFlowMapping {
         json_path::diff(&declared.to_etcd_cluster_spec(), &self.valid).into()
     }
 
     /// Returns a patch that rewrites every field except `bootstrap`, which applies only at creation.
-    pub(super) fn full_spec_patch(&self) -> YamlFlowMapping {
+    pub(super) fn patch_rewriting_whole_spec(&self) -> YamlFlowMapping {
         let mut whole = self.valid.clone();
         json_path::remove(&mut whole, "bootstrap");
         whole.into()
@@ -140,7 +150,10 @@ impl SpecGenerator {
 
     /// Edits the spec: first removes any invalid value that an earlier edit set on purpose, then applies `change`.
     /// Returns a merge patch with both changes, or `None` if the spec is unchanged.
-    fn edit_and_build_patch(&mut self, change: impl FnOnce(&mut Self)) -> Option<YamlFlowMapping> {
+    fn edit_spec_and_build_patch(
+        &mut self,
+        change: impl FnOnce(&mut Self),
+    ) -> Option<YamlFlowMapping> {
         let before = self.spec_as_submitted();
         self.mistake = None;
         change(self);
@@ -151,14 +164,19 @@ impl SpecGenerator {
     /// Sets, changes or removes one of the spec fields enabled for this scenario. Returns the merge patch, if any.
     pub(super) fn random_edit(&mut self, random: &mut SmallRng) -> Option<YamlFlowMapping> {
         self.previous = self.valid.clone();
-        self.edit_and_build_patch(|spec| {
+        self.edit_spec_and_build_patch(|spec| {
             for _ in 0..MAX_EDIT_ATTEMPTS {
-                let weight =
-                    |(_, field): &FieldPathAndInputs| BASE_FIELD_WEIGHT + field.probability();
+                let weight = |(_, field): &FieldPathAndInputs| {
+                    BASE_WEIGHT_FOR_EDITING_FIELD + field.probability_of_use()
+                };
                 let Some(row) = choose_weighted(random, &spec.rows, weight) else { return };
                 let is_changed = match spec.has_field(row.0) && random.random_bool(0.25) {
                     true => spec.try_remove_field(row.0),
-                    false => spec.try_set_fields(vec![row], WhenSettable::Always, random),
+                    false => spec.try_set_fields_to_random_values(
+                        vec![row],
+                        WhenInputCanBeSet::Always,
+                        random,
+                    ),
                 };
                 if is_changed {
                     return;
@@ -170,29 +188,36 @@ impl SpecGenerator {
     /// Returns a patch that reverts the last edit, or `None` if reverting is not allowed, as for an immutable field.
     pub(super) fn undo_last_edit(&mut self) -> Option<YamlFlowMapping> {
         let previous = self.previous.clone();
-        self.edit_and_build_patch(|spec| {
-            _ = spec.replace_spec_if_allowed(previous, WhenSettable::Always)
+        self.edit_spec_and_build_patch(|spec| {
+            _ = spec.replace_valid_spec_if_allowed(previous, WhenInputCanBeSet::Always)
         })
     }
 
     /// Merges `patch` into the spec and returns true. If that change is not allowed, keeps the spec and returns false.
-    pub(super) fn merge_patch_if_valid(&mut self, patch: &Value, when: WhenSettable) -> bool {
+    pub(super) fn apply_merge_patch_if_allowed(
+        &mut self,
+        patch: &Value,
+        when: WhenInputCanBeSet,
+    ) -> bool {
         let mut candidate = self.valid.clone();
         json_patch::merge(&mut candidate, patch);
-        candidate == self.valid || self.replace_spec_if_allowed(candidate, when)
+        candidate == self.valid || self.replace_valid_spec_if_allowed(candidate, when)
     }
 
-    pub(super) fn set_invalid_value(&mut self, random: &mut SmallRng) -> Option<YamlFlowMapping> {
+    pub(super) fn set_random_field_to_invalid_value(
+        &mut self,
+        random: &mut SmallRng,
+    ) -> Option<YamlFlowMapping> {
         let rows: Vec<FieldPathAndInputs> =
             INPUT_TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
         let (path, field) = *rows.choose(random)?;
         let value = field.invalid.choose(random)?.clone();
-        self.edit_and_build_patch(|spec| spec.mistake = Some((path, value)))
+        self.edit_spec_and_build_patch(|spec| spec.mistake = Some((path, value)))
     }
 
     /// Makes a random spec edit and returns its patch. Picks only edits that a correct operator applies to the
     /// cluster's Kubernetes objects right away.
-    pub(super) fn edit_with_immediate_effect(
+    pub(super) fn make_edit_with_immediate_effect(
         &mut self,
         random: &mut SmallRng,
     ) -> Option<YamlFlowMapping> {
@@ -209,16 +234,16 @@ impl SpecGenerator {
             let is_visible = !replaces_section
                 && !row.1.permanent
                 && candidate["size"] != 0
-                && self.is_change_allowed(&candidate, WhenSettable::Always);
-            is_visible.then(|| self.edit_and_build_patch(|spec| spec.valid = candidate))?
+                && self.is_change_allowed(&candidate, WhenInputCanBeSet::Always);
+            is_visible.then(|| self.edit_spec_and_build_patch(|spec| spec.valid = candidate))?
         })
     }
 
     /// Returns a patch that undoes the edits that would keep the cluster from converging. It removes any deliberately
     /// invalid value, and scales a cluster of size 0 back up. A recreated cluster gets the largest volume size, because
     /// the operator does not shrink the volumes that it adopts.
-    pub(super) fn remove_convergence_blockers(&mut self) -> Option<YamlFlowMapping> {
-        self.edit_and_build_patch(|spec| {
+    pub(super) fn patch_to_let_cluster_converge(&mut self) -> Option<YamlFlowMapping> {
+        self.edit_spec_and_build_patch(|spec| {
             if spec.cluster_size() == 0 {
                 spec.valid["size"] = json!(3);
             }
@@ -234,38 +259,46 @@ impl SpecGenerator {
     /// Prepares the spec for recreating a deleted cluster. Removes `bootstrap` and any deliberately invalid value.
     ///
     /// If `may_restore` is true and the spec has a backup store, randomly adds settings to restore from that store.
-    pub(super) fn prepare_recreation(&mut self, may_restore: bool, random: &mut SmallRng) {
+    pub(super) fn prepare_for_cluster_recreation(
+        &mut self,
+        may_restore: bool,
+        random: &mut SmallRng,
+    ) {
         self.mistake = None;
         self.was_recreated = true;
         json_path::remove(&mut self.valid, "bootstrap");
         let may_restore = may_restore && self.has_field("backup.store");
         let rows = INPUT_TABLE.fields.iter().filter(|_| may_restore);
-        for row in rows.filter(|(_, it)| it.when == WhenSettable::Recreation) {
-            if random.random_bool(row.1.probability()) && !self.has_field(row.0) {
-                self.try_set_fields(vec![row], WhenSettable::Recreation, random);
+        for row in rows.filter(|(_, it)| it.when == WhenInputCanBeSet::Recreation) {
+            if random.random_bool(row.1.probability_of_use()) && !self.has_field(row.0) {
+                self.try_set_fields_to_random_values(
+                    vec![row],
+                    WhenInputCanBeSet::Recreation,
+                    random,
+                );
             }
         }
     }
 
     /// Sets `fields`, and the fields that they require, to random valid values. Returns whether the spec changed.
-    fn try_set_fields(
+    fn try_set_fields_to_random_values(
         &mut self,
         fields: Vec<FieldPathAndInputs>,
-        when: WhenSettable,
+        when: WhenInputCanBeSet,
         random: &mut SmallRng,
     ) -> bool {
         let mut candidate = self.valid.clone();
         set_random_values(&mut candidate, fields, random);
-        self.replace_spec_if_allowed(candidate, when)
+        self.replace_valid_spec_if_allowed(candidate, when)
     }
 
     fn try_remove_field(&mut self, path: &str) -> bool {
         let mut candidate = self.valid.clone();
         json_path::remove(&mut candidate, path);
-        self.replace_spec_if_allowed(candidate, WhenSettable::Always)
+        self.replace_valid_spec_if_allowed(candidate, WhenInputCanBeSet::Always)
     }
 
-    fn replace_spec_if_allowed(&mut self, candidate: Value, when: WhenSettable) -> bool {
+    fn replace_valid_spec_if_allowed(&mut self, candidate: Value, when: WhenInputCanBeSet) -> bool {
         let is_accepted = candidate != self.valid && self.is_change_allowed(&candidate, when);
         if is_accepted {
             self.valid = candidate;
@@ -275,21 +308,21 @@ impl SpecGenerator {
 
     /// Whether the generator may change the current spec to `candidate`. Some fields can be set only at certain times,
     /// so `when` names the occasion: the first creation, a recreation, or an edit of an existing cluster (`Always`).
-    fn is_change_allowed(&self, candidate: &Value, when: WhenSettable) -> bool {
-        let may_change = |(path, field): (&String, &SpecFieldInputs)| {
+    fn is_change_allowed(&self, candidate: &Value, when: WhenInputCanBeSet) -> bool {
+        let may_change = |(path, field): (&String, &TestValuesForSpecField)| {
             let (before, after) =
                 (json_path::get(&self.valid, path), json_path::get(candidate, path));
             let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
             let is_new =
-                before.is_none() && (when != WhenSettable::Always || !self.has_field(parent));
+                before.is_none() && (when != WhenInputCanBeSet::Always || !self.has_field(parent));
             before == after
-                || (field.when == WhenSettable::Always || field.when == when)
+                || (field.when == WhenInputCanBeSet::Always || field.when == when)
                     && (!field.permanent || is_new)
                     && (!field.required || after.is_some())
         };
         INPUT_TABLE.fields.iter().all(may_change)
-            && INPUT_TABLE.validity(candidate) == SpecValidity::Valid
-            && (!self.needs_toleration || INPUT_TABLE.tolerates_taint(candidate))
+            && INPUT_TABLE.validity_of_spec(candidate) == SpecValidity::Valid
+            && (!self.needs_toleration || INPUT_TABLE.tolerates_dedicated_node_taint(candidate))
     }
 }
 
@@ -297,7 +330,7 @@ impl SpecGenerator {
 fn set_random_values(spec: &mut Value, mut fields: Vec<FieldPathAndInputs>, random: &mut SmallRng) {
     // The loop is bounded, so it ends even if no field in the table satisfies a requirement.
     for _ in 0..INPUT_TABLE.fields.len() {
-        let next = fields.pop().or_else(|| missing_required_field(spec, random));
+        let next = fields.pop().or_else(|| pick_missing_required_field(spec, random));
         let Some((path, field)) = next else { return };
         let copied = field.copies.as_ref().and_then(|source| json_path::get(spec, source));
         let Some(value) = copied.or(field.valid.choose(random)).cloned() else { return };
@@ -310,12 +343,12 @@ fn set_random_values(spec: &mut Value, mut fields: Vec<FieldPathAndInputs>, rand
 
 /// Returns a field that is missing from `spec` although another field requires it, or `None` if there is none. If a
 /// whole section is missing, returns a random field of that section.
-fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldPathAndInputs> {
-    let mut needs = INPUT_TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
+fn pick_missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldPathAndInputs> {
+    let mut needs = INPUT_TABLE.fields_set_in_spec(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| json_path::get(spec, path).is_none())?;
     let rows: Vec<FieldPathAndInputs> = INPUT_TABLE.fields_under(need).collect();
     match rows[..] {
         [only] => Some(only),
-        _ => choose_weighted(random, &rows, |(_, field)| field.probability()),
+        _ => choose_weighted(random, &rows, |(_, field)| field.probability_of_use()),
     }
 }

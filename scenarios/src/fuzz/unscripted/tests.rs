@@ -38,7 +38,7 @@ fn every_line_in_the_table_parses() {
 fn every_seed_gives_a_fair_scenario_that_parses_back() {
     for (made, seed) in SCENARIOS.iter().zip(1..).take(150) {
         assert_eq!(parse(&made.to_string()).as_ref(), Ok(made), "seed {seed}:\n{made}");
-        assert_eq!(check_scenario_is_passable(made), Ok(()), "seed {seed}:\n{made}");
+        assert_eq!(check_scenario_is_feasible(made), Ok(()), "seed {seed}:\n{made}");
         assert_eq!(made, &generate_unscripted_scenario(seed, &Fault::one_of_each_kind()));
     }
 }
@@ -61,13 +61,19 @@ fn every_row_of_the_table_is_generated() {
 fn every_generated_spec_has_known_validity() {
     for made in SCENARIOS.iter().take(300) {
         let mut spec = made.cluster.to_etcd_cluster_spec();
-        let sets_spec = |it: &&UserAction| it.is_kind(&CREATE_WITH_SPEC) || it.is_kind(&PATCH_SPEC);
+        let sets_spec = |it: &&UserAction| {
+            it.matches_definition(&CREATE_WITH_SPEC) || it.matches_definition(&PATCH_SPEC)
+        };
         for action in user_actions(made).filter(sets_spec) {
-            if action.is_kind(&CREATE_WITH_SPEC) {
+            if action.matches_definition(&CREATE_WITH_SPEC) {
                 spec = made.cluster.to_etcd_cluster_spec();
             }
             json_patch::merge(&mut spec, action.yaml_argument().value());
-            assert_ne!(INPUT_TABLE.validity(&spec), SpecValidity::Unknown, "{spec}\n{made}");
+            assert_ne!(
+                INPUT_TABLE.validity_of_spec(&spec),
+                SpecValidity::Unknown,
+                "{spec}\n{made}"
+            );
         }
     }
 }
@@ -80,7 +86,7 @@ fn a_scenario_that_no_operator_could_pass_is_unfair() {
         let text = format!(
             "{heading}\nstep \"a\"\ncreate the cluster\n{lines}\nexpect the cluster recovers within 5m"
         );
-        check_scenario_is_passable(&parse(&text).expect("a scenario"))
+        check_scenario_is_feasible(&parse(&text).expect("a scenario"))
     };
     let follows = "follow urgent advice after 1s";
     assert_eq!(check_lines(&format!("kill the leader\nheal everything\n{follows}")), Ok(()));
@@ -102,14 +108,15 @@ fn the_final_backup_has_time_to_wait_for_all_queued_backups() {
     setup.environment.snapshot_transfer = Some(span_from_secs(90));
     let mut generators =
         (1..100).map(|seed| UnscriptedScenarioGenerator::new(Seed(seed), &[], &setup));
-    let has_store =
-        |it: &UnscriptedScenarioGenerator| INPUT_TABLE.has_reachable_store(it.spec.valid_spec());
+    let has_store = |it: &UnscriptedScenarioGenerator| {
+        INPUT_TABLE.has_simulated_backup_store(it.spec.valid_spec())
+    };
     let mut generator = generators.find(has_store).expect("a spec with a backup store");
     let backup = "apply {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdBackup, metadata: {name: b}}";
     for line in ["create the cluster"].into_iter().chain([backup; 20]) {
-        assert!(generator.push_random_line(&[line.to_owned()]), "{line}");
+        assert!(generator.try_append_random_instruction(&[line.to_owned()]), "{line}");
     }
-    generator.push_convergence_phase();
+    generator.append_convergence_steps();
     let timeout = generator.lines.iter().find_map(|line| match line {
         Instruction::Expect(Expectation::Oracle { oracle: Oracle::BackupSucceeds, within }) => {
             Some(within.duration().as_secs())

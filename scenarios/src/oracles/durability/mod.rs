@@ -13,7 +13,7 @@ use operator::cluster::identity::{
     RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
 };
 
-use super::ledger::WriteLoss;
+use super::ledger::AcknowledgedWriteLoss;
 
 const NO_UNREQUESTED_LOSS_INVARIANT: &str =
     "acknowledged writes are lost only at the user's request";
@@ -21,11 +21,11 @@ const REJECTION_IS_FINAL_INVARIANT: &str = "a rejected request never takes effec
 
 /// How long a restore or recovery request must look rejected before the test treats it as rejected. This gives the
 /// operator time to finish a check or retry. A fault resets the timer.
-const REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
+const REQUEST_REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// Identifies one continuous history of a cluster's data. A restore, quorum recovery or new cluster starts another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct DataLineage {
+pub(crate) struct DataHistoryId {
     pub(crate) uid: String,
     pub(crate) cluster_id: String,
     pub(crate) recoveries: u64,
@@ -34,7 +34,7 @@ pub(crate) struct DataLineage {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RecoveryRequestKind {
+pub(crate) enum DataRecoveryRequestKind {
     /// A recovery from quorum loss, requested with the `recover-quorum` annotation.
     QuorumRecovery,
     /// An in-place restore from a backup, requested with the `restore` annotation.
@@ -46,10 +46,10 @@ pub(crate) enum RecoveryRequestKind {
 }
 
 /// The name of this invariant: a recovery or restore keeps every write that a surviving volume or backup still has.
-pub(crate) const NO_AVOIDABLE_LOSS_INVARIANT: &str =
+pub(crate) const NO_AVOIDABLE_WRITE_LOSS_INVARIANT: &str =
     "a recovery or restore keeps the writes that it can reach";
 
-impl RecoveryRequestKind {
+impl DataRecoveryRequestKind {
     fn name(self) -> &'static str {
         match self {
             Self::QuorumRecovery => "a quorum recovery",
@@ -61,7 +61,7 @@ impl RecoveryRequestKind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct MinSurvivingRevision {
+pub(crate) struct RevisionThatMustSurvive {
     pub(crate) revision: i64,
     /// Why this revision must survive. Violation messages say "although {because} {revision}".
     pub(crate) because: &'static str,
@@ -69,12 +69,12 @@ pub(crate) struct MinSurvivingRevision {
 
 #[derive(Clone, Debug)]
 pub(crate) struct RecoveryRequest {
-    kind: RecoveryRequestKind,
+    kind: DataRecoveryRequestKind,
     /// The annotation value with which the user made this request, or a short description if there is no such value.
     /// Violation messages quote it.
     value: String,
-    floor: Option<MinSurvivingRevision>,
-    lineage_at_request: DataLineage,
+    floor: Option<RevisionThatMustSurvive>,
+    lineage_at_request: DataHistoryId,
     looks_rejected_since: Option<Duration>,
     rejected_at: Option<Duration>,
     /// Whether the user has withdrawn a restore request by changing or removing the `restore` annotation.
@@ -85,10 +85,10 @@ pub(crate) struct RecoveryRequest {
 
 impl RecoveryRequest {
     pub(crate) fn new(
-        kind: RecoveryRequestKind,
+        kind: DataRecoveryRequestKind,
         value: String,
-        floor: Option<MinSurvivingRevision>,
-        lineage_at_request: DataLineage,
+        floor: Option<RevisionThatMustSurvive>,
+        lineage_at_request: DataHistoryId,
     ) -> Self {
         Self {
             kind,
@@ -105,16 +105,16 @@ impl RecoveryRequest {
     /// Names the annotation or spec field with which the user made this request.
     fn describe_source(&self) -> String {
         let key = match self.kind {
-            RecoveryRequestKind::QuorumRecovery => RECOVER_QUORUM_ANNOTATION,
-            RecoveryRequestKind::Restore => RESTORE_ANNOTATION,
-            RecoveryRequestKind::ReuseVolumes => USE_VOLUMES_ANNOTATION,
-            RecoveryRequestKind::NewCluster => return format!("`{}`", self.value),
+            DataRecoveryRequestKind::QuorumRecovery => RECOVER_QUORUM_ANNOTATION,
+            DataRecoveryRequestKind::Restore => RESTORE_ANNOTATION,
+            DataRecoveryRequestKind::ReuseVolumes => USE_VOLUMES_ANNOTATION,
+            DataRecoveryRequestKind::NewCluster => return format!("`{}`", self.value),
         };
         format!("the annotation `{key}={}`", self.value)
     }
 
-    fn has_taken_effect(&self, current: &DataLineage) -> bool {
-        use RecoveryRequestKind::*;
+    fn has_taken_effect(&self, current: &DataHistoryId) -> bool {
+        use DataRecoveryRequestKind::*;
         let before = &self.lineage_at_request;
         let is_replaced = current.uid != before.uid || current.cluster_id != before.cluster_id;
         match self.kind {
@@ -123,32 +123,36 @@ impl RecoveryRequest {
         }
     }
 
-    fn appears_rejected(&self, observation: &RecoveryObservation<'_>) -> bool {
+    fn appears_rejected(&self, observation: &RecoveryOutcomeEvidence<'_>) -> bool {
         observation.is_undisturbed
             && match self.kind {
                 // An approval applies to one outage, and the cluster is available.
-                RecoveryRequestKind::QuorumRecovery => true,
-                RecoveryRequestKind::Restore => observation.rejects_restore || self.is_withdrawn,
-                RecoveryRequestKind::NewCluster | RecoveryRequestKind::ReuseVolumes => false,
+                DataRecoveryRequestKind::QuorumRecovery => true,
+                DataRecoveryRequestKind::Restore => {
+                    observation.rejects_restore || self.is_withdrawn
+                }
+                DataRecoveryRequestKind::NewCluster | DataRecoveryRequestKind::ReuseVolumes => {
+                    false
+                }
             }
     }
 
     fn may_still_take_effect(&self) -> bool {
         self.rejected_at.is_none()
-            || self.kind == RecoveryRequestKind::Restore && !self.is_withdrawn
+            || self.kind == DataRecoveryRequestKind::Restore && !self.is_withdrawn
     }
 
-    fn allows_loss(&self, loss: &WriteLoss) -> bool {
+    fn allows_loss(&self, loss: &AcknowledgedWriteLoss) -> bool {
         self.floor.is_none_or(|floor| loss.oldest.revision > floor.revision)
     }
 }
 
 /// The observed facts that show whether the operator has carried out or rejected a restore or recovery request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RecoveryObservation<'a> {
+pub(crate) struct RecoveryOutcomeEvidence<'a> {
     pub(crate) at: Duration,
     /// Identifies the data that the cluster now holds. `None` while the status has no cluster ID.
-    pub(crate) lineage: Option<&'a DataLineage>,
+    pub(crate) lineage: Option<&'a DataHistoryId>,
     /// Whether the cluster is available and not paused, and no fault is active.
     pub(crate) is_undisturbed: bool,
     pub(crate) restore: Option<&'a String>,
@@ -159,15 +163,15 @@ pub(crate) struct RecoveryObservation<'a> {
     pub(crate) last_write: Option<Duration>,
 }
 
-/// The user's unfinished requests for a restore, a quorum recovery or another [`RecoveryRequestKind`]. The operator may
+/// The user's unfinished requests for a restore, a quorum recovery or another [`DataRecoveryRequestKind`]. The operator may
 /// discard acknowledged writes to carry them out.
 #[derive(Debug, Default)]
-pub(crate) struct RecoveryRequests(Vec<RecoveryRequest>);
+pub(crate) struct PendingRecoveryRequests(Vec<RecoveryRequest>);
 
-impl RecoveryRequests {
+impl PendingRecoveryRequests {
     pub(crate) fn add(&mut self, request: RecoveryRequest) {
-        if request.kind == RecoveryRequestKind::ReuseVolumes && request.floor.is_some() {
-            self.0.retain(|it| it.kind != RecoveryRequestKind::NewCluster);
+        if request.kind == DataRecoveryRequestKind::ReuseVolumes && request.floor.is_some() {
+            self.0.retain(|it| it.kind != DataRecoveryRequestKind::NewCluster);
         }
         self.0.push(request);
     }
@@ -179,24 +183,24 @@ impl RecoveryRequests {
 
     /// Whether the user has requested an in-place restore that the operator may still carry out.
     pub(crate) fn has_pending_restore(&self) -> bool {
-        let mut restores = self.0.iter().filter(|it| it.kind == RecoveryRequestKind::Restore);
+        let mut restores = self.0.iter().filter(|it| it.kind == DataRecoveryRequestKind::Restore);
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
     }
 
     /// Whether any unfinished restore or recovery request was made for an earlier, deleted EtcdCluster with the same
     /// name as `cluster`.
-    pub(crate) fn has_request_for_earlier_cluster(&self, cluster: &DataLineage) -> bool {
+    pub(crate) fn has_request_for_deleted_predecessor(&self, cluster: &DataHistoryId) -> bool {
         self.0.iter().any(|it| it.lineage_at_request.uid != cluster.uid)
     }
 
     /// Allows the pending restores and recoveries to lose any number of writes. Called when data is destroyed, because
     /// the writes that those operations were expected to recover may no longer exist anywhere.
-    pub(crate) fn clear_min_surviving_revisions(&mut self) {
+    pub(crate) fn allow_any_write_loss(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
     /// Marks each request as rejected or carried out if `observation` shows that, and drops finished requests.
-    pub(crate) fn update_request_states(&mut self, observation: &RecoveryObservation<'_>) {
+    pub(crate) fn update_request_states(&mut self, observation: &RecoveryOutcomeEvidence<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = observation.restore != Some(&request.value);
             if observation.lineage.is_some_and(|now| request.has_taken_effect(now)) {
@@ -206,7 +210,7 @@ impl RecoveryRequests {
                 request.looks_rejected_since = None;
             } else if observation.at
                 >= *request.looks_rejected_since.get_or_insert(observation.at)
-                    + REJECTION_GRACE_PERIOD
+                    + REQUEST_REJECTION_GRACE_PERIOD
             {
                 request.rejected_at = request.rejected_at.or(request.looks_rejected_since);
             }
@@ -217,7 +221,10 @@ impl RecoveryRequests {
     }
 
     /// Returns a violation unless the user has requested a restore or recovery that permits this loss of writes.
-    pub(crate) fn check_loss_is_allowed(&self, loss: &WriteLoss) -> Option<Violation> {
+    pub(crate) fn check_write_loss_is_allowed(
+        &self,
+        loss: &AcknowledgedWriteLoss,
+    ) -> Option<Violation> {
         let mut accepted = self.0.iter().filter(|it| it.rejected_at.is_none());
         if accepted.clone().any(|it| it.allows_loss(loss)) {
             return None;
@@ -229,14 +236,14 @@ impl RecoveryRequests {
         let below_floor = accepted.next_back().and_then(|it| Some((it, it.floor?)));
         let rejected = self.0.iter().rev().find_map(|it| Some((it, it.rejected_at?)));
         let (invariant, evidence) = match (below_floor, rejected) {
-            (Some((request, MinSurvivingRevision { revision, because })), _) => {
+            (Some((request, RevisionThatMustSurvive { revision, because })), _) => {
                 let evidence = format!(
                     "{lost} in {}, although {because} {revision}. The user made the request with \
                      {}",
                     request.kind.name(),
                     request.describe_source()
                 );
-                (NO_AVOIDABLE_LOSS_INVARIANT, evidence)
+                (NO_AVOIDABLE_WRITE_LOSS_INVARIANT, evidence)
             }
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,

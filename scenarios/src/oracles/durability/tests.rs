@@ -3,31 +3,41 @@
 use super::*;
 use crate::oracles::ledger::AcknowledgedWrite;
 
-fn lineage(cluster_id: &str, recoveries: u64) -> DataLineage {
-    DataLineage { uid: "u".to_owned(), cluster_id: cluster_id.to_owned(), recoveries, since: None }
+fn lineage(cluster_id: &str, recoveries: u64) -> DataHistoryId {
+    DataHistoryId {
+        uid: "u".to_owned(),
+        cluster_id: cluster_id.to_owned(),
+        recoveries,
+        since: None,
+    }
 }
 
-fn requests_with(kind: RecoveryRequestKind, floor: Option<i64>) -> RecoveryRequests {
-    let floor =
-        floor.map(|revision| MinSurvivingRevision { revision, because: "the store had revision" });
-    let mut requests = RecoveryRequests::default();
+fn requests_with(kind: DataRecoveryRequestKind, floor: Option<i64>) -> PendingRecoveryRequests {
+    let floor = floor
+        .map(|revision| RevisionThatMustSurvive { revision, because: "the store had revision" });
+    let mut requests = PendingRecoveryRequests::default();
     requests.add(RecoveryRequest::new(kind, "1f/a".to_owned(), floor, lineage("1f", 0)));
     requests
 }
 
 /// Returns the invariant that is violated if the writes from `revision` on are lost.
-fn violation(requests: &RecoveryRequests, revision: i64) -> Option<&'static str> {
+fn violation(requests: &PendingRecoveryRequests, revision: i64) -> Option<&'static str> {
     let write = AcknowledgedWrite { revision, sent: Duration::ZERO };
-    let loss = WriteLoss { at: Duration::from_secs(99), count: 1, oldest: write, newest: write };
-    requests.check_loss_is_allowed(&loss).map(|it| it.invariant)
+    let loss = AcknowledgedWriteLoss {
+        at: Duration::from_secs(99),
+        count: 1,
+        oldest: write,
+        newest: write,
+    };
+    requests.check_write_loss_is_allowed(&loss).map(|it| it.invariant)
 }
 
 fn observation_at<'a>(
     seconds: u64,
-    lineage: &'a DataLineage,
+    lineage: &'a DataHistoryId,
     restore: Option<&'a String>,
-) -> RecoveryObservation<'a> {
-    RecoveryObservation {
+) -> RecoveryOutcomeEvidence<'a> {
+    RecoveryOutcomeEvidence {
         at: Duration::from_secs(seconds),
         lineage: Some(lineage),
         is_undisturbed: true,
@@ -39,40 +49,43 @@ fn observation_at<'a>(
 
 #[test]
 fn a_loss_needs_a_request_and_must_stay_above_its_floor() {
-    assert_eq!(violation(&RecoveryRequests::default(), 5), Some(NO_UNREQUESTED_LOSS_INVARIANT));
-    let mut open = requests_with(RecoveryRequestKind::QuorumRecovery, Some(10));
+    assert_eq!(
+        violation(&PendingRecoveryRequests::default(), 5),
+        Some(NO_UNREQUESTED_LOSS_INVARIANT)
+    );
+    let mut open = requests_with(DataRecoveryRequestKind::QuorumRecovery, Some(10));
     assert_eq!(violation(&open, 11), None);
-    assert_eq!(violation(&open, 10), Some(NO_AVOIDABLE_LOSS_INVARIANT));
-    open.clear_min_surviving_revisions();
+    assert_eq!(violation(&open, 10), Some(NO_AVOIDABLE_WRITE_LOSS_INVARIANT));
+    open.allow_any_write_loss();
     assert_eq!(violation(&open, 1), None);
 }
 
 #[test]
 fn a_restore_that_stays_rejected_or_withdrawn_allows_no_loss() {
     let (same, value) = (lineage("1f", 0), "1f/a".to_owned());
-    let after = |change: fn(RecoveryObservation<'_>) -> RecoveryObservation<'_>| {
-        let mut open = requests_with(RecoveryRequestKind::Restore, None);
+    let after = |change: fn(RecoveryOutcomeEvidence<'_>) -> RecoveryOutcomeEvidence<'_>| {
+        let mut open = requests_with(DataRecoveryRequestKind::Restore, None);
         for seconds in [1, 30] {
             open.update_request_states(&change(observation_at(seconds, &same, Some(&value))));
         }
         violation(&open, 5)
     };
     assert_eq!(after(|it| it), None);
-    let rejected = after(|it| RecoveryObservation { rejects_restore: true, ..it });
+    let rejected = after(|it| RecoveryOutcomeEvidence { rejects_restore: true, ..it });
     assert_eq!(rejected, Some(REJECTION_IS_FINAL_INVARIANT));
-    let withdrawn = after(|it| RecoveryObservation { restore: None, ..it });
+    let withdrawn = after(|it| RecoveryOutcomeEvidence { restore: None, ..it });
     assert_eq!(withdrawn, Some(REJECTION_IS_FINAL_INVARIANT));
     let disturbed =
-        after(|it| RecoveryObservation { rejects_restore: true, is_undisturbed: false, ..it });
+        after(|it| RecoveryOutcomeEvidence { rejects_restore: true, is_undisturbed: false, ..it });
     assert_eq!(disturbed, None);
 }
 
 #[test]
 fn a_request_closes_once_a_write_has_reached_its_result() {
     let (mut open, recovered) =
-        (requests_with(RecoveryRequestKind::QuorumRecovery, None), lineage("1f", 1));
+        (requests_with(DataRecoveryRequestKind::QuorumRecovery, None), lineage("1f", 1));
     open.update_request_states(&observation_at(5, &recovered, None));
-    let after_write = |written, at| RecoveryObservation {
+    let after_write = |written, at| RecoveryOutcomeEvidence {
         last_write: Some(Duration::from_secs(written)),
         ..observation_at(at, &recovered, None)
     };
@@ -84,17 +97,18 @@ fn a_request_closes_once_a_write_has_reached_its_result() {
 
 #[test]
 fn reusing_volumes_revokes_the_permission_to_start_empty() {
-    let mut open = requests_with(RecoveryRequestKind::NewCluster, None);
+    let mut open = requests_with(DataRecoveryRequestKind::NewCluster, None);
     assert_eq!(violation(&open, 5), None);
-    let floor = Some(MinSurvivingRevision { revision: 9, because: "the volumes had revision" });
-    let kind = RecoveryRequestKind::ReuseVolumes;
+    let floor = Some(RevisionThatMustSurvive { revision: 9, because: "the volumes had revision" });
+    let kind = DataRecoveryRequestKind::ReuseVolumes;
     open.add(RecoveryRequest::new(kind, "u".to_owned(), floor, lineage("1f", 0)));
-    assert_eq!(violation(&open, 5), Some(NO_AVOIDABLE_LOSS_INVARIANT));
+    assert_eq!(violation(&open, 5), Some(NO_AVOIDABLE_WRITE_LOSS_INVARIANT));
 }
 
 #[test]
 fn clients_resume_once_a_restore_is_withdrawn() {
-    let (mut open, same) = (requests_with(RecoveryRequestKind::Restore, None), lineage("1f", 0));
+    let (mut open, same) =
+        (requests_with(DataRecoveryRequestKind::Restore, None), lineage("1f", 0));
     open.update_request_states(&observation_at(1, &same, None));
     assert!(open.may_still_discard_writes(), "the restore may have started");
     open.update_request_states(&observation_at(30, &same, None));

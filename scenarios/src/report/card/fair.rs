@@ -5,30 +5,34 @@
 
 use std::time::Duration;
 
-use super::offered::{first_operator_specific_line, wait_instead_of_expectation};
+use super::offered::{first_line_needing_our_operator, wait_instruction_for_skipped_expectation};
 use crate::scenario::{
     Action, Expectation, Instruction, Scenario, Span, actions::manual_changes::DELETE_PVCS,
 };
 
 /// The time added to every timeout when operators are scored against each other. It is more than twice the time that
 /// the slowest known operator needs to add two members.
-const TIMEOUT_EXTENSION: Duration = Duration::from_secs(120);
+const EXTRA_TIMEOUT_FOR_SCORING: Duration = Duration::from_secs(120);
 
 /// The time that a score card adds to each timeout if the scenario destroys data. Repairs can be slow: an operator may
 /// wait for five container restarts (150 s) before it repairs a member.
-const REPAIR_TIMEOUT_EXTENSION: Duration = Duration::from_secs(240);
+const EXTRA_TIME_FOR_DATA_REPAIR: Duration = Duration::from_secs(240);
 
 /// Limit on the sum of a scored scenario's fixed waits. Longer scenarios are too slow to run in real time.
-const MAX_TOTAL_WAIT: Duration = Duration::from_secs(240);
+const MAX_TOTAL_WAIT_IN_SCORED_SCENARIO: Duration = Duration::from_secs(240);
 
 /// Whether score cards include `scenario` by default. Scenarios are excluded if they test behaviour specific to this
 /// project's operator, such as its status messages or its handling of deleted PVCs.
 #[must_use]
-pub fn is_scored_by_default(scenario: &Scenario) -> bool {
+pub fn is_on_score_card_by_default(scenario: &Scenario) -> bool {
     let waits = scenario.instructions().map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span))
         | Instruction::Expect(Expectation::Stays { lasting: span, .. }) => span.duration(),
-        Instruction::Expect(it) if it.max_duration() > MAX_TOTAL_WAIT * 2 => it.max_duration(),
+        Instruction::Expect(it)
+            if it.max_check_duration() > MAX_TOTAL_WAIT_IN_SCORED_SCENARIO * 2 =>
+        {
+            it.max_check_duration()
+        }
         _ => Duration::ZERO,
     });
     let is_special = |instruction: &Instruction| match instruction {
@@ -38,25 +42,31 @@ pub fn is_scored_by_default(scenario: &Scenario) -> bool {
         Instruction::Do(Action::User(it)) => it.row.words == DELETE_PVCS.words,
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
-    first_operator_specific_line(scenario).is_none()
+    first_line_needing_our_operator(scenario).is_none()
         && !scenario.instructions().any(is_special)
-        && waits.sum::<Duration>() <= MAX_TOTAL_WAIT
+        && waits.sum::<Duration>() <= MAX_TOTAL_WAIT_IN_SCORED_SCENARIO
 }
 
 /// Returns `scenario` with the relaxed timeouts and expectations of a score card.
 #[must_use]
-pub fn relax_scenario(mut scenario: Scenario) -> Scenario {
+pub fn relax_timeouts_and_expectations(mut scenario: Scenario) -> Scenario {
     let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(it)) if it.fault.definition().destroys_data);
     let needs_repair = scenario.instructions().any(destroys);
-    let more = if needs_repair { REPAIR_TIMEOUT_EXTENSION } else { TIMEOUT_EXTENSION };
+    let more = if needs_repair { EXTRA_TIME_FOR_DATA_REPAIR } else { EXTRA_TIMEOUT_FOR_SCORING };
     for step in &mut scenario.steps {
-        step.instructions =
-            step.instructions.drain(..).flat_map(|it| relax_instruction(it, more)).collect();
+        step.instructions = step
+            .instructions
+            .drain(..)
+            .flat_map(|it| relax_expectation_for_scoring(it, more))
+            .collect();
     }
     scenario
 }
 
-fn relax_instruction(instruction: Instruction, extra_time: Duration) -> Vec<Instruction> {
+fn relax_expectation_for_scoring(
+    instruction: Instruction,
+    extra_time: Duration,
+) -> Vec<Instruction> {
     let Instruction::Expect(mut expectation) = instruction else { return vec![instruction] };
     let mut eased = Vec::new();
     match &mut expectation {
@@ -64,7 +74,7 @@ fn relax_instruction(instruction: Instruction, extra_time: Duration) -> Vec<Inst
         Expectation::NoStall { .. }
         | Expectation::FailedRequests { .. }
         | Expectation::Condition { .. } => {
-            return wait_instead_of_expectation(&expectation).into_iter().collect();
+            return wait_instruction_for_skipped_expectation(&expectation).into_iter().collect();
         }
         Expectation::Members { within, .. }
         | Expectation::NothingLeft { within }
@@ -75,7 +85,7 @@ fn relax_instruction(instruction: Instruction, extra_time: Duration) -> Vec<Inst
         Expectation::Stays { count, .. } => {
             if let Some(within) = span_from_duration(extra_time) {
                 let settles = Expectation::Members { count: *count, within };
-                eased.extend(wait_instead_of_expectation(&settles));
+                eased.extend(wait_instruction_for_skipped_expectation(&settles));
                 eased.push(Instruction::Expect(settles));
             }
         }
@@ -101,7 +111,7 @@ mod tests {
                 "cluster demo: size 3, version 3.5.21\nstep \"a\"\n  create the cluster\n  \
                  expect 3 members within 60s\n  {line}\n"
             );
-            is_scored_by_default(&parse(&text).expect("a valid scenario"))
+            is_on_score_card_by_default(&parse(&text).expect("a valid scenario"))
         };
         assert!(is_scored("run two operators for 10s"));
         assert!(!is_scored("run a second operator of another version for 10s"));

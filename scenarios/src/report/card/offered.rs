@@ -6,37 +6,37 @@
 //! reported.
 
 use chaos::{
-    adapter::{Adapter, ClusterChange},
+    adapter::{Adapter, ChangeableClusterSetting},
     faults,
 };
 
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Scenario, Span, UserAction, VolumeRetention,
     actions,
-    actions::DataEffect,
-    aliases::{current_and_older_patterns, to_older_syntax},
+    actions::EffectOnClusterData,
+    aliases::{current_and_legacy_syntax_pairs, sentence_in_older_wording},
 };
 
 const DOWNGRADE_FEATURE_NAME: &str = "downgrades";
-const DELETE_PVCS_FEATURE_NAME: &str = "volumes deleted with it";
+const DELETE_PVCS_WITH_CLUSTER_FEATURE: &str = "volumes deleted with it";
 const RETAIN_PVCS_FEATURE_NAME: &str = "volumes stay when it is deleted";
 
 /// The maximum length of the pause that replaces a scenario expectation which the operator under test does not support.
 /// The pause gives the operator time to start working before the next step.
-const SKIPPED_EXPECTATION_MAX_WAIT_MS: u64 = 10_000;
+const MAX_WAIT_FOR_SKIPPED_EXPECTATION_MS: u64 = 10_000;
 
 /// The scenario actions that can also test third-party operators. Each is paired with the spec change that it needs, if
 /// any. The operator's adapter file must define how to make that change.
-const OPERATOR_INDEPENDENT_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
+const OPERATOR_INDEPENDENT_ACTIONS: [(&str, Option<ChangeableClusterSetting>); 20] = [
     ("create the cluster", None),
     ("recreate the cluster from its manifest", None),
     ("delete the cluster", None),
-    ("scale to <size>", Some(ClusterChange::Size)),
-    ("upgrade to <version>", Some(ClusterChange::Version)),
-    ("limit memory to <mebibytes> MiB", Some(ClusterChange::Memory)),
-    ("grow volumes to <gibibytes> GiB", Some(ClusterChange::Volume)),
-    ("use a nonexistent image", Some(ClusterChange::Image)),
-    ("use a valid image again", Some(ClusterChange::Image)),
+    ("scale to <size>", Some(ChangeableClusterSetting::Size)),
+    ("upgrade to <version>", Some(ChangeableClusterSetting::Version)),
+    ("limit memory to <mebibytes> MiB", Some(ChangeableClusterSetting::Memory)),
+    ("grow volumes to <gibibytes> GiB", Some(ChangeableClusterSetting::Volume)),
+    ("use a nonexistent image", Some(ChangeableClusterSetting::Image)),
+    ("use a valid image again", Some(ChangeableClusterSetting::Image)),
     ("fill the database with <mebibytes> MiB", None),
     ("delete the filler data", None),
     ("a <kind> named <name> exists", None),
@@ -52,7 +52,7 @@ const OPERATOR_INDEPENDENT_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
 
 /// A scenario without the lines that the operator under test does not support. Also lists the removed lines.
 #[derive(Debug)]
-pub struct SupportedScenario {
+pub struct ScenarioReducedToSupportedLines {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
@@ -70,18 +70,20 @@ pub struct UnsupportedScenarioLine(pub String);
 
 /// Returns the first line of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
-pub fn first_operator_specific_line(scenario: &Scenario) -> Option<String> {
+pub fn first_line_needing_our_operator(scenario: &Scenario) -> Option<String> {
     let cluster = &scenario.cluster;
     let heading = [
         (cluster.tls, "clients connect over TLS"),
         (cluster.quota_follows, "the quota follows the volumes"),
     ];
     let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
-    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if spec_change_required_by_action(action).is_none());
+    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if spec_change_if_operator_independent(action).is_none());
     heading.or_else(|| scenario.instructions().find(is_ours).map(ToString::to_string))
 }
 
-fn spec_change_required_by_action(action: &UserAction) -> Option<Option<ClusterChange>> {
+fn spec_change_if_operator_independent(
+    action: &UserAction,
+) -> Option<Option<ChangeableClusterSetting>> {
     OPERATOR_INDEPENDENT_ACTIONS
         .iter()
         .find(|(words, _)| *words == action.row.words)
@@ -92,40 +94,42 @@ fn spec_change_required_by_action(action: &UserAction) -> Option<Option<ClusterC
 ///
 /// # Errors
 /// Fails if an unsupported line cannot be removed, because the rest of the scenario depends on it.
-pub fn remove_unsupported_lines(
+pub fn remove_unsupported_scenario_lines(
     adapter: &Adapter,
     scenario: &Scenario,
-) -> Result<SupportedScenario, UnsupportedScenarioLine> {
+) -> Result<ScenarioReducedToSupportedLines, UnsupportedScenarioLine> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    let back = (is_unsupported(adapter, DOWNGRADE_FEATURE_NAME) && has_downgrade(scenario))
-        .then(|| DOWNGRADE_FEATURE_NAME.to_owned());
-    if let Some(sentence) = first_operator_specific_line(scenario).or(size).or(back) {
+    let back = (is_scenario_line_unsupported(adapter, DOWNGRADE_FEATURE_NAME)
+        && has_downgrade(scenario))
+    .then(|| DOWNGRADE_FEATURE_NAME.to_owned());
+    if let Some(sentence) = first_line_needing_our_operator(scenario).or(size).or(back) {
         return Err(UnsupportedScenarioLine(sentence));
     }
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
     let retains = scenario.cluster.volumes == VolumeRetention::Kept;
-    let volumes = if retains { RETAIN_PVCS_FEATURE_NAME } else { DELETE_PVCS_FEATURE_NAME };
+    let volumes = if retains { RETAIN_PVCS_FEATURE_NAME } else { DELETE_PVCS_WITH_CLUSTER_FEATURE };
     let (mut was_deleted, mut essential) = (false, None);
     for step in &mut scenario.steps {
         for instruction in std::mem::take(&mut step.instructions) {
             let sentence = instruction.to_string();
             let data = match &instruction {
                 Instruction::Do(Action::User(action)) => action.row.data,
-                _ => DataEffect::Stays,
+                _ => EffectOnClusterData::Stays,
             };
-            was_deleted |= data == DataEffect::Ends;
-            let begins = matches!(data, DataEffect::Begins | DataEffect::BeginsAgain);
-            if was_deleted && begins && is_unsupported(adapter, volumes) {
+            was_deleted |= data == EffectOnClusterData::Ends;
+            let begins =
+                matches!(data, EffectOnClusterData::Begins | EffectOnClusterData::BeginsAgain);
+            if was_deleted && begins && is_scenario_line_unsupported(adapter, volumes) {
                 return Err(UnsupportedScenarioLine(volumes.to_owned()));
             }
             match instruction {
                 Instruction::Expect(it) if !supports_expectation(adapter, &it) => {
-                    step.instructions.extend(replace_unsupported_check(adapter, &it));
+                    step.instructions.extend(replacement_for_unsupported_check(adapter, &it));
                     unjudged.push(sentence);
                 }
                 Instruction::Do(it) if !supports_action(adapter, &it) => {
-                    if data != DataEffect::Stays {
+                    if data != EffectOnClusterData::Stays {
                         return Err(UnsupportedScenarioLine(sentence));
                     }
                     if !matches!(&it, Action::User(action) if action.row.is_manual_edit) {
@@ -139,7 +143,7 @@ pub fn remove_unsupported_lines(
     }
     let skipped = scenario.finally.extract_if(.., |it| !supports_expectation(adapter, it));
     unjudged.extend(skipped.map(|it| it.to_string()));
-    Ok(SupportedScenario { scenario, undone, essential, unjudged })
+    Ok(ScenarioReducedToSupportedLines { scenario, undone, essential, unjudged })
 }
 
 fn has_downgrade(scenario: &Scenario) -> bool {
@@ -152,21 +156,25 @@ fn has_downgrade(scenario: &Scenario) -> bool {
 
 fn supports_action(adapter: &Adapter, action: &Action) -> bool {
     let lacks_template = |action: &UserAction| {
-        let change = spec_change_required_by_action(action).flatten();
+        let change = spec_change_if_operator_independent(action).flatten();
         change.is_some_and(|change| !adapter.change.contains_key(&change))
     };
     match action {
         Action::User(action) if lacks_template(action) => false,
-        Action::Strike(strike) => !is_unsupported(adapter, &strike.fault.to_string()),
-        _ => !is_unsupported(adapter, &action.to_string()),
+        Action::Strike(strike) => !is_scenario_line_unsupported(adapter, &strike.fault.to_string()),
+        _ => !is_scenario_line_unsupported(adapter, &action.to_string()),
     }
 }
 
 fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     match expectation {
-        _ if is_unsupported(adapter, &expectation.to_string()) => false,
-        Expectation::NothingLeft { .. } => !is_unsupported(adapter, DELETE_PVCS_FEATURE_NAME),
-        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, RETAIN_PVCS_FEATURE_NAME),
+        _ if is_scenario_line_unsupported(adapter, &expectation.to_string()) => false,
+        Expectation::NothingLeft { .. } => {
+            !is_scenario_line_unsupported(adapter, DELETE_PVCS_WITH_CLUSTER_FEATURE)
+        }
+        Expectation::OnlyVolumesLeft { .. } => {
+            !is_scenario_line_unsupported(adapter, RETAIN_PVCS_FEATURE_NAME)
+        }
         Expectation::Condition { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
@@ -175,28 +183,35 @@ fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     }
 }
 
-fn replace_unsupported_check(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
+fn replacement_for_unsupported_check(
+    adapter: &Adapter,
+    expectation: &Expectation,
+) -> Option<Instruction> {
     use Expectation::{NothingLeft, OnlyVolumesLeft};
-    let lacks = |feature: &str| is_unsupported(adapter, feature);
+    let lacks = |feature: &str| is_scenario_line_unsupported(adapter, feature);
     let other = match *expectation {
-        NothingLeft { within } if lacks(DELETE_PVCS_FEATURE_NAME) => OnlyVolumesLeft { within },
+        NothingLeft { within } if lacks(DELETE_PVCS_WITH_CLUSTER_FEATURE) => {
+            OnlyVolumesLeft { within }
+        }
         OnlyVolumesLeft { within } if lacks(RETAIN_PVCS_FEATURE_NAME) => NothingLeft { within },
-        _ => return wait_instead_of_expectation(expectation),
+        _ => return wait_instruction_for_skipped_expectation(expectation),
     };
     supports_expectation(adapter, &other).then_some(Instruction::Expect(other))
 }
 
-pub(super) fn wait_instead_of_expectation(expectation: &Expectation) -> Option<Instruction> {
-    let longest = u64::try_from(expectation.max_duration().as_millis()).ok()?;
-    Span::from_millis(longest.min(SKIPPED_EXPECTATION_MAX_WAIT_MS))
+pub(super) fn wait_instruction_for_skipped_expectation(
+    expectation: &Expectation,
+) -> Option<Instruction> {
+    let longest = u64::try_from(expectation.max_check_duration().as_millis()).ok()?;
+    Span::from_millis(longest.min(MAX_WAIT_FOR_SKIPPED_EXPECTATION_MS))
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
 /// Whether the operator under test lacks support for `scenario_line`. `adapter.cannot` lists the prefixes of
 /// unsupported lines.
-fn is_unsupported(adapter: &Adapter, scenario_line: &str) -> bool {
+fn is_scenario_line_unsupported(adapter: &Adapter, scenario_line: &str) -> bool {
     // An adapter may still use the older scenario syntax.
-    let older = to_older_syntax(scenario_line);
+    let older = sentence_in_older_wording(scenario_line);
     let mut wordings = older.as_deref().into_iter().chain([scenario_line]);
     wordings.any(|it| adapter.cannot.iter().any(|words| starts_with_words(it, words)))
 }
@@ -209,13 +224,14 @@ fn starts_with_words(sentence: &str, words: &str) -> bool {
 
 /// Finds a likely typo in the adapter's list of unsupported lines: an entry that matches no valid scenario line.
 #[must_use]
-pub fn find_typo_in_unsupported_list(adapter: &Adapter) -> Option<&str> {
+pub fn find_typo_in_unsupported_lines(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
         let actions = actions::action_definitions().map(|row| row.words);
-        let faults = faults::all_definitions().map(|row| row.words);
+        let faults = faults::all_fault_definitions().map(|row| row.words);
         let sentences =
-            actions.chain(faults).chain(current_and_older_patterns().map(|(_, alias)| alias));
-        let features = [DOWNGRADE_FEATURE_NAME, DELETE_PVCS_FEATURE_NAME, RETAIN_PVCS_FEATURE_NAME];
+            actions.chain(faults).chain(current_and_legacy_syntax_pairs().map(|(_, alias)| alias));
+        let features =
+            [DOWNGRADE_FEATURE_NAME, DELETE_PVCS_WITH_CLUSTER_FEATURE, RETAIN_PVCS_FEATURE_NAME];
         sentences.chain(features).chain(["expect <what>"]).any(|sentence| {
             let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
             starts_with_words(sentence, words)
@@ -233,10 +249,10 @@ mod tests {
     fn reduce_built_in(
         adapter: &str,
         story: &str,
-    ) -> Result<SupportedScenario, UnsupportedScenarioLine> {
+    ) -> Result<ScenarioReducedToSupportedLines, UnsupportedScenarioLine> {
         let adapter = Adapter::load(adapter.as_ref()).unwrap();
-        assert_eq!(find_typo_in_unsupported_list(&adapter), None);
-        remove_unsupported_lines(&adapter, &library::find(story).unwrap().scenario)
+        assert_eq!(find_typo_in_unsupported_lines(&adapter), None);
+        remove_unsupported_scenario_lines(&adapter, &library::find(story).unwrap().scenario)
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::report::AdapterNotes;
-pub use crate::report::CheckCategory;
+pub use crate::report::ScoreCardFailureCategory;
 
 /// The result of running one scenario with one seed.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -17,7 +17,7 @@ pub struct ScoredRun {
     pub story: String,
     pub seed: u64,
     /// The first failure in each check category.
-    pub wrong: BTreeMap<CheckCategory, String>,
+    pub wrong: BTreeMap<ScoreCardFailureCategory, String>,
     /// Why the run is left out of the convergence score, such as a simulator limitation. `None` if the run counts.
     pub not_judged: Option<String>,
     pub remarks: AdapterNotes,
@@ -37,7 +37,7 @@ impl ScoredRun {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let items = |key: &str| report[key].as_array().into_iter().flatten();
         for violation in items("violations") {
-            let aspect = CheckCategory::from_invariant(&text(&violation["invariant"]));
+            let aspect = ScoreCardFailureCategory::from_invariant(&text(&violation["invariant"]));
             self.wrong.entry(aspect).or_insert(text(&violation["evidence"]));
         }
         let stopped = items("steps").find_map(|step| step["failed"].as_str());
@@ -50,7 +50,7 @@ impl ScoredRun {
         }
         self.not_judged = self.remarks.not_modelled.clone().or(self.not_judged);
         if self.not_judged.is_some() {
-            self.wrong.remove(&CheckCategory::GetsThere);
+            self.wrong.remove(&ScoreCardFailureCategory::GetsThere);
         }
         self.never_came = items("never_came").map(text).collect();
         self.took_ms = report["world_ms"].as_u64().unwrap_or_default();
@@ -96,7 +96,7 @@ impl ScoreCard {
             ". The status overstated the number of ready members for up to {false_for:.1} s"
         );
         let bad_manners = "the operator left objects behind or modified objects it does not own";
-        let line = |aspect: CheckCategory, what: &str, more: &str| {
+        let line = |aspect: ScoreCardFailureCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
         };
         let unscored: BTreeSet<&str> =
@@ -110,11 +110,15 @@ impl ScoreCard {
         let skipped = self.not_offered.len();
         let inconclusive = self.runs.len() - self.conclusive_runs().count();
         vec![
-            line(CheckCategory::Data, "lost or put at risk", &unread),
-            line(CheckCategory::Service, "the operator's actions put etcd's quorum at risk", &gap),
-            (CheckCategory::GetsThere.name(), self.convergence_summary()),
-            line(CheckCategory::Status, "inaccurate for too long", &overcount),
-            line(CheckCategory::Manners, bad_manners, ""),
+            line(ScoreCardFailureCategory::Data, "lost or put at risk", &unread),
+            line(
+                ScoreCardFailureCategory::Service,
+                "the operator's actions put etcd's quorum at risk",
+                &gap,
+            ),
+            (ScoreCardFailureCategory::GetsThere.name(), self.convergence_summary()),
+            line(ScoreCardFailureCategory::Status, "inaccurate for too long", &overcount),
+            line(ScoreCardFailureCategory::Manners, bad_manners, ""),
             (
                 "not offered",
                 format!("{skipped} of the scenarios need features that the operator lacks"),
@@ -127,7 +131,7 @@ impl ScoreCard {
     fn convergence_summary(&self) -> String {
         let mut scenarios: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
         for run in self.conclusive_runs() {
-            let converged = !run.wrong.contains_key(&CheckCategory::GetsThere);
+            let converged = !run.wrong.contains_key(&ScoreCardFailureCategory::GetsThere);
             scenarios.entry(&run.story).or_default().insert(converged);
         }
         let count = |seen: &[bool]| scenarios.values().filter(|it| it.iter().eq(seen)).count();

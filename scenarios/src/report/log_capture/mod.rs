@@ -19,7 +19,7 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-pub use self::plans::{LoggedPlan, LoggedPlans, take_logged_plans};
+pub use self::plans::{LoggedPlannerDecision, LoggedReconcilePlans, take_logged_plans};
 
 /// The name under which a violation is reported when the operator logs an error.
 pub(crate) const NO_ERROR_LOGGED_INVARIANT: &str = "the operator reports no bug of its own";
@@ -43,21 +43,21 @@ pub fn captured_errors() -> Vec<String> {
 /// Returns a `tracing` layer that captures the operator's errors and reconcile plans. All other log events are filtered
 /// out before they are formatted.
 #[must_use]
-pub fn filtered_capture_layer<S>() -> impl Layer<S>
+pub fn error_and_plan_capture_layer<S>() -> impl Layer<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    OperatorLogCaptureLayer.with_filter(ErrorAndPlanFilter)
+    OperatorLogCaptureLayer.with_filter(ErrorAndPlanLogFilter)
 }
 
-struct ErrorAndPlanFilter;
+struct ErrorAndPlanLogFilter;
 
 fn is_captured(metadata: &Metadata<'_>) -> bool {
     metadata.target().starts_with("operator")
         && (*metadata.level() == Level::ERROR || plans::is_plan_log_event(metadata))
 }
 
-impl<S> Filter<S> for ErrorAndPlanFilter {
+impl<S> Filter<S> for ErrorAndPlanLogFilter {
     fn enabled(&self, metadata: &Metadata<'_>, _: &Context<'_, S>) -> bool {
         is_captured(metadata)
     }
@@ -75,7 +75,7 @@ impl<S> Filter<S> for ErrorAndPlanFilter {
 impl<S: Subscriber> Layer<S> for OperatorLogCaptureLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         if *event.metadata().level() != Level::ERROR {
-            return plans::buffer_plan_event(event);
+            return plans::buffer_logged_reconcile_plan(event);
         }
         let mut text = LogEventText(String::new());
         event.record(&mut text);
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn only_operator_errors_are_captured() {
-        let subscriber = tracing_subscriber::registry().with(filtered_capture_layer());
+        let subscriber = tracing_subscriber::registry().with(error_and_plan_capture_layer());
         tracing::subscriber::with_default(subscriber, || {
             tracing::warn!(target: "operator::x", "a warning");
             tracing::error!(target: "kube", "an error from a library");

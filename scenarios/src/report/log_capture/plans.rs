@@ -9,14 +9,14 @@ use tracing::{
 };
 
 thread_local! {
-    static PLAN_BUFFER: RefCell<PlanBuffer> =
-        const { RefCell::new(PlanBuffer { previous: None, pending: VecDeque::new() }) };
+    static PLAN_BUFFER: RefCell<LoggedPlanBuffer> =
+        const { RefCell::new(LoggedPlanBuffer { previous: None, pending: VecDeque::new() }) };
 }
 
 /// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_logged_plans`].
 const MAX_BUFFERED_PLANS: usize = 4096;
 
-/// The API calls that each operator action makes, named as in [`CallCounts`](chaos::world::CallCounts).
+/// The API calls that each operator action makes, named as in [`ApiAndEtcdCallCounts`](chaos::world::ApiAndEtcdCallCounts).
 const API_CALLS_BY_OPERATOR_ACTION: [(&str, &[&str]); 19] = [
     ("AddLearner", &["MemberAdd"]),
     ("Promote", &["MemberPromote"]),
@@ -39,14 +39,14 @@ const API_CALLS_BY_OPERATOR_ACTION: [(&str, &[&str]); 19] = [
     ("RecreateStatefulSet", &["DELETE statefulsets"]),
 ];
 
-struct PlanBuffer {
-    previous: Option<LoggedPlan>,
-    pending: VecDeque<LoggedPlan>,
+struct LoggedPlanBuffer {
+    previous: Option<LoggedPlannerDecision>,
+    pending: VecDeque<LoggedPlannerDecision>,
 }
 
 /// A logged decision of the operator's planner: the rule that applied, and the action taken or the reason to wait.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LoggedPlan {
+pub struct LoggedPlannerDecision {
     /// The name of the EtcdCluster.
     pub cluster: String,
     pub rule: Option<String>,
@@ -56,34 +56,35 @@ pub struct LoggedPlan {
 
 /// The reconcile decisions (plans) that the operator logged between two consecutive polls of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LoggedPlans {
+pub struct LoggedReconcilePlans {
     /// The last plan that was logged before those in `new`. The operator may still have been executing it.
-    pub previous: Option<LoggedPlan>,
+    pub previous: Option<LoggedPlannerDecision>,
     /// The reconcile decisions that the operator has logged since the cluster was last polled, oldest first.
-    pub new: Vec<LoggedPlan>,
+    pub new: Vec<LoggedPlannerDecision>,
 }
 
-impl LoggedPlans {
+impl LoggedReconcilePlans {
     /// Returns the operator's reconcile decisions that may have caused the API call `call`, oldest first. Searches the
     /// decisions logged since the cluster was last polled. If none matches, tries the last decision before those.
     #[must_use]
-    pub fn plans_causing(&self, call: &str) -> Vec<&LoggedPlan> {
-        let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();
+    pub fn plans_that_may_have_caused_call(&self, call: &str) -> Vec<&LoggedPlannerDecision> {
+        let new: Vec<_> =
+            self.new.iter().filter(|plan| plan.is_api_call_part_of_action(call)).collect();
         if !new.is_empty() {
             return new;
         }
-        self.previous.iter().filter(|plan| plan.makes_call(call)).collect()
+        self.previous.iter().filter(|plan| plan.is_api_call_part_of_action(call)).collect()
     }
 
     /// Returns the newly logged plans. If there are none, returns the previous plan, which is then still in effect.
     #[must_use]
-    pub fn plans_in_effect(&self) -> &[LoggedPlan] {
+    pub fn new_plans_or_previous(&self) -> &[LoggedPlannerDecision] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }
     }
 }
 
-impl LoggedPlan {
-    fn makes_call(&self, call: &str) -> bool {
+impl LoggedPlannerDecision {
+    fn is_api_call_part_of_action(&self, call: &str) -> bool {
         let mut entries = API_CALLS_BY_OPERATOR_ACTION.iter();
         entries
             .any(|(action, calls)| self.action.as_deref() == Some(action) && calls.contains(&call))
@@ -92,14 +93,14 @@ impl LoggedPlan {
 
 /// Takes the plans that the operator has logged on this thread since the last call.
 #[must_use]
-pub fn take_logged_plans() -> LoggedPlans {
+pub fn take_logged_plans() -> LoggedReconcilePlans {
     PLAN_BUFFER.with_borrow_mut(|logged| {
-        let new: Vec<LoggedPlan> = logged.pending.drain(..).collect();
+        let new: Vec<LoggedPlannerDecision> = logged.pending.drain(..).collect();
         let previous = match new.last() {
             Some(last) => logged.previous.replace(last.clone()),
             None => logged.previous.clone(),
         };
-        LoggedPlans { previous, new }
+        LoggedReconcilePlans { previous, new }
     })
 }
 
@@ -108,8 +109,8 @@ pub(super) fn is_plan_log_event(metadata: &Metadata<'_>) -> bool {
     ["rule", "action", "waiting"].iter().all(|name| metadata.fields().field(name).is_some())
 }
 
-pub(super) fn buffer_plan_event(event: &Event<'_>) {
-    let mut planned = LoggedPlan::default();
+pub(super) fn buffer_logged_reconcile_plan(event: &Event<'_>) {
+    let mut planned = LoggedPlannerDecision::default();
     event.record(&mut planned);
     // A neighbour's plans explain nothing about the scenario's cluster, and must not count as coverage.
     if planned.cluster.starts_with(NEIGHBOUR_NAME_PREFIX) {
@@ -123,7 +124,7 @@ pub(super) fn buffer_plan_event(event: &Event<'_>) {
     });
 }
 
-impl Visit for LoggedPlan {
+impl Visit for LoggedPlannerDecision {
     fn record_str(&mut self, field: &Field, value: &str) {
         match field.name() {
             "cluster" => value.clone_into(&mut self.cluster),
@@ -139,7 +140,7 @@ impl Visit for LoggedPlan {
 }
 
 #[cfg(test)]
-impl LoggedPlan {
+impl LoggedPlannerDecision {
     pub(crate) fn with_action(rule: &str, action: &str) -> Self {
         let (rule, action) = (Some(rule.to_owned()), Some(action.to_owned()));
         Self { cluster: "demo".to_owned(), rule, action, waiting: None }
@@ -156,7 +157,7 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt;
 
     use super::*;
-    use crate::report::log_capture::{captured_errors, filtered_capture_layer};
+    use crate::report::log_capture::{captured_errors, error_and_plan_capture_layer};
 
     #[test]
     fn every_action_of_the_operator_has_its_calls() {
@@ -165,7 +166,7 @@ mod tests {
 
     #[test]
     fn a_logged_plan_is_taken_once_and_is_not_an_error() {
-        let subscriber = tracing_subscriber::registry().with(filtered_capture_layer());
+        let subscriber = tracing_subscriber::registry().with(error_and_plan_capture_layer());
         tracing::subscriber::with_default(subscriber, || {
             let (rule, action, waiting) = (Some("add members"), Some("AddLearner"), None::<&str>);
             tracing::debug!(target: "operator::x", cluster = "demo", rule, action, waiting, "planned");
@@ -173,20 +174,31 @@ mod tests {
             let cluster = NEIGHBOUR_NAME_PREFIX;
             tracing::debug!(target: "operator::x", cluster, rule, action, waiting, "planned");
         });
-        let plan = LoggedPlan::with_action("add members", "AddLearner");
-        assert_eq!(take_logged_plans(), LoggedPlans { previous: None, new: vec![plan.clone()] });
-        assert_eq!(take_logged_plans(), LoggedPlans { previous: Some(plan), new: Vec::new() });
+        let plan = LoggedPlannerDecision::with_action("add members", "AddLearner");
+        assert_eq!(
+            take_logged_plans(),
+            LoggedReconcilePlans { previous: None, new: vec![plan.clone()] }
+        );
+        assert_eq!(
+            take_logged_plans(),
+            LoggedReconcilePlans { previous: Some(plan), new: Vec::new() }
+        );
         assert_eq!(captured_errors(), [""; 0]);
     }
 
     #[test]
     fn a_call_is_attributed_to_the_plan_whose_action_makes_it() {
-        let (add, promote) =
-            (LoggedPlan::with_action("a", "AddLearner"), LoggedPlan::with_action("b", "Promote"));
-        let new = vec![promote.clone(), LoggedPlan::with_waiting_reason("c", "LearnerStarting")];
-        let plans = LoggedPlans { previous: Some(add.clone()), new };
-        assert_eq!(plans.plans_causing("MemberPromote"), [&promote]);
-        assert_eq!(plans.plans_causing("MemberAdd"), [&add]);
-        assert!(plans.plans_causing("MemberRemove").is_empty());
+        let (add, promote) = (
+            LoggedPlannerDecision::with_action("a", "AddLearner"),
+            LoggedPlannerDecision::with_action("b", "Promote"),
+        );
+        let new = vec![
+            promote.clone(),
+            LoggedPlannerDecision::with_waiting_reason("c", "LearnerStarting"),
+        ];
+        let plans = LoggedReconcilePlans { previous: Some(add.clone()), new };
+        assert_eq!(plans.plans_that_may_have_caused_call("MemberPromote"), [&promote]);
+        assert_eq!(plans.plans_that_may_have_caused_call("MemberAdd"), [&add]);
+        assert!(plans.plans_that_may_have_caused_call("MemberRemove").is_empty());
     }
 }

@@ -41,14 +41,14 @@ pub enum RunEvent {
 pub struct DiagramMarker {
     /// Time since the start of the run.
     pub at: Duration,
-    pub about: MarkerKind,
+    pub about: DiagramMarkerKind,
     pub what: String,
     /// The affected pod, if any.
     pub whom: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MarkerKind {
+pub enum DiagramMarkerKind {
     User,
     /// The start of a fault that has a duration.
     FaultBegins,

@@ -6,7 +6,7 @@ mod outcome;
 mod request;
 mod snapshot;
 
-pub use event::{DiagramMarker, Episode, EventSink, MarkerKind, RunEvent, SoakProgress};
+pub use event::{DiagramMarker, DiagramMarkerKind, Episode, EventSink, RunEvent, SoakProgress};
 pub use outcome::{RunOutcome, RunOutcomeWithTrace};
 pub use request::{RunRequest, SoakConfig, SoakStepGenerator, WorldKind};
 pub use snapshot::{ClusterSnapshot, PodRole};

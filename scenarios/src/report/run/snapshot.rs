@@ -3,9 +3,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chaos::{Observation, observation::Condition, world::CallCounts};
+use chaos::{Observation, observation::Condition, world::ApiAndEtcdCallCounts};
 
-use crate::report::log_capture::{LoggedPlans, take_logged_plans};
+use crate::report::log_capture::{LoggedReconcilePlans, take_logged_plans};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterSnapshot {
@@ -23,7 +23,7 @@ pub struct ClusterSnapshot {
     /// How often the operator made each mutating API call, such as `MemberAdd`, since the previous snapshot.
     pub writes: BTreeMap<String, u64>,
     /// The reconcile plans logged since the previous snapshot. Empty if the operator runs on another thread.
-    pub plans: LoggedPlans,
+    pub plans: LoggedReconcilePlans,
     /// The operator's calls since the previous snapshot that can destroy data, such as `DELETE pods demo-1`.
     pub destructive_calls: Vec<String>,
 }
@@ -47,9 +47,12 @@ impl ClusterSnapshot {
     /// Builds a snapshot from `observed`. `new_calls` counts the operator's API calls since the last snapshot. Also
     /// drains this thread's buffer of logged reconcile decisions into the snapshot.
     #[must_use]
-    pub fn from_observation(observed: &Observation, new_calls: Option<&CallCounts>) -> Self {
+    pub fn from_observation(
+        observed: &Observation,
+        new_calls: Option<&ApiAndEtcdCallCounts>,
+    ) -> Self {
         let resource = observed.resource.as_ref();
-        let margin = observed.newest_member_list().map(|(_, list)| {
+        let margin = observed.newest_applied_index_and_member_list().map(|(_, list)| {
             let voters = list.voter_ids();
             let answer = observed.member_statuses().filter(|it| voters.contains(&it.id)).count();
             answer as i64 - (voters.len() as i64 / 2 + 1)
@@ -57,12 +60,12 @@ impl ClusterSnapshot {
         let calls = observed.destructive_calls.iter();
         Self {
             at: observed.at,
-            pods: pod_roles(observed),
+            pods: raft_roles_by_pod_name(observed),
             margin,
             wanted: resource.map_or(0, |it| it.wanted),
             ready: resource.map_or(0, |it| it.ready),
             conditions: resource.map_or(Vec::new(), |it| it.conditions.clone()),
-            writes: new_calls.map(CallCounts::writes_by_kind).unwrap_or_default(),
+            writes: new_calls.map(ApiAndEtcdCallCounts::writes_by_kind).unwrap_or_default(),
             plans: take_logged_plans(),
             destructive_calls: calls.map(|it| it.call.clone()).collect(),
         }
@@ -70,12 +73,12 @@ impl ClusterSnapshot {
 
     /// Whether two snapshots are equal, ignoring their timestamps and the operator's logged reconcile plans.
     #[must_use]
-    pub fn has_same_state(&self, other: &Self) -> bool {
+    pub fn equals_ignoring_time_and_plans(&self, other: &Self) -> bool {
         *self == Self { at: self.at, plans: self.plans.clone(), ..other.clone() }
     }
 }
 
-fn pod_roles(observed: &Observation) -> BTreeMap<String, PodRole> {
+fn raft_roles_by_pod_name(observed: &Observation) -> BTreeMap<String, PodRole> {
     let role = |pod: &chaos::observation::ObservedPod| match &pod.member {
         Some(member) if member.is_leader() => PodRole::Leader,
         Some(member) if member.learner => PodRole::Learner,
@@ -112,7 +115,7 @@ mod tests {
             pods: vec![pod(0, Some(member(1))), pod(1, Some(member(2))), pod(2, None)],
             ..Observation::default()
         };
-        let mut calls = CallCounts::default();
+        let mut calls = ApiAndEtcdCallCounts::default();
         calls.etcd.insert("MemberAdd".to_owned(), 1);
         calls.etcd.insert("MemberList".to_owned(), 7);
         let snapshot = ClusterSnapshot::from_observation(&observed, Some(&calls));
@@ -121,6 +124,6 @@ mod tests {
         assert_eq!(snapshot.margin, Some(0));
         assert_eq!(snapshot.writes, BTreeMap::from([("MemberAdd".to_owned(), 1)]));
         let later = ClusterSnapshot { at: Duration::from_secs(9), ..snapshot.clone() };
-        assert!(snapshot.has_same_state(&later));
+        assert!(snapshot.equals_ignoring_time_and_plans(&later));
     }
 }

@@ -6,7 +6,7 @@ use chaos::{
     Observation, json_path,
     observation::{ObservedCluster, ObservedPod},
 };
-use operator::{cluster::identity::RESTORE_ANNOTATION, plan::STOP_EXTERNAL_MEMBERS_STEP};
+use operator::{cluster::identity::RESTORE_ANNOTATION, plan::STOP_EXTERNAL_MEMBERS_ADVICE};
 use serde_json::{Value, json};
 
 use self::ExpectationProgress::{DeadEnd, Done, Waiting};
@@ -17,7 +17,7 @@ use super::{
 use crate::{
     client::second_cluster_name,
     inputs::{INPUT_TABLE, YamlFlowMapping},
-    oracles::{advice, objects::FlattenedObjects, spec},
+    oracles::{advice, objects::FlattenedObjectFields, spec},
     report::{TimelineEntrySource, Verdict},
     runner::expect::expectation_timeout_failure,
     scenario::{Expectation, Oracle},
@@ -27,11 +27,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an expectation must seem impossible to meet before it is skipped. After quorum loss, the operator waits one
 /// minute before it recommends a recovery, so this period must be longer.
-const IMPOSSIBLE_EXPECTATION_GRACE_PERIOD: Duration = Duration::from_secs(150);
+const UNMEETABLE_EXPECTATION_GRACE_PERIOD: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
-const VERSION_CHANGE_LACKS_STORE: &str = "the requested change of etcd version needs a backup \
+const NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR: &str = "the requested change of etcd version needs a backup \
     first, and the store in spec.backup.store does not exist in the simulator";
 
 enum ExpectationProgress {
@@ -57,12 +57,14 @@ impl ScenarioRun<'_> {
                 );
                 Ok(())
             }
-            _ if self.oracles.is_creation_rejected && self.observed_cluster().is_err() => {
+            _ if self.oracles.is_creation_rejected
+                && self.last_observation_and_cluster().is_err() =>
+            {
                 let why = "the API server rejected the creation of the cluster";
                 self.record_skipped_line(expectation, why);
                 Ok(())
             }
-            Oracle::Recovers => self.check_recovers(expectation).await,
+            Oracle::Recovers => self.check_cluster_recovers(expectation).await,
             Oracle::Converges => self.check_converges(expectation).await,
             Oracle::BackupSucceeds => self.check_backup_succeeds(expectation).await,
             Oracle::EditHasEffect(patch) => self.check_patch_has_effect(expectation, patch).await,
@@ -75,17 +77,17 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         progress: impl AsyncFn(&mut Self) -> Result<ExpectationProgress, RunFailure>,
     ) -> StepResult {
-        let deadline = self.user.elapsed() + expectation.max_duration();
+        let deadline = self.user.elapsed() + expectation.max_check_duration();
         let mut dead_end_since = None;
         loop {
-            self.observe().await?;
+            self.observe_and_check_invariants().await?;
             let now = self.user.elapsed();
             match progress(self).await? {
                 Done => return Ok(()),
                 DeadEnd(why)
                     if now
                         >= *dead_end_since.get_or_insert(now)
-                            + IMPOSSIBLE_EXPECTATION_GRACE_PERIOD =>
+                            + UNMEETABLE_EXPECTATION_GRACE_PERIOD =>
                 {
                     let why =
                         format!("even a correct operator would fail this check, because {why}");
@@ -99,22 +101,22 @@ impl ScenarioRun<'_> {
                 }
                 Waiting(_) => dead_end_since = None,
             }
-            self.advance_time_with_interval(POLL_INTERVAL, POLL_INTERVAL).await?;
+            self.advance_time_with_observe_interval(POLL_INTERVAL, POLL_INTERVAL).await?;
         }
     }
 
-    fn observed_cluster(&self) -> Result<(&Observation, &ObservedCluster), RunFailure> {
+    fn last_observation_and_cluster(&self) -> Result<(&Observation, &ObservedCluster), RunFailure> {
         let seen =
             self.last.as_ref().and_then(|observed| Some((observed, observed.resource.as_ref()?)));
         let reason = "the EtcdCluster does not exist, so there is nothing to check".to_owned();
         seen.ok_or(RunFailure::new(Verdict::Crash, reason))
     }
 
-    async fn check_recovers(&mut self, expectation: &Expectation) -> StepResult {
+    async fn check_cluster_recovers(&mut self, expectation: &Expectation) -> StepResult {
         let began = self.user.elapsed();
         self.poll_until_done(expectation, async |run| {
-            let (observed, resource) = run.observed_cluster()?;
-            if let Some(dead_end) = run.corruption_without_majority(observed, resource) {
+            let (observed, resource) = run.last_observation_and_cluster()?;
+            if let Some(dead_end) = run.dead_end_if_corruption_is_inconclusive(observed, resource) {
                 return Ok(dead_end);
             }
             // While it rejects the spec, the operator does not finish a resize or a join. Nor does it finish a join
@@ -124,12 +126,15 @@ impl ScenarioRun<'_> {
                 && resource.conditions.iter().any(|it| it.reason == "OutsideWindow");
             // An unfinished join can leave a learner, and a learner's pod is never ready.
             let mut unready = observed.pods.iter().filter(|pod| !pod.ready);
-            let keeps_members = (join_waits || spec::spec_rejection(&run.oracles.object).is_some())
+            let keeps_members = (join_waits
+                || spec::spec_rejection_reason_and_message(&run.oracles.object).is_some())
                 && unready.all(|pod| {
                     !observed.others.is_empty() && pod.member.as_ref().is_some_and(|it| it.learner)
                 });
-            if !keeps_members && observed.check_members_agree(resource.wanted).is_err() {
-                return Ok(run.classify_unmet_expectation(observed, resource));
+            if !keeps_members
+                && observed.check_voters_healthy_and_agreeing(resource.wanted).is_err()
+            {
+                return Ok(run.diagnose_unmet_expectation(observed, resource));
             }
             let needs_copy_by_hand = observed.pods.iter().all(|pod| pod.volume_going)
                 && run.needs_manual_snapshot(resource);
@@ -143,7 +148,7 @@ impl ScenarioRun<'_> {
                      members are still learners"
                         .to_owned(),
                 ),
-                (true, _) => describe_stuck_operator(resource),
+                (true, _) => waiting_on_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are terminating, and there is no backup".to_owned())
                 }
@@ -162,25 +167,25 @@ impl ScenarioRun<'_> {
             && advice::mentions_manual_step(resource, "`etcdctl snapshot save`")
     }
 
-    fn classify_unmet_expectation(
+    fn diagnose_unmet_expectation(
         &self,
         observed: &Observation,
         resource: &ObservedCluster,
     ) -> ExpectationProgress {
-        self.corruption_without_majority(observed, resource)
+        self.dead_end_if_corruption_is_inconclusive(observed, resource)
             .or_else(|| self.find_unrecoverable_state(observed, resource))
-            .unwrap_or_else(|| describe_stuck_operator(resource))
+            .unwrap_or_else(|| waiting_on_stuck_operator(resource))
     }
 
     /// Returns `DeadEnd` if the operator reports `DataCorrupt` and no clear majority of the voters has the same data.
     /// Only the user can then decide which data is correct.
-    fn corruption_without_majority(
+    fn dead_end_if_corruption_is_inconclusive(
         &self,
         observed: &Observation,
         resource: &ObservedCluster,
     ) -> Option<ExpectationProgress> {
         degraded_reason(resource).filter(|reason| *reason == "DataCorrupt")?;
-        let voters = observed.newest_member_list()?.1.voter_ids();
+        let voters = observed.newest_applied_index_and_member_list()?.1.voter_ids();
         let is_voter =
             |pod: &&ObservedPod| pod.member.as_ref().is_some_and(|it| voters.contains(&it.id));
         let external = observed.others.iter().filter(is_voter).count();
@@ -207,7 +212,7 @@ impl ScenarioRun<'_> {
         };
         !is_possible
             || oracles.has_lost_backup
-            || skips_a_minor_release(object)
+            || is_upgrade_skipping_minor_version(object)
             || parse_major_minor(&resource.version) < oracles.newest_release
     }
 
@@ -232,7 +237,7 @@ impl ScenarioRun<'_> {
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
         if (reason == "QuorumLost" || reason == "MembershipUnknown" && oracles.is_damaged)
             && has_external_copy
-            && advice::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_STEP)
+            && advice::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_ADVICE)
         {
             let why = "quorum can be recovered only after a user stops the members that the \
                        operator does not manage. The EtcdCluster status asks for that manual step, \
@@ -291,30 +296,30 @@ impl ScenarioRun<'_> {
 
     async fn check_converges(&mut self, expectation: &Expectation) -> StepResult {
         self.poll_until_done(expectation, async |run| {
-            let (observed, resource) = run.observed_cluster()?;
+            let (observed, resource) = run.last_observation_and_cluster()?;
             let is_ready = resource.condition_status("Ready") == Some(true)
                 && resource.condition_status("Progressing") == Some(false);
-            let rejection = spec::spec_rejection(&run.oracles.object);
+            let rejection = spec::spec_rejection_reason_and_message(&run.oracles.object);
             Ok(match (rejection, observed.check_converged(resource.wanted)) {
                 (Some((reason, _)), _) => DeadEnd(format!(
                     "the operator rejects the spec with \
                      reason {reason}"
                 )),
                 (None, Ok(())) if is_ready => Done,
-                (None, _) if lacks_backup_store_for_version_change(&run.oracles.object) => {
-                    DeadEnd(VERSION_CHANGE_LACKS_STORE.to_owned())
+                (None, _) if is_version_change_blocked_by_store(&run.oracles.object) => {
+                    DeadEnd(NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned())
                 }
                 (None, Err(missing)) if is_ready => {
                     Waiting(format!("the cluster is Ready, but {missing}"))
                 }
-                (None, _) => run.classify_unmet_expectation(observed, resource),
+                (None, _) => run.diagnose_unmet_expectation(observed, resource),
             })
         })
         .await
     }
 
     async fn check_backup_succeeds(&mut self, expectation: &Expectation) -> StepResult {
-        if !INPUT_TABLE.has_reachable_store(&self.oracles.object["spec"]) {
+        if !INPUT_TABLE.has_simulated_backup_store(&self.oracles.object["spec"]) {
             let why = "spec.backup.store is not set, or names a store that does not exist in the \
                  simulator";
             self.record_skipped_line(expectation, why);
@@ -330,7 +335,7 @@ impl ScenarioRun<'_> {
         })
         .await?;
         self.poll_until_done(expectation, async |run| {
-            let mut backups = run.observed_cluster()?.0.backups.iter();
+            let mut backups = run.last_observation_and_cluster()?.0.backups.iter();
             if backups.any(|it| it.name == name && it.content.is_some()) {
                 return Ok(Done);
             }
@@ -342,16 +347,17 @@ impl ScenarioRun<'_> {
     async fn read_owned_objects(
         &mut self,
         cluster: &Value,
-    ) -> Result<FlattenedObjects, RunFailure> {
-        self.with_api_retries(async |user, _| user.read_owned_object_fields(cluster).await).await
+    ) -> Result<FlattenedObjectFields, RunFailure> {
+        self.with_api_retries(async |user, _| user.read_fields_of_owned_objects(cluster).await)
+            .await
     }
 
     /// Reads the sizes of the PVCs of `cluster`, and the Kubernetes objects that `cluster` owns. The effect of any spec
     /// edit is visible in one of the two.
-    async fn read_pvc_sizes_and_objects(
+    async fn read_pvc_sizes_and_owned_objects(
         &mut self,
         cluster: &Value,
-    ) -> Result<(BTreeSet<String>, FlattenedObjects), RunFailure> {
+    ) -> Result<(BTreeSet<String>, FlattenedObjectFields), RunFailure> {
         let sizes =
             self.with_api_retries(async |user, it| user.read_pvc_sizes(&it.name).await).await?;
         Ok((sizes, self.read_owned_objects(cluster).await?))
@@ -363,24 +369,28 @@ impl ScenarioRun<'_> {
         patch: &YamlFlowMapping,
     ) -> StepResult {
         let cluster = self.oracles.object.clone();
-        let before = self.read_pvc_sizes_and_objects(&cluster).await?;
+        let before = self.read_pvc_sizes_and_owned_objects(&cluster).await?;
         let what = format!("user: patch the spec with {patch}");
         self.add_timeline_entry(TimelineEntrySource::User, what);
-        self.record_resize();
+        self.record_time_and_size_before_resize();
         self.with_api_retries(async |user, cluster| user.patch_spec(&cluster.name, patch).await)
             .await?;
         self.poll_until_done(expectation, async |run| {
-            let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
-            Ok(match is_rejected || run.read_pvc_sizes_and_objects(&cluster).await? != before {
-                true => Done,
-                false if lacks_backup_store_for_version_change(&run.oracles.object) => {
-                    DeadEnd(VERSION_CHANGE_LACKS_STORE.to_owned())
-                }
-                false => Waiting(format!(
-                    "the operator neither applied nor rejected the change to {}",
-                    json_path::first_leaf_path(patch.value())
-                )),
-            })
+            let is_rejected =
+                spec::spec_rejection_reason_and_message(&run.oracles.object).is_some();
+            Ok(
+                match is_rejected || run.read_pvc_sizes_and_owned_objects(&cluster).await? != before
+                {
+                    true => Done,
+                    false if is_version_change_blocked_by_store(&run.oracles.object) => {
+                        DeadEnd(NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned())
+                    }
+                    false => Waiting(format!(
+                        "the operator neither applied nor rejected the change to {}",
+                        json_path::first_leaf_path(patch.value())
+                    )),
+                },
+            )
         })
         .await
     }
@@ -415,7 +425,7 @@ impl ScenarioRun<'_> {
             };
             let edited = run.read_owned_objects(&edited).await?;
             let new = run.read_owned_objects(&new).await?;
-            Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
+            Ok(edited.first_differing_path_and_values(&new).map_or(Done, |[path, edited, new]| {
                 Waiting(format!(
                     "{path} is {edited} in the edited cluster, but {new} in a new cluster with \
                      the same spec"
@@ -432,15 +442,15 @@ fn spec_and_status_minor_versions(object: &Value) -> Option<((u16, u16), (u16, u
 }
 
 /// Whether the spec requests an upgrade that skips a minor version, which the operator rejects.
-fn skips_a_minor_release(object: &Value) -> bool {
+fn is_upgrade_skipping_minor_version(object: &Value) -> bool {
     spec_and_status_minor_versions(object)
         .is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
 }
 
 /// Whether a minor version change can never start, because it needs a backup and the backup store is unreachable.
-fn lacks_backup_store_for_version_change(cluster: &Value) -> bool {
+fn is_version_change_blocked_by_store(cluster: &Value) -> bool {
     cluster["spec"]["backup"]["store"].is_object()
-        && !INPUT_TABLE.has_reachable_store(&cluster["spec"])
+        && !INPUT_TABLE.has_simulated_backup_store(&cluster["spec"])
         && spec_and_status_minor_versions(cluster)
             .is_some_and(|(wanted, running)| wanted != running)
 }
@@ -449,7 +459,7 @@ fn lacks_backup_store_for_version_change(cluster: &Value) -> bool {
 ///
 /// The message quotes only the `reason` of the `Degraded` or `Progressing` condition, so that failures with the same
 /// cause have the same text.
-fn describe_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
+fn waiting_on_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
     let reason = reason.unwrap_or("none");

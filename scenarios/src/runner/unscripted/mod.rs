@@ -11,20 +11,20 @@ mod requests;
 mod state;
 
 use chaos::{
-    Observation, Violation, faults::Fault, targeting::DamageKind, world::WorldOperationError,
+    Observation, Violation, faults::Fault, targeting::FaultDamageKind, world::WorldOperationError,
 };
 
-pub(super) use self::state::OracleState;
+pub(super) use self::state::UnscriptedOracleState;
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::{
     client::{Cluster, User},
     inputs::placeholder,
-    oracles::{advice, advice::RecommendedCommand, durability::RecoveryRequestKind},
-    report::{TimelineEntrySource, run::MarkerKind},
+    oracles::{advice, advice::RecommendedKubectlCommand, durability::DataRecoveryRequestKind},
+    report::{TimelineEntrySource, run::DiagramMarkerKind},
     scenario::{
         UserAction,
         actions::{
-            DataEffect, external::DELETE_EXTERNAL_MEMBERS, generic::ANNOTATE_CLUSTER,
+            EffectOnClusterData, external::DELETE_EXTERNAL_MEMBERS, generic::ANNOTATE_CLUSTER,
             manual_changes::DELETE_PVCS,
         },
     },
@@ -32,31 +32,41 @@ use crate::{
 
 impl ScenarioRun<'_> {
     /// Performs a user action, or skips it if the cluster's state does not allow it.
-    pub(super) async fn try_user_action(&mut self, action: &UserAction) -> StepResult {
+    pub(super) async fn perform_user_action_if_allowed(
+        &mut self,
+        action: &UserAction,
+    ) -> StepResult {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
         self.user.require_simulated_kubernetes(
             "run a scenario that is marked `unscripted` in its header. Such scenarios read volumes \
              and backups directly, so run this one in the simulator",
         )?;
-        if action.is_kind(&ANNOTATE_CLUSTER) {
+        if action.matches_definition(&ANNOTATE_CLUSTER) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
             let key = action.annotation_key();
-            let typed = RecommendedCommand::Annotate { key: key.to_owned(), value: value.clone() };
+            let typed =
+                RecommendedKubectlCommand::Annotate { key: key.to_owned(), value: value.clone() };
             let is_advised = self.is_recommended_by_status(&typed);
             self.annotate_and_track_request(key, &value, is_advised).await?;
-            return self.observe().await;
+            return self.observe_and_check_invariants().await;
         }
         match action.row.data {
-            DataEffect::Ends => {
+            EffectOnClusterData::Ends => {
                 self.stop_traffic().await;
                 self.cluster_deleted_at = Some(self.user.elapsed());
             }
-            DataEffect::GoesBack => {
-                self.track_recovery_request(RecoveryRequestKind::Restore, action.to_string(), None)
-                    .await
+            EffectOnClusterData::GoesBack => {
+                self.track_recovery_request(
+                    DataRecoveryRequestKind::Restore,
+                    action.to_string(),
+                    None,
+                )
+                .await
             }
-            DataEffect::Moves => self.record_resize(),
-            _ if action.is_kind(&DELETE_PVCS) || action.is_kind(&DELETE_EXTERNAL_MEMBERS) => {
+            EffectOnClusterData::Moves => self.record_time_and_size_before_resize(),
+            _ if action.matches_definition(&DELETE_PVCS)
+                || action.matches_definition(&DELETE_EXTERNAL_MEMBERS) =>
+            {
                 self.record_data_destroyed()
             }
             _ => {}
@@ -65,13 +75,18 @@ impl ScenarioRun<'_> {
             async |user: &User, cluster: &Cluster| (action.row.act)(user, cluster, action).await;
         let is_done = self.try_action_or_record_skip(action, act).await?;
         let effect = action.row.data;
-        if matches!(effect, DataEffect::Begins | DataEffect::BeginsAgain | DataEffect::Returns) {
+        if matches!(
+            effect,
+            EffectOnClusterData::Begins
+                | EffectOnClusterData::BeginsAgain
+                | EffectOnClusterData::Returns
+        ) {
             self.oracles.is_creation_rejected =
                 !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
             self.track_recreated_cluster().await?;
             self.oracles.ledger.get_or_insert_with(|| self.user.start_lost_write_detector());
         }
-        self.observe().await
+        self.observe_and_check_invariants().await
     }
 
     /// Runs `action` and returns whether it succeeded. A Kubernetes or etcd error does not fail the run. Instead, the
@@ -124,8 +139,10 @@ impl ScenarioRun<'_> {
         let Some(due) = self.user.take_due_recommended_command(resource) else { return Ok(()) };
         let is_current = self.is_recommended_by_status(&due);
         match &due {
-            RecommendedCommand::Annotate { key, value } => {
-                if value.contains(placeholder::BACKUP_PLACEHOLDER) && !self.has_completed_backup() {
+            RecommendedKubectlCommand::Annotate { key, value } => {
+                if value.contains(placeholder::BACKUP_NAME_PLACEHOLDER)
+                    && !self.has_completed_backup()
+                {
                     return Ok(());
                 }
                 let value = self.expand_placeholders(value).await?;
@@ -136,7 +153,7 @@ impl ScenarioRun<'_> {
                 self.try_action_or_record_skip(&command, prepare).await?;
                 self.annotate_and_track_request(key, &value, is_current).await
             }
-            RecommendedCommand::Delete(objects) => {
+            RecommendedKubectlCommand::Delete(objects) => {
                 self.record_data_destroyed();
                 for (kind, name) in objects {
                     let command = self.log_recommended_command(format!("delete {kind} {name}"));
@@ -149,7 +166,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn is_recommended_by_status(&self, command: &RecommendedCommand) -> bool {
+    fn is_recommended_by_status(&self, command: &RecommendedKubectlCommand) -> bool {
         let resource = self.last.iter().flat_map(|observed| &observed.resource);
         resource.flat_map(advice::recommended_commands).any(|it| it == *command)
     }
@@ -168,26 +185,26 @@ impl ScenarioRun<'_> {
     fn log_recommended_command(&mut self, command: String) -> String {
         let what = format!("follows the advice in the status: {command}");
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {what}"));
-        self.emit_diagram_marker(MarkerKind::User, what, None);
+        self.emit_diagram_marker(DiagramMarkerKind::User, what, None);
         command
     }
 
     fn record_data_destroyed(&mut self) {
         self.data_destroyed_at = Some(self.user.elapsed());
-        self.oracles.record_data_damage();
+        self.oracles.record_etcd_data_destroyed();
     }
 
     pub(super) fn notify_oracles_of_fault(&mut self, fault: &Fault) {
         let definition = fault.definition();
         if definition.destroys_data {
-            self.oracles.record_data_damage();
+            self.oracles.record_etcd_data_destroyed();
         }
         match definition.damage {
-            Some(DamageKind::StoreObject) => {
+            Some(FaultDamageKind::StoreObject) => {
                 self.oracles.has_lost_backup |= fault.duration().is_none();
-                self.oracles.requests.clear_min_surviving_revisions();
+                self.oracles.requests.allow_any_write_loss();
             }
-            Some(DamageKind::Schema) => self.oracles.spec.record_old_crd_installed(),
+            Some(FaultDamageKind::Schema) => self.oracles.spec.record_old_crd_installed(),
             _ => {}
         }
     }

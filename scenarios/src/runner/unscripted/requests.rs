@@ -9,10 +9,10 @@ use serde_json::Value;
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::oracles::{
     durability::{
-        MinSurvivingRevision, RecoveryRequest,
-        RecoveryRequestKind::{self, NewCluster, QuorumRecovery, Restore, ReuseVolumes},
+        DataRecoveryRequestKind::{self, NewCluster, QuorumRecovery, Restore, ReuseVolumes},
+        RecoveryRequest, RevisionThatMustSurvive,
     },
-    store::{self, StoredRevisions},
+    store::{self, BackedUpRevisions},
 };
 
 impl ScenarioRun<'_> {
@@ -29,15 +29,19 @@ impl ScenarioRun<'_> {
             // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
             // data.
             RECOVER_QUORUM_ANNOTATION if !is_recommended => {
-                Some((QuorumRecovery, self.max_voter_revision()))
+                Some((QuorumRecovery, self.highest_etcd_revision_among_voters()))
             }
-            RECOVER_QUORUM_ANNOTATION => Some((QuorumRecovery, self.min_revision_after_recovery())),
+            RECOVER_QUORUM_ANNOTATION => {
+                Some((QuorumRecovery, self.min_revision_required_after_recovery()))
+            }
             RESTORE_ANNOTATION if is_recommended => {
-                Some((Restore, self.min_revision_after_recovery()))
+                Some((Restore, self.min_revision_required_after_recovery()))
             }
-            RESTORE_ANNOTATION => Some((Restore, self.min_revision_after_restore(value).await?)),
+            RESTORE_ANNOTATION => {
+                Some((Restore, self.min_revision_restore_must_keep(value).await?))
+            }
             USE_VOLUMES_ANNOTATION if is_recommended => {
-                Some((ReuseVolumes, self.min_revision_on_reused_volumes(value)))
+                Some((ReuseVolumes, self.min_surviving_revision_on_reused_volumes(value)))
             }
             USE_VOLUMES_ANNOTATION => Some((ReuseVolumes, None)),
             _ => None,
@@ -59,9 +63,9 @@ impl ScenarioRun<'_> {
 
     pub(super) async fn track_recovery_request(
         &mut self,
-        kind: RecoveryRequestKind,
+        kind: DataRecoveryRequestKind,
         request_text: String,
-        min_revision: Option<MinSurvivingRevision>,
+        min_revision: Option<RevisionThatMustSurvive>,
     ) {
         self.stop_traffic().await;
         self.allowed_cluster_id_changes += u32::from(kind == Restore);
@@ -85,12 +89,13 @@ impl ScenarioRun<'_> {
         let floor = match &restore["to"] {
             _ if restore["cluster"].is_null() || is_named => None,
             // If the store has a gap, the restore has to fail instead of stopping there.
-            Value::Null => self.stored_revisions().map(|it| MinSurvivingRevision {
+            Value::Null => self.revisions_in_backup_store().map(|it| RevisionThatMustSurvive {
                 revision: it.highest,
                 because: "the backup store had data up to revision",
             }),
-            to => self
-                .min_revision_for_restore_target(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
+            to => self.min_surviving_revision_for_restore(
+                to.as_i64().or_else(|| to.as_str()?.parse().ok()),
+            ),
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
@@ -101,20 +106,20 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    fn stored_revisions(&self) -> Option<StoredRevisions> {
+    fn revisions_in_backup_store(&self) -> Option<BackedUpRevisions> {
         store::stored_revisions(&self.user.read_backup_store(), &self.oracles.lineage)
     }
 
     /// Returns the revision up to which all writes must survive a recovery. This is the highest revision that the
     /// backup store can restore or that a responding voter has.
-    fn min_revision_after_recovery(&self) -> Option<MinSurvivingRevision> {
+    fn min_revision_required_after_recovery(&self) -> Option<RevisionThatMustSurvive> {
         let because = "the backup store had every write up to revision";
-        let stored = self.stored_revisions();
-        let stored = stored.map(|it| MinSurvivingRevision { revision: it.restorable, because });
-        stored.max(self.max_voter_revision())
+        let stored = self.revisions_in_backup_store();
+        let stored = stored.map(|it| RevisionThatMustSurvive { revision: it.restorable, because });
+        stored.max(self.highest_etcd_revision_among_voters())
     }
 
-    fn max_voter_revision(&self) -> Option<MinSurvivingRevision> {
+    fn highest_etcd_revision_among_voters(&self) -> Option<RevisionThatMustSurvive> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
         let observed = self.last.as_ref().filter(|_| self.faults.has_no_active_faults());
         let observed = observed.filter(|it| self.data_destroyed_at < Some(it.at));
@@ -124,18 +129,18 @@ impl ScenarioRun<'_> {
             !member.learner && format!("{:x}", member.cluster) == self.oracles.lineage.cluster_id
         });
         let because = "a surviving member had revision";
-        voters.map(|it| MinSurvivingRevision { revision: it.revision, because }).max()
+        voters.map(|it| RevisionThatMustSurvive { revision: it.revision, because }).max()
     }
 
     /// Returns the revision up to which a restore must keep all writes, or `None` if it is unknown. `annotation_value`
     /// is the `restore` annotation that requests the restore: `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
-    async fn min_revision_after_restore(
+    async fn min_revision_restore_must_keep(
         &mut self,
         annotation_value: &str,
-    ) -> Result<Option<MinSurvivingRevision>, RunFailure> {
+    ) -> Result<Option<RevisionThatMustSurvive>, RunFailure> {
         let target = annotation_value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
-            return Ok(self.min_revision_for_restore_target(revision.parse().ok()));
+            return Ok(self.min_surviving_revision_for_restore(revision.parse().ok()));
         }
         let backups = self
             .with_api_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
@@ -143,7 +148,7 @@ impl ScenarioRun<'_> {
             it["metadata"]["name"] == target
                 && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
         });
-        Ok(self.min_revision_for_restore_target(
+        Ok(self.min_surviving_revision_for_restore(
             backup.and_then(|it| it["status"]["revision"].as_i64()),
         ))
     }
@@ -151,22 +156,25 @@ impl ScenarioRun<'_> {
     /// Returns the durability requirement for a restore to `revision`: all writes up to that revision must survive.
     ///
     /// Returns `None` after a quorum recovery, because etcd then reuses revision numbers for different writes.
-    fn min_revision_for_restore_target(
+    fn min_surviving_revision_for_restore(
         &self,
         revision: Option<i64>,
-    ) -> Option<MinSurvivingRevision> {
+    ) -> Option<RevisionThatMustSurvive> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
-        Some(MinSurvivingRevision { revision, because: "the user asked to restore revision" })
+        Some(RevisionThatMustSurvive { revision, because: "the user asked to restore revision" })
     }
 
     /// Returns the revision of the last acknowledged write. A new cluster that reuses the volumes of the deleted
     /// cluster `uid` must still have that write. Returns `None` if this cannot be required: `uid` is not the most
     /// recent cluster, or some of its data was destroyed.
-    fn min_revision_on_reused_volumes(&self, uid: &str) -> Option<MinSurvivingRevision> {
+    fn min_surviving_revision_on_reused_volumes(
+        &self,
+        uid: &str,
+    ) -> Option<RevisionThatMustSurvive> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
         let is_intact = uid == oracles.lineage.uid && !oracles.is_damaged;
         let because = "those volumes held every write up to revision";
-        is_intact.then_some(MinSurvivingRevision { revision: last.revision, because })
+        is_intact.then_some(RevisionThatMustSurvive { revision: last.revision, because })
     }
 }

@@ -9,28 +9,28 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::oracles::{
-    durability::{DataLineage, RecoveryObservation, RecoveryRequests},
-    ledger::WriteLedger,
-    spec::SpecOracle,
+    durability::{DataHistoryId, PendingRecoveryRequests, RecoveryOutcomeEvidence},
+    ledger::ClientWriteLedger,
+    spec::SpecComplianceOracle,
 };
 
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
-const RECENT_WRITE_MAX_AGE: Duration = Duration::from_secs(3);
+const AVAILABILITY_LOOKBACK_PERIOD: Duration = Duration::from_secs(3);
 
 /// How long a restore may stay blocked (condition reason `RestorePending`) and still start. The test fails if the
 /// operator starts the restore later than that. The value comes from the operator's documentation.
-const PENDING_RESTORE_START_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const BLOCKED_RESTORE_EXPIRY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
-pub(in crate::runner) struct OracleState {
+pub(in crate::runner) struct UnscriptedOracleState {
     /// A log of writes from a dedicated client, used to detect lost writes. `None` until the user creates a cluster.
-    pub(super) ledger: Option<Arc<Mutex<WriteLedger>>>,
-    pub(super) requests: RecoveryRequests,
-    pub(super) spec: SpecOracle,
+    pub(super) ledger: Option<Arc<Mutex<ClientWriteLedger>>>,
+    pub(super) requests: PendingRecoveryRequests,
+    pub(super) spec: SpecComplianceOracle,
     /// The EtcdCluster at the last observation; `null` while there is none.
     pub(super) object: Arc<Value>,
     /// Identifies the cluster's current data: its UID, etcd cluster ID and quorum recovery count, from the last status.
-    pub(super) lineage: DataLineage,
+    pub(super) lineage: DataHistoryId,
     /// Whether a fault or the user has destroyed some data, and the cluster has not yet fully recovered from that.
     pub(super) is_damaged: bool,
     /// Whether a fault has permanently removed an object from the backup store.
@@ -53,28 +53,28 @@ pub(in crate::runner) struct OracleState {
     pub(super) is_creation_rejected: bool,
 }
 
-impl OracleState {
-    /// Returns when the most recent acknowledged write in the [`WriteLedger`] was sent, as time since the run started.
+impl UnscriptedOracleState {
+    /// Returns when the most recent acknowledged write in the [`ClientWriteLedger`] was sent, as time since the run started.
     pub(super) fn last_acked_write_sent_at(&self) -> Option<Duration> {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
 
     /// Returns when the last acknowledged write was sent, or `None` if it went to an earlier, deleted cluster.
-    fn last_write_time_for_cluster(&self, cluster: &DataLineage) -> Option<Duration> {
-        if !self.requests.has_request_for_earlier_cluster(cluster) {
+    fn last_acked_write_sent_at_for_cluster(&self, cluster: &DataHistoryId) -> Option<Duration> {
+        if !self.requests.has_request_for_deleted_predecessor(cluster) {
             return self.last_acked_write_sent_at();
         }
         Some(self.ledger.as_ref()?.lock().last_write_acked_by_cluster(&cluster.cluster_id)?.sent)
     }
 
-    pub(super) fn record_data_damage(&mut self) {
+    pub(super) fn record_etcd_data_destroyed(&mut self) {
         self.is_damaged = true;
-        self.requests.clear_min_surviving_revisions();
+        self.requests.allow_any_write_loss();
     }
 
-    /// Whether the cluster has acknowledged a write within [`RECENT_WRITE_MAX_AGE`].
+    /// Whether the cluster has acknowledged a write within [`AVAILABILITY_LOOKBACK_PERIOD`].
     pub(super) fn has_recent_acknowledged_write(&self, now: Duration) -> bool {
-        self.last_acked_write_sent_at().is_some_and(|at| at + RECENT_WRITE_MAX_AGE > now)
+        self.last_acked_write_sent_at().is_some_and(|at| at + AVAILABILITY_LOOKBACK_PERIOD > now)
     }
 
     /// Whether the operator has rejected the requested restore. A rejected restore must never start.
@@ -93,7 +93,7 @@ impl OracleState {
         let is_ahead = |to: i64| observed.member_statuses().all(|it| it.revision < to);
         let is_future = target.parse().is_ok_and(is_ahead)
             || target.parse().is_ok_and(|to: Timestamp| to > now);
-        let grace = if is_future { Duration::ZERO } else { PENDING_RESTORE_START_TIMEOUT };
+        let grace = if is_future { Duration::ZERO } else { BLOCKED_RESTORE_EXPIRY_TIMEOUT };
         observed.at >= *self.restore_deadline.get_or_insert(observed.at + grace)
     }
 
@@ -105,11 +105,11 @@ impl OracleState {
         now: Timestamp,
     ) -> Vec<Violation> {
         let resource = observed.resource.as_ref();
-        let lineage = data_lineage_from_status(&self.object, &self.lineage, now);
+        let lineage = read_cluster_data_lineage(&self.object, &self.lineage, now);
         // Losses first: a request closes as soon as the ledger has seen its result.
-        let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_losses());
+        let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_write_losses());
         let mut violations: Vec<_> =
-            losses.filter_map(|it| self.requests.check_loss_is_allowed(&it)).collect();
+            losses.filter_map(|it| self.requests.check_write_loss_is_allowed(&it)).collect();
         violations.extend(self.spec.find_spec_violation(observed, &self.object, has_fault));
         let is_running = |it: &ObservedCluster| {
             it.condition_status("Available") == Some(true)
@@ -117,8 +117,8 @@ impl OracleState {
         };
         let rejects_restore = self.is_restore_rejected(observed, now);
         let last_write =
-            self.last_write_time_for_cluster(lineage.as_ref().unwrap_or(&self.lineage));
-        self.requests.update_request_states(&RecoveryObservation {
+            self.last_acked_write_sent_at_for_cluster(lineage.as_ref().unwrap_or(&self.lineage));
+        self.requests.update_request_states(&RecoveryOutcomeEvidence {
             at: observed.at,
             lineage: lineage.as_ref(),
             is_undisturbed: !has_fault && resource.is_some_and(is_running),
@@ -132,9 +132,9 @@ impl OracleState {
         let releases = observed.member_statuses().map(|member| parse_major_minor(&member.version));
         self.newest_release = releases.fold(self.newest_release, Option::max);
         let is_settled = resource.is_some_and(|it| observed.check_converged(it.wanted).is_ok());
-        let has_served_since = observed
-            .destroyed
-            .is_none_or(|at| self.last_acked_write_sent_at() > Some(at + RECENT_WRITE_MAX_AGE));
+        let has_served_since = observed.destroyed.is_none_or(|at| {
+            self.last_acked_write_sent_at() > Some(at + AVAILABILITY_LOOKBACK_PERIOD)
+        });
         if is_settled
             && has_served_since
             && self.has_recent_acknowledged_write(observed.at)
@@ -148,12 +148,12 @@ impl OracleState {
 
 /// Reads the identity of an EtcdCluster's data: its UID, etcd cluster ID and quorum recovery count. Returns `None`
 /// while the status has no cluster ID.
-fn data_lineage_from_status(
+fn read_cluster_data_lineage(
     cluster: &Value,
-    previous: &DataLineage,
+    previous: &DataHistoryId,
     now: Timestamp,
-) -> Option<DataLineage> {
-    let mut lineage = DataLineage {
+) -> Option<DataHistoryId> {
+    let mut lineage = DataHistoryId {
         uid: cluster["metadata"]["uid"].as_str()?.to_owned(),
         cluster_id: cluster["status"]["clusterID"].as_str()?.to_owned(),
         recoveries: cluster["status"]["recoveries"].as_u64().unwrap_or(0),

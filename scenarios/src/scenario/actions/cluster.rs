@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
+use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
 pub use crate::compat::scenario_actions_cluster::*;
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
@@ -24,7 +24,7 @@ pub static CREATE: ActionDefinition = ActionDefinition {
     words: "create the cluster",
     meaning: "the user creates the cluster",
     tell: |state, _| state.create_cluster(),
-    data: DataEffect::Begins,
+    data: EffectOnClusterData::Begins,
     act: |user, cluster, _| Box::pin(user.create_cluster(cluster, None)),
     ..ACTION_DEFAULTS
 };
@@ -35,17 +35,21 @@ pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
         manifest restores a backup, the restore runs again",
     tell: |state, _| {
         let is_first = state.require_no_cluster().is_ok() && !state.was_cluster_ever_created();
-        if is_first { state.require_cluster().map(drop) } else { state.create_cluster() }
+        if is_first {
+            state.require_cluster_and_get_size().map(drop)
+        } else {
+            state.create_cluster()
+        }
     },
-    data: DataEffect::BeginsAgain,
-    act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.original_bootstrap())),
+    data: EffectOnClusterData::BeginsAgain,
+    act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.original_bootstrap_spec())),
     ..ACTION_DEFAULTS
 };
 
 pub static SCALE: ActionDefinition = ActionDefinition {
     words: "scale to <size>",
     meaning: "the user sets the number of members",
-    tell: |state, it| match state.require_cluster()? {
+    tell: |state, it| match state.require_cluster_and_get_size()? {
         now if now == it.number_arg() => Err(format!("the desired cluster size is already {now}")),
         now => {
             // Scaling up from zero rejoins the external members, which kept running.
@@ -54,7 +58,7 @@ pub static SCALE: ActionDefinition = ActionDefinition {
             Ok(())
         }
     },
-    data: DataEffect::Moves,
+    data: EffectOnClusterData::Moves,
     act: |user, cluster, it| Box::pin(user.scale(&cluster.name, it.number_arg())),
     ..ACTION_DEFAULTS
 };
@@ -63,7 +67,7 @@ pub static UPGRADE: ActionDefinition = ActionDefinition {
     words: "upgrade to <version>",
     meaning: "the user sets the etcd version",
     tell: |state, it| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.version = it.version_arg().unwrap_or(state.version);
         Ok(())
     },
@@ -88,7 +92,7 @@ pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
     words: "grow volumes to <gibibytes> GiB",
     meaning: "the user sets the size of the members' volumes",
     tell: |state, it| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.volume = it.number_arg();
         Ok(())
     },
@@ -149,11 +153,11 @@ pub static DELETE: ActionDefinition = ActionDefinition {
     words: "delete the cluster",
     meaning: "the clients stop, then the user deletes the cluster",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.size = None;
         Ok(())
     },
-    data: DataEffect::Ends,
+    data: EffectOnClusterData::Ends,
     act: |user, cluster, _| Box::pin(user.delete_cluster(&cluster.name)),
     ..ACTION_DEFAULTS
 };

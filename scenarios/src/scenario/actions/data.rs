@@ -1,24 +1,24 @@
 //! Actions for backups, restores, database size and quorum recovery.
 
-use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
+use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
 pub use crate::compat::scenario_actions_data::*;
 use crate::scenario::{
     cron_schedule,
-    state::{RestoreTargetStage, require_or_error},
+    state::{PointInTimeRestorePreparationStage, require_condition},
 };
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &BACK_UP,
     &SCHEDULE_BACKUPS,
-    &CREATE_FROM_BACKUP,
+    &CREATE_CLUSTER_FROM_BACKUP,
     &RESTORE_IN_PLACE,
     &ENABLE_CONTINUOUS_BACKUP,
     &RECORD_RESTORE_TARGET,
     &RESTORE_TO_TARGET,
     &CREATE_FROM_ARCHIVED_LOG,
     &APPROVE_RECOVERY,
-    &SAVE_APPROVAL,
-    &APPLY_SAVED_APPROVAL,
+    &SAVE_APPROVAL_COMMAND,
+    &RUN_SAVED_APPROVAL_COMMAND,
     &FILL_DATABASE,
     &DELETE_FILLER_DATA,
 ];
@@ -28,7 +28,7 @@ pub static BACK_UP: ActionDefinition = ActionDefinition {
     meaning: "the user requests a backup to a PVC. A test key is written first, so that later \
               checks can recognize the backup's data",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.backed_up = true;
         Ok(())
     },
@@ -41,7 +41,7 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
     meaning: "the user schedules backups and drills (restore tests of the latest backup) at this \
          interval",
     tell: |state, it| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.has_drills = true;
         cron_schedule(it.duration_arg()).map(drop)
     },
@@ -53,7 +53,7 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static CREATE_FROM_BACKUP: ActionDefinition = ActionDefinition {
+pub static CREATE_CLUSTER_FROM_BACKUP: ActionDefinition = ActionDefinition {
     words: "create the cluster from its backup",
     meaning: "the user recreates the cluster from its last backup, with the spec in the scenario header",
     tell: |state, _| {
@@ -61,8 +61,10 @@ pub static CREATE_FROM_BACKUP: ActionDefinition = ActionDefinition {
         state.require_backup()?;
         state.create_cluster()
     },
-    data: DataEffect::Returns,
-    act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.backup_bootstrap_spec())),
+    data: EffectOnClusterData::Returns,
+    act: |user, cluster, _| {
+        Box::pin(user.create_cluster(cluster, user.bootstrap_spec_from_last_backup()))
+    },
     ..ACTION_DEFAULTS
 };
 
@@ -73,12 +75,12 @@ pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     meaning: "the user restores the last backup into the existing cluster. Clients stop until \
         the restore completes",
     tell: |state, _| {
-        require_or_error(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
+        require_condition(state.require_cluster_and_get_size()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_backup()?;
         state.goes_back = true;
         Ok(())
     },
-    data: DataEffect::GoesBack,
+    data: EffectOnClusterData::GoesBack,
     act: |user, cluster, _| Box::pin(user.restore_latest_backup(cluster)),
     ..ACTION_DEFAULTS
 };
@@ -88,10 +90,10 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
     meaning: "the user enables continuous backup, which copies each write to the backup store \
         within the given duration (1s to 5m)",
     tell: |state, it| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         let seconds = it.duration_arg().duration().as_secs();
-        require_or_error((1..=300).contains(&seconds), "the duration must be between 1s and 5m")?;
-        state.moment = state.moment.max(Some(RestoreTargetStage::Followed));
+        require_condition((1..=300).contains(&seconds), "the duration must be between 1s and 5m")?;
+        state.moment = state.moment.max(Some(PointInTimeRestorePreparationStage::Followed));
         Ok(())
     },
     act: |user, cluster, it| Box::pin(user.enable_continuous_backup(cluster, it.duration_arg())),
@@ -103,13 +105,13 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
     meaning: "the user notes etcd's current revision, in order to restore to it later. A copy of \
          all keys is saved to verify that restore",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         let why = "continuous backup is not enabled: add `enable continuous backup every 5s` first";
         state.moment.ok_or(why)?;
-        state.moment = Some(RestoreTargetStage::Noted);
+        state.moment = Some(PointInTimeRestorePreparationStage::Noted);
         Ok(())
     },
-    act: |user, _, _| Box::pin(user.record_restore_target()),
+    act: |user, _, _| Box::pin(user.capture_state_as_restore_target()),
     ..ACTION_DEFAULTS
 };
 
@@ -119,12 +121,12 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
               target`. To prove that the data comes from the backup, the user first deletes all \
               keys and compacts etcd",
     tell: |state, _| {
-        require_or_error(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
-        state.require_restore_target()?;
+        require_condition(state.require_cluster_and_get_size()? > 0, CLUSTER_STOPPED_ERROR)?;
+        state.require_archived_restore_target()?;
         state.goes_back = true;
         Ok(())
     },
-    data: DataEffect::GoesBack,
+    data: EffectOnClusterData::GoesBack,
     act: |user, cluster, _| Box::pin(user.delete_all_keys_and_request_restore(cluster)),
     ..ACTION_DEFAULTS
 };
@@ -135,12 +137,12 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
          every write that continuous backup has stored",
     tell: |state, _| {
         state.require_no_cluster()?;
-        state.require_restore_target()?;
+        state.require_archived_restore_target()?;
         state.create_cluster()
     },
-    data: DataEffect::Returns,
+    data: EffectOnClusterData::Returns,
     act: |user, cluster, _| {
-        let bootstrap = user.point_in_time_bootstrap_spec(&cluster.name);
+        let bootstrap = user.bootstrap_spec_for_point_in_time_restore(&cluster.name);
         Box::pin(user.create_cluster(cluster, Some(bootstrap)))
     },
     ..ACTION_DEFAULTS
@@ -151,34 +153,34 @@ pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     also: Some("approve the recovery"),
     meaning: "the user runs the `kubectl annotate` command that a status condition asks for, \
         such as the command that approves a recovery from quorum loss",
-    act: |user, cluster, _| Box::pin(user.approve_operator_request(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.grant_approval_requested_in_status(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
-static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
+static SAVE_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
     words: "save the approval command",
     meaning: "the user copies the `kubectl annotate` command that a status condition asks for, \
          but does not run it yet",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.noted = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.remember_requested_approval(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.save_approval_requested_by_operator(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
-static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
+static RUN_SAVED_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
     words: "run the saved approval command",
     meaning: "the user runs the `kubectl annotate` command that the step `save the approval \
               command` copied from the status, such as the approval of a quorum recovery. The \
               command runs even if the status no longer asks for it",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         let first = "add `save the approval command` first";
-        require_or_error(state.noted, &format!("no approval was saved before this point: {first}"))
+        require_condition(state.noted, &format!("no approval was saved before this point: {first}"))
     },
-    act: |user, cluster, _| Box::pin(user.apply_saved_approval(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.apply_saved_approval_annotation(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 

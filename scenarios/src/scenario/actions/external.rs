@@ -1,20 +1,20 @@
 //! User actions on things other than the EtcdCluster: EtcdUsers, issuers, other objects, clusters and etcd members.
 
-use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
-use crate::{client::second_cluster_name, scenario::state::require_or_error};
+use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
+use crate::{client::second_cluster_name, scenario::state::require_condition};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_UNMANAGED_OBJECT,
     &DELETE_UNMANAGED_OBJECT,
     &CREATE_ETCD_USER,
     &DELETE_ETCD_USER,
-    &INSTALL_ISSUER,
-    &USE_ISSUER,
+    &INSTALL_CERT_MANAGER_ISSUER,
+    &USE_CERT_MANAGER_ISSUER,
     &USE_MISSING_ISSUER,
     &REPLACE_ISSUER_CA,
     &CREATE_SECOND_CLUSTER,
     &SCALE_SECOND_CLUSTER,
-    &RUN_EXTERNAL_CLUSTER,
+    &START_EXTERNAL_CLUSTER,
     &JOIN_EXTERNAL_CLUSTER,
     &APPROVE_EXTERNAL_MEMBER_REMOVAL,
     &ADD_EXTERNAL_MEMBERS,
@@ -27,14 +27,14 @@ pub static CREATE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
               ResourceQuota requires a memory limit on every new pod, and a LimitRange requires at \
               least 5 GiB for every new PVC",
     tell: |state, it| {
-        if let Some(own) = it.user_owned_object_arg() {
+        if let Some(own) = it.argument_as_user_object() {
             let why = format!("a {own} already exists at this point");
-            require_or_error(!state.own.contains(&own), &why)?;
+            require_condition(!state.own.contains(&own), &why)?;
             state.own.push(own);
         }
         Ok(())
     },
-    act: |user, _, it| Box::pin(user.create_user_object(it.user_owned_object_arg())),
+    act: |user, _, it| Box::pin(user.create_user_owned_object(it.argument_as_user_object())),
     ..ACTION_DEFAULTS
 };
 
@@ -43,8 +43,8 @@ pub static DELETE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     meaning: "the user deletes an object that was created with `a KIND named NAME exists`",
     tell: |state, it| {
         let found =
-            state.own.iter().position(|own| it.user_owned_object_arg().as_ref() == Some(own));
-        let own = it.user_owned_object_arg().map_or_else(String::new, |own| own.to_string());
+            state.own.iter().position(|own| it.argument_as_user_object().as_ref() == Some(own));
+        let own = it.argument_as_user_object().map_or_else(String::new, |own| own.to_string());
         let why = || {
             format!(
                 "the scenario has no {own} to delete at this point: add `a {own} \
@@ -54,7 +54,7 @@ pub static DELETE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
         state.own.remove(found.ok_or_else(why)?);
         Ok(())
     },
-    act: |user, _, it| Box::pin(user.delete_user_object(it.user_owned_object_arg())),
+    act: |user, _, it| Box::pin(user.delete_user_object(it.argument_as_user_object())),
     ..ACTION_DEFAULTS
 };
 
@@ -63,8 +63,8 @@ pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
     meaning: "the user creates an EtcdUser, which gives an application a client certificate for \
          the keys under `tenant/`",
     tell: |state, _| {
-        state.require_cluster()?;
-        require_or_error(state.tenant != Some(true), "an EtcdUser already exists at this point")?;
+        state.require_cluster_and_get_size()?;
+        require_condition(state.tenant != Some(true), "an EtcdUser already exists at this point")?;
         state.tenant = Some(true);
         Ok(())
     },
@@ -87,16 +87,16 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
 /// Default fields for scenario actions that change the cluster's CA. Such an action records in `ScenarioState` that
 /// members may restart at any later point. They may restart twice: for the change itself, and once the new CA is
 /// trusted.
-pub(super) const CA_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
+pub(super) const CA_CHANGE_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.awaits_signer = true;
         Ok(())
     },
     ..ACTION_DEFAULTS
 };
 
-static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
+static INSTALL_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
     words: "install cert-manager with a CA issuer",
     meaning: "the user installs cert-manager (in the simulator only) and creates an Issuer named \
         `company`. The cluster does not use the Issuer yet",
@@ -105,27 +105,27 @@ static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static USE_ISSUER: ActionDefinition = ActionDefinition {
+pub static USE_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
     words: "issue the certificate with cert-manager",
     meaning: "the user creates a CA Issuer and sets `spec.tls.issuerRef`, so cert-manager issues \
               the certificate that the members share. A real Kubernetes cluster must already have \
               cert-manager",
     act: |user, cluster, _| Box::pin(user.create_and_use_issuer(cluster)),
-    ..CA_ACTION_DEFAULTS
+    ..CA_CHANGE_ACTION_DEFAULTS
 };
 
 static USE_MISSING_ISSUER: ActionDefinition = ActionDefinition {
     words: "use a nonexistent cert-manager issuer",
     meaning: "the user points the cluster's spec at an Issuer that does not exist",
     act: |user, cluster, _| Box::pin(user.set_issuer_ref(cluster, "nobody")),
-    ..CA_ACTION_DEFAULTS
+    ..CA_CHANGE_ACTION_DEFAULTS
 };
 
 pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
     words: "rotate the issuer's CA",
     meaning: "the Issuer's CA certificate and key are replaced abruptly, and certificates are reissued",
     act: |user, _, _| Box::pin(user.replace_issuer_ca()),
-    ..CA_ACTION_DEFAULTS
+    ..CA_CHANGE_ACTION_DEFAULTS
 };
 
 /// Creates a second EtcdCluster. This tests that the operator keeps managing one cluster while another is busy or
@@ -135,7 +135,7 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     meaning: "the user creates a second EtcdCluster, which no fault targets",
     tell: |state, it| {
         let why = "the second cluster already exists at this point";
-        require_or_error(state.beside.is_none(), why)?;
+        require_condition(state.beside.is_none(), why)?;
         state.beside = Some(it.number_arg());
         Ok(())
     },
@@ -146,7 +146,7 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
 pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     words: "scale the second cluster to <size>",
     meaning: "the user sets the size of the second EtcdCluster",
-    tell: |state, it| match state.require_second_cluster()? {
+    tell: |state, it| match state.require_second_cluster_size()? {
         now if now == it.number_arg() => {
             Err(format!("the desired size of the second cluster is already {now}"))
         }
@@ -165,17 +165,17 @@ pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
 
 const EXTERNAL_MEMBERS_EXIST_ERROR: &str = "external members already exist at this point";
 
-pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
+pub static START_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     words: "start an external etcd cluster of size <size>",
     meaning: "the user runs an external etcd cluster in a separate StatefulSet, and clients start \
          using it",
     tell: |state, it| {
         state.require_no_cluster()?;
-        require_or_error(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
+        require_condition(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
         state.elsewhere = Some(it.number_arg());
         Ok(())
     },
-    data: DataEffect::Begins,
+    data: EffectOnClusterData::Begins,
     act: |user, cluster, it| Box::pin(user.start_external_cluster(cluster, it.number_arg())),
     ..ACTION_DEFAULTS
 };
@@ -184,7 +184,7 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     words: "create the cluster by joining the external cluster",
     meaning: "the user creates an EtcdCluster that joins the external etcd cluster",
     tell: |state, _| {
-        let first = RUN_EXTERNAL_CLUSTER.words.replace("<size>", "3");
+        let first = START_EXTERNAL_CLUSTER.words.replace("<size>", "3");
         let why =
             format!("there is no external cluster to join at this point: add `{first}` first");
         state.elsewhere.ok_or(why)?;
@@ -201,10 +201,10 @@ pub static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition 
     meaning: "the user lets the operator remove the external members from etcd. Their pods are \
         first detached from their StatefulSet, so that they are not recreated",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         let why = "there are no external members to remove at this point, because the cluster \
             has not joined an external etcd cluster";
-        require_or_error(state.guest, why)?;
+        require_condition(state.guest, why)?;
         (state.guest, state.elsewhere) = (false, Some(0));
         // The members restart once the external cluster's peer CA has been rotated out.
         state.awaits_signer |= state.has_external_tls;
@@ -219,8 +219,8 @@ pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     meaning: "the user adds etcd members that the operator does not manage, one at a time, and \
          waits until the EtcdCluster status lists them",
     tell: |state, it| {
-        state.require_cluster()?;
-        require_or_error(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
+        state.require_cluster_and_get_size()?;
+        require_condition(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
         state.elsewhere = Some(it.number_arg());
         Ok(())
     },
@@ -232,9 +232,9 @@ pub(crate) static DELETE_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     words: "delete the external members",
     meaning: "the external members are permanently deleted, but may remain in etcd's membership",
     tell: |state, _| {
-        let first = RUN_EXTERNAL_CLUSTER.words.replace("<size>", "3");
+        let first = START_EXTERNAL_CLUSTER.words.replace("<size>", "3");
         let why = format!("there are no external members at this point: add `{first}` first");
-        require_or_error(state.elsewhere > Some(0), &why)?;
+        require_condition(state.elsewhere > Some(0), &why)?;
         state.elsewhere = Some(0);
         Ok(())
     },

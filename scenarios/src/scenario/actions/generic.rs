@@ -4,12 +4,12 @@
 use chaos::json_path;
 use serde_json::Value;
 
-use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect, UserAction};
+use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData, UserAction};
 use crate::{
-    oracles::advice::AdviceFollowingPolicy,
+    oracles::advice::StatusAdviceFollowingPolicy,
     scenario::{
         MAX_CLUSTER_SIZE,
-        state::{ScenarioState, require_or_error},
+        state::{ScenarioState, require_condition},
     },
 };
 
@@ -33,9 +33,9 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         state.create_cluster()?;
         state.guest |= json_path::get(it.yaml_argument().value(), "bootstrap.join").is_some();
-        validate_patch_and_record_size(state, it)
+        validate_patch_and_track_cluster_size(state, it)
     },
-    data: DataEffect::Begins,
+    data: EffectOnClusterData::Begins,
     act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
@@ -43,20 +43,20 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
 pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
     words: "patch the spec with <yaml>",
     meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
-    tell: validate_patch_and_record_size,
-    data: DataEffect::Moves,
+    tell: validate_patch_and_track_cluster_size,
+    data: EffectOnClusterData::Moves,
     act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
-fn validate_patch_and_record_size(
+fn validate_patch_and_track_cluster_size(
     state: &mut ScenarioState,
     action: &UserAction,
 ) -> Result<(), String> {
-    state.require_cluster()?;
+    state.require_cluster_and_get_size()?;
     let why = "this YAML is merged into the spec, so leave out the `spec` key. Write `{size: 3}`, \
         not `{spec: {size: 3}}`";
-    require_or_error(action.yaml_argument().value().get("spec").is_none(), why)?;
+    require_condition(action.yaml_argument().value().get("spec").is_none(), why)?;
     update_size_from_spec(state, action.yaml_argument().value());
     Ok(())
 }
@@ -105,12 +105,12 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
     meaning: "the user applies this manifest, as with `kubectl apply --server-side \
         --force-conflicts`. The object can be of any kind",
-    tell: validate_manifest_and_record_size,
+    tell: validate_manifest_and_track_cluster_size,
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
-fn validate_manifest_and_record_size(
+fn validate_manifest_and_track_cluster_size(
     state: &mut ScenarioState,
     action: &UserAction,
 ) -> Result<(), String> {
@@ -124,7 +124,7 @@ fn validate_manifest_and_record_size(
         return Err(format!("`{name}` is not a valid Kubernetes object name"));
     }
     if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(state.cluster_name()) {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         update_size_from_spec(state, &manifest["spec"]);
     }
     Ok(())
@@ -134,7 +134,7 @@ fn validate_manifest_and_record_size(
 ///
 /// That action runs the kubectl commands that status conditions suggest. Such a command can discard data at any time,
 /// which other scenarios do not tolerate.
-const UNSCRIPTED_ONLY_DEFAULTS: ActionDefinition =
+const UNSCRIPTED_ONLY_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted_mode(), ..ACTION_DEFAULTS };
 
 pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
@@ -143,10 +143,14 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
          this delay",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
-        let policy = AdviceFollowingPolicy { delay, approves_maintenance: true };
-        Box::pin(user.configure_command_scheduler(move |reader| reader.set_policy(Some(policy))))
+        let policy = StatusAdviceFollowingPolicy { delay, approves_maintenance: true };
+        Box::pin(
+            user.configure_recommended_command_scheduler(move |reader| {
+                reader.set_policy(Some(policy))
+            }),
+        )
     },
-    ..UNSCRIPTED_ONLY_DEFAULTS
+    ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
@@ -156,18 +160,24 @@ pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefiniti
               restarts outside a maintenance window, which the user ignores",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
-        let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };
-        Box::pin(user.configure_command_scheduler(move |reader| reader.set_policy(Some(policy))))
+        let policy = StatusAdviceFollowingPolicy { delay, approves_maintenance: false };
+        Box::pin(
+            user.configure_recommended_command_scheduler(move |reader| {
+                reader.set_policy(Some(policy))
+            }),
+        )
     },
-    ..UNSCRIPTED_ONLY_DEFAULTS
+    ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "ignore all advice",
     meaning: "cancels `follow all advice` or `follow urgent advice`, so the user again ignores the \
               commands that status conditions recommend",
-    act: |user, _, _| Box::pin(user.configure_command_scheduler(|reader| reader.set_policy(None))),
-    ..UNSCRIPTED_ONLY_DEFAULTS
+    act: |user, _, _| {
+        Box::pin(user.configure_recommended_command_scheduler(|reader| reader.set_policy(None)))
+    },
+    ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinition {
@@ -175,7 +185,9 @@ pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinitio
     meaning: "the user repeats the last command that a status condition recommended, even if it is \
          no longer recommended",
     act: |user, _, _| {
-        Box::pin(user.configure_command_scheduler(|reader| reader.repeat_last_command()))
+        Box::pin(user.configure_recommended_command_scheduler(|reader| {
+            reader.schedule_repeat_of_last_command()
+        }))
     },
-    ..UNSCRIPTED_ONLY_DEFAULTS
+    ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };

@@ -4,7 +4,7 @@ use operator::{api::PAUSED_ANNOTATION, cluster::identity::MAINTENANCE_ANNOTATION
 use serde_json::json;
 
 use super::{ACTION_DEFAULTS, ActionDefinition};
-use crate::scenario::state::require_or_error;
+use crate::scenario::state::require_condition;
 
 pub(super) static ACTIONS: &[&ActionDefinition] =
     &[&PAUSE, &RESUME, &REQUIRE_RESTART_APPROVAL, &APPROVE_RESTARTS, &RESTART_ALL];
@@ -13,7 +13,7 @@ pub static PAUSE: ActionDefinition = ActionDefinition {
     words: "pause the cluster",
     meaning: "the user pauses reconciliation, so the operator leaves the members unchanged",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.paused = true;
         Ok(())
     },
@@ -27,10 +27,10 @@ pub static RESUME: ActionDefinition = ActionDefinition {
     words: "resume the cluster",
     meaning: "the user resumes reconciliation",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         let was_paused = std::mem::replace(&mut state.paused, false);
         let why = "the cluster is not paused at this point: add `pause the cluster` first";
-        require_or_error(was_paused, why)
+        require_condition(was_paused, why)
     },
     act: |user, cluster, _| Box::pin(user.annotate_cluster(&cluster.name, PAUSED_ANNOTATION, None)),
     ..ACTION_DEFAULTS

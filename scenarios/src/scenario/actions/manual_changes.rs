@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
+use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
 use crate::client::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
-use crate::scenario::state::require_or_error;
+use crate::scenario::state::require_condition;
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &FORCE_APPLY_ORIGINAL_MANIFEST,
@@ -19,7 +19,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         meaning: "the user scales the StatefulSet directly, bypassing the EtcdCluster",
         act: |user, cluster, it| {
             let replicas = json!({"spec": {"replicas": it.number_arg()}});
-            Box::pin(user.edit_owned_objects(cluster, it, STATEFUL_SETS, Some(replicas)))
+            Box::pin(user.patch_or_delete_owned_objects(cluster, it, STATEFUL_SETS, Some(replicas)))
         },
         ..ACTION_DEFAULTS
     },
@@ -28,7 +28,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         is_manual_edit: true,
         meaning: "the user deletes the StatefulSet and its pods",
         act: |user, cluster, it| {
-            Box::pin(user.edit_owned_objects(cluster, it, STATEFUL_SETS, None))
+            Box::pin(user.patch_or_delete_owned_objects(cluster, it, STATEFUL_SETS, None))
         },
         ..ACTION_DEFAULTS
     },
@@ -36,7 +36,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         words: "delete the ConfigMap by hand",
         is_manual_edit: true,
         meaning: "the user deletes the ConfigMap that holds the members' configuration",
-        act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, None)),
+        act: |user, cluster, it| {
+            Box::pin(user.patch_or_delete_owned_objects(cluster, it, CONFIG_MAPS, None))
+        },
         ..ACTION_DEFAULTS
     },
     &ActionDefinition {
@@ -44,7 +46,12 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         is_manual_edit: true,
         meaning: "the user removes all data from the members' ConfigMap",
         act: |user, cluster, it| {
-            Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, Some(json!({"data": null}))))
+            Box::pin(user.patch_or_delete_owned_objects(
+                cluster,
+                it,
+                CONFIG_MAPS,
+                Some(json!({"data": null})),
+            ))
         },
         ..ACTION_DEFAULTS
     },
@@ -52,7 +59,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         words: "delete the Services by hand",
         is_manual_edit: true,
         meaning: "the user deletes the Services, so member and cluster DNS names stop resolving",
-        act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, SERVICES, None)),
+        act: |user, cluster, it| {
+            Box::pin(user.patch_or_delete_owned_objects(cluster, it, SERVICES, None))
+        },
         ..ACTION_DEFAULTS
     },
     &ActionDefinition {
@@ -60,7 +69,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         is_manual_edit: true,
         meaning: "the user deletes the PodDisruptionBudget, so a drain can evict any number of members",
         act: |user, cluster, it| {
-            Box::pin(user.edit_owned_objects(cluster, it, DISRUPTION_BUDGETS, None))
+            Box::pin(user.patch_or_delete_owned_objects(cluster, it, DISRUPTION_BUDGETS, None))
         },
         ..ACTION_DEFAULTS
     },
@@ -69,7 +78,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         words: "delete the Secrets by hand",
         is_manual_edit: true,
         meaning: "the user deletes the cluster's certificates and CA keys",
-        act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, SECRETS, None)),
+        act: |user, cluster, it| {
+            Box::pin(user.patch_or_delete_owned_objects(cluster, it, SECRETS, None))
+        },
         ..ACTION_DEFAULTS
     },
     &DELETE_PVCS,
@@ -80,7 +91,7 @@ pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
     meaning: "the user deletes the CA Secret to make the operator create a new CA, as after a \
          key compromise",
     act: |user, cluster, _| Box::pin(user.delete_ca_secret(&cluster.name)),
-    ..super::external::CA_ACTION_DEFAULTS
+    ..super::external::CA_CHANGE_ACTION_DEFAULTS
 };
 
 pub static FORCE_APPLY_ORIGINAL_MANIFEST: ActionDefinition = ActionDefinition {
@@ -88,11 +99,11 @@ pub static FORCE_APPLY_ORIGINAL_MANIFEST: ActionDefinition = ActionDefinition {
     meaning: "the user reapplies the original EtcdCluster manifest. If the API server rejects the \
         update, the EtcdCluster is deleted and recreated, as with `kubectl apply --force`",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.reset_spec();
         Ok(())
     },
-    data: DataEffect::Moves,
+    data: EffectOnClusterData::Moves,
     act: |user, cluster, _| Box::pin(user.force_apply_original_manifest(cluster)),
     ..ACTION_DEFAULTS
 };
@@ -119,8 +130,8 @@ pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
     words: "set a pod quota equal to the cluster size",
     meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
     tell: |state, _| {
-        state.require_cluster()?;
-        require_or_error(!state.fits, "a pod quota already exists at this point")?;
+        state.require_cluster_and_get_size()?;
+        require_condition(!state.fits, "a pod quota already exists at this point")?;
         state.fits = true;
         Ok(())
     },
@@ -134,7 +145,7 @@ pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         let first = SET_POD_QUOTA.words;
         let why = format!("there is no pod quota at this point: add `{first}` first");
-        require_or_error(state.fits, &why)?;
+        require_condition(state.fits, &why)?;
         state.fits = false;
         Ok(())
     },
@@ -156,7 +167,7 @@ pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
     meaning: "the user deletes the PVCs of running pods. Each PVC stays Terminating until its pod \
         is deleted",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.claims_go = true;
         Ok(())
     },

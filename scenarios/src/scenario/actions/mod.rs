@@ -27,7 +27,7 @@ use chaos::world::WorldResult;
 use futures::future::LocalBoxFuture;
 
 use super::{
-    Action, EtcdVersion, Instruction, Span, UserObject, slot::SlotValue, state::ScenarioState,
+    Action, EtcdVersion, Instruction, Span, UserOwnedObject, slot::SlotValue, state::ScenarioState,
 };
 pub use crate::compat::scenario_actions::*;
 use crate::{
@@ -52,7 +52,7 @@ pub struct ActionDefinition {
     ///
     /// When the action is invalid at this point. The message says why and how to fix it.
     pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
-    pub data: DataEffect,
+    pub data: EffectOnClusterData,
     /// Whether the action directly edits an object that the operator created, such as the StatefulSet.
     ///
     /// A third-party operator under test may not create that object. The action is then skipped.
@@ -62,7 +62,7 @@ pub struct ActionDefinition {
 
 /// How a user action affects the cluster's data. The runner uses this to stop or restart client traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DataEffect {
+pub enum EffectOnClusterData {
     Stays,
     /// The action may add or remove members, but the cluster keeps its data.
     Moves,
@@ -81,8 +81,8 @@ const ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     words: "",
     also: None,
     meaning: "",
-    tell: |state, _| state.require_cluster().map(drop),
-    data: DataEffect::Stays,
+    tell: |state, _| state.require_cluster_and_get_size().map(drop),
+    data: EffectOnClusterData::Stays,
     is_manual_edit: false,
     act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
 };
@@ -131,7 +131,7 @@ impl ActionDefinition {
 impl UserAction {
     /// Whether this action is of the kind that `definition` defines, whatever its arguments.
     #[must_use]
-    pub fn is_kind(&self, definition: &ActionDefinition) -> bool {
+    pub fn matches_definition(&self, definition: &ActionDefinition) -> bool {
         self.row.words == definition.words
     }
 
@@ -176,10 +176,10 @@ impl UserAction {
     }
 
     #[must_use]
-    pub fn user_owned_object_arg(&self) -> Option<UserObject> {
+    pub fn argument_as_user_object(&self) -> Option<UserOwnedObject> {
         match &self.values[..] {
             [SlotValue::Kind(kind), SlotValue::Text(name)] => {
-                Some(UserObject { kind: *kind, name: name.clone() })
+                Some(UserOwnedObject { kind: *kind, name: name.clone() })
             }
             _ => None,
         }
@@ -188,7 +188,7 @@ impl UserAction {
 
 impl PartialEq for UserAction {
     fn eq(&self, other: &Self) -> bool {
-        self.is_kind(other.row) && self.values == other.values
+        self.matches_definition(other.row) && self.values == other.values
     }
 }
 

@@ -5,7 +5,7 @@ use super::{ACTION_DEFAULTS, ActionDefinition};
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_INVALID_NEIGHBOUR_CLUSTERS,
     &CREATE_CLUSTER_WITH_HUGE_SPEC,
-    &CREATE_DEEPLY_NESTED_CLUSTER_SPEC,
+    &CREATE_NEIGHBOUR_WITH_NESTED_SPEC,
     &CREATE_CLUSTERS_WITH_HANGING_JOIN,
     &ATTEMPT_JOIN_FROM_OTHER_NAMESPACE,
 ];
@@ -20,7 +20,7 @@ pub(crate) static CREATE_INVALID_NEIGHBOUR_CLUSTERS: ActionDefinition = ActionDe
     meaning: "creates three invalid EtcdClusters in another namespace: one with a bad size and \
         version, one with a malformed backup name (`?watch=true`), and one with a maintenance \
         window on a nonexistent date (31 June)",
-    act: |user, cluster, _| Box::pin(user.create_broken_neighbours(cluster)),
+    act: |user, cluster, _| Box::pin(user.create_misconfigured_neighbour_clusters(cluster)),
     ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
@@ -32,11 +32,11 @@ static CREATE_CLUSTER_WITH_HUGE_SPEC: ActionDefinition = ActionDefinition {
     ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
-pub(crate) static CREATE_DEEPLY_NESTED_CLUSTER_SPEC: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_NEIGHBOUR_WITH_NESTED_SPEC: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a deeply nested spec",
     meaning: "creates a neighbour (an EtcdCluster in another namespace) whose spec is nested 125 \
               levels deep, to test that the operator keeps managing the cluster under test",
-    act: |user, cluster, _| Box::pin(user.create_neighbour_with_nested_spec(cluster)),
+    act: |user, cluster, _| Box::pin(user.create_neighbour_cluster_with_deep_spec(cluster)),
     ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
@@ -45,7 +45,7 @@ pub(crate) static CREATE_CLUSTERS_WITH_HANGING_JOIN: ActionDefinition = ActionDe
     meaning: "creates this many EtcdClusters in another namespace. Each tries to join an etcd \
         endpoint that accepts connections but never answers",
     act: |user, cluster, it| {
-        Box::pin(user.create_clusters_with_hanging_join(cluster, it.number_arg()))
+        Box::pin(user.create_clusters_joining_hanging_endpoint(cluster, it.number_arg()))
     },
     ..OTHER_TENANT_ACTION_DEFAULTS
 };

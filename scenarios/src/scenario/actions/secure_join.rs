@@ -1,11 +1,13 @@
 //! User actions for joining an external etcd cluster that has TLS or authentication.
 
-use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect, external::RUN_EXTERNAL_CLUSTER};
-use crate::scenario::state::{ScenarioState, require_or_error};
+use super::{
+    ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData, external::START_EXTERNAL_CLUSTER,
+};
+use crate::scenario::state::{ScenarioState, require_condition};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &RUN_EXTERNAL_TLS_CLUSTER,
-    &ENABLE_EXTERNAL_PASSWORD,
+    &ENABLE_PASSWORD_ON_EXTERNAL_CLUSTER,
     &REMOVE_EXTERNAL_PEER_CA_KEY,
     &MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA,
     &DELETE_JOIN_SETTINGS,
@@ -16,7 +18,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 fn require_external_cluster_with_tls(state: &ScenarioState) -> Result<(), String> {
     let first = RUN_EXTERNAL_TLS_CLUSTER.words.replace("<size>", "3");
     let why = format!("there is no external cluster with TLS at this point: add `{first}` first");
-    require_or_error(state.has_external_tls, &why)
+    require_condition(state.has_external_tls, &why)
 }
 
 pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition {
@@ -26,23 +28,23 @@ pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition 
         EtcdCluster can join this cluster later",
     tell: |state, it| {
         state.has_external_tls = true;
-        (RUN_EXTERNAL_CLUSTER.tell)(state, it)
+        (START_EXTERNAL_CLUSTER.tell)(state, it)
     },
-    data: DataEffect::Begins,
+    data: EffectOnClusterData::Begins,
     act: |user, cluster, it| Box::pin(user.start_external_tls_cluster(cluster, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 
-pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition {
+pub(crate) static ENABLE_PASSWORD_ON_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     words: "protect the external cluster with a password",
     meaning: "the user enables authentication on the external etcd cluster, and clients log in as \
         `root`. The password is stored in a Secret, so that an EtcdCluster can join the external \
         cluster later",
     tell: |state, _| {
         state.require_no_cluster()?;
-        let first = RUN_EXTERNAL_CLUSTER.words.replace("<size>", "3");
+        let first = START_EXTERNAL_CLUSTER.words.replace("<size>", "3");
         let why = format!("there is no external cluster at this point: add `{first}` first");
-        require_or_error(state.elsewhere > Some(0), &why)
+        require_condition(state.elsewhere > Some(0), &why)
     },
     act: |user, _, _| Box::pin(user.enable_external_etcd_password_auth()),
     ..ACTION_DEFAULTS
@@ -53,7 +55,7 @@ pub(crate) static REMOVE_EXTERNAL_PEER_CA_KEY: ActionDefinition = ActionDefiniti
     meaning: "the user removes `peer-ca.key` from the Secret that holds the external cluster's \
         credentials. The operator then cannot sign peer certificates with the external CA",
     tell: |state, _| require_external_cluster_with_tls(state),
-    act: |user, _, _| Box::pin(user.remove_join_secret_ca_key()),
+    act: |user, _, _| Box::pin(user.remove_peer_ca_key_from_join_secret()),
     ..ACTION_DEFAULTS
 };
 
@@ -62,10 +64,10 @@ pub(crate) static MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA: ActionDefinition = Action
     meaning: "the user configures the external members to also trust the EtcdCluster's peer CA, \
         and restarts those members one at a time",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         require_external_cluster_with_tls(state)
     },
-    act: |user, cluster, _| Box::pin(user.trust_cluster_peer_ca(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.make_external_members_trust_peer_ca(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
@@ -73,8 +75,8 @@ pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
     words: "delete the join settings",
     meaning: "the user deletes the settings with which the EtcdCluster joined an existing etcd \
               cluster: `spec.bootstrap`, and the Secret with the credentials for that cluster",
-    tell: |state, _| state.require_cluster().map(drop),
-    act: |user, cluster, _| Box::pin(user.delete_join_spec_and_secret(&cluster.name)),
+    tell: |state, _| state.require_cluster_and_get_size().map(drop),
+    act: |user, cluster, _| Box::pin(user.remove_join_config_and_secret(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
@@ -84,7 +86,7 @@ static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
         sets `spec.tls.trustJoinedCAForClients` to false, so members reject client certificates \
         from the external cluster's CA",
     tell: |state, _| {
-        state.require_cluster()?;
+        state.require_cluster_and_get_size()?;
         state.awaits_signer = true;
         require_external_cluster_with_tls(state)
     },
@@ -95,7 +97,7 @@ static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
 pub(crate) static CONFIGURE_BACKUP_STORE: ActionDefinition = ActionDefinition {
     words: "configure a backup store",
     meaning: "the user sets `spec.backup.store` to a PVC, without a schedule",
-    tell: |state, _| state.require_cluster().map(drop),
+    tell: |state, _| state.require_cluster_and_get_size().map(drop),
     act: |user, cluster, _| Box::pin(user.configure_backup_store(cluster)),
     ..ACTION_DEFAULTS
 };

@@ -3,21 +3,21 @@
 use std::{borrow::Cow, sync::LazyLock};
 
 use chaos::{
-    faults::{Fault, FaultDefinition, ScheduledFault, all_definitions},
+    faults::{Fault, FaultDefinition, ScheduledFault, all_fault_definitions},
     targeting::{AwaitedClusterState, FaultTrigger},
 };
 
-use super::{FileSection, Sentence, Statement, StatementBuilder};
-use crate::scenario::{Action, faults::fault_with_arguments, slot::SlotValue};
+use super::{ScenarioFileSection, Sentence, Statement, StatementBuilder};
+use crate::scenario::{Action, faults::build_fault_from_template, slot::SlotValue};
 
 static FAULT_SENTENCES: LazyLock<Vec<Sentence>> =
-    LazyLock::new(|| all_definitions().map(sentence_for_fault).collect());
+    LazyLock::new(|| all_fault_definitions().map(sentence_for_fault).collect());
 
 /// Patterns of the form `when <situation> : <fault>`.
-static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
+static STATE_TRIGGERED_FAULT_PATTERNS: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
     let announced = AwaitedClusterState::ALL.iter().map(|(words, situation)| Sentence {
         form: Cow::Owned(format!("when {words} : <fault>")),
-        places: &[FileSection::Step],
+        places: &[ScenarioFileSection::Step],
         meaning: "injects FAULT as soon as the cluster is observed in this state. The scenario \
             continues in the meantime",
         make: StatementBuilder::When(*situation),
@@ -25,20 +25,21 @@ static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
     announced.collect()
 });
 
-pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
-    FAULT_SENTENCES.iter().chain(CONDITIONAL_FAULT_SENTENCES.iter())
+pub(super) fn all_fault_sentences() -> impl Iterator<Item = &'static Sentence> {
+    FAULT_SENTENCES.iter().chain(STATE_TRIGGERED_FAULT_PATTERNS.iter())
 }
 
 fn sentence_for_fault(definition: &'static FaultDefinition) -> Sentence {
     let make = StatementBuilder::Fault(Fault::from_definition(definition));
-    Sentence::new(definition.words, &[FileSection::Step], definition.cause, make)
+    Sentence::new(definition.words, &[ScenarioFileSection::Step], definition.cause, make)
 }
 
-pub(super) fn immediate_fault_statement(
+pub(super) fn statement_for_immediate_fault(
     template: Fault,
     values: &[SlotValue],
 ) -> Option<Statement> {
-    fault_with_arguments(template, values).map(|fault| fault_statement(FaultTrigger::Now, fault))
+    build_fault_from_template(template, values)
+        .map(|fault| fault_statement(FaultTrigger::Now, fault))
 }
 
 pub(super) fn conditional_fault_statement(

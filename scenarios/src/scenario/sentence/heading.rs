@@ -5,29 +5,31 @@
 
 use simulator::kubernetes::control_plane::VolumeTopology;
 
-use super::{FileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument};
+use super::{
+    ScenarioFileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument,
+};
 use crate::scenario::{
     Cluster, EnvironmentSetting, Span, Traffic, VolumeRetention, kubernetes_setup,
     slot::SlotValue::{self, Number, Seed, Text, Version},
 };
 
-pub(super) static SENTENCES: &[Sentence] = &[
-    header_line_with_args(
+pub(super) static HEADER_SENTENCES: &[Sentence] = &[
+    heading_sentence_with_args(
         "cluster <name> : size <size> , version <version>",
         "declares the EtcdCluster under test. Deleting this cluster keeps its volumes",
         |values| parse_cluster(values, VolumeRetention::Kept),
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "cluster <name> : size <size> , version <version> , volumes deleted with it",
         "declares the EtcdCluster under test. Deleting this cluster also deletes its volumes",
         |values| parse_cluster(values, VolumeRetention::Deleted),
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "traffic : <rate> puts and <rate> reads per second over <keys> keys",
         "test clients send requests at these rates while the cluster exists",
         parse_traffic,
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "seed <seed>",
         "sets the random seed, unless the command line gives one",
         |values| match values {
@@ -35,19 +37,19 @@ pub(super) static SENTENCES: &[Sentence] = &[
             _ => None,
         },
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "inject the bug <name>",
         "injects this deliberate bug into the operator. To list the bug names, run `scenarios \
          planted`",
         |values| extract_single_text_argument(values).map(Statement::Planted),
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "known to fail : <title>",
         "marks the scenario as expected to fail, so a failure is tolerated and a pass is an \
          error. TITLE says where the bug is tracked",
         |values| extract_single_text_argument(values).map(Statement::Known),
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         "unscripted",
         "lets the user's actions overlap and come in any order, as in randomly generated \
          scenarios, and skips those that cannot run. Because the outcome is then unpredictable, \
@@ -55,86 +57,86 @@ pub(super) static SENTENCES: &[Sentence] = &[
          without the user's consent",
         Statement::Unscripted,
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         "clients connect over TLS",
         "the cluster is created with TLS enabled, and the test clients connect with certificates",
         Statement::Tls,
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         "the quota follows the volumes",
         "the operator derives etcd's database quota from the volume size, such as 256 MiB for a 1 \
          GiB volume. Without this line, the spec sets a fixed quota of 1 or 2 GiB",
         Statement::QuotaFollows,
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         "volumes are node-local",
         "a pod can run only on the node that has its volume. If the node is lost, so is the \
          volume",
         Statement::VolumesIn(VolumeTopology::Node),
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         "volumes in zones",
         "nodes are spread over three zones. A pod can run only in its volume's zone",
         Statement::VolumesIn(VolumeTopology::Zone),
     ),
-    header_line_without_args(
-        kubernetes_setup::CONTROL_PLANE_SENTENCE,
+    header_sentence_without_args(
+        kubernetes_setup::TAINTED_CONTROL_PLANE_SENTENCE,
         "adds a control plane node with a NoSchedule taint, so ordinary pods are not scheduled on \
          it",
         Statement::ControlPlane,
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         kubernetes_setup::SERVICE_MESH_SENTENCE,
         "injects a sidecar container into new pods. Like an Istio or Linkerd proxy, the sidecar \
          never exits by itself",
         Statement::Mesh,
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         kubernetes_setup::REJECT_OWNERLESS_PODS_SENTENCE,
         "adds a Kyverno-style admission policy that rejects pods without an ownerReference. \
          StatefulSet pods have one, so they are admitted",
         Statement::OwnedPodsOnly,
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "there are <nodes> worker nodes",
         "sets the number of worker nodes, from 2 to 9 (default 3)",
         |values| parse_number_setting(values, EnvironmentSetting::Nodes),
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         "worker nodes have the taint dedicated=etcd : NoSchedule",
         "only pods that tolerate the taint are scheduled",
         Statement::Environment(EnvironmentSetting::Tainted),
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "clock skew is up to <duration>",
         "each node's clock differs from the API server's clock by up to DURATION. This shifts the \
          timestamps that kubelets write in pod status",
         |values| parse_duration_setting(values, EnvironmentSetting::ClockSkew),
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "Kubernetes is <factor> times slower",
         "controllers, the scheduler and kubelets take this many times longer to react. By \
          default, a pod starts in about a second",
         |values| parse_number_setting(values, EnvironmentSetting::KubernetesSlowdown),
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "DNS answers are cached for <duration>",
         "caches DNS answers, including NXDOMAIN, for this long. By default, nothing is cached",
         |values| parse_duration_setting(values, EnvironmentSetting::DnsCache),
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "network latency is up to <duration>",
         "each packet takes between 20% and 100% of DURATION to arrive. The default DURATION is \
          1ms",
         |values| parse_duration_setting(values, EnvironmentSetting::Latency),
     ),
-    header_line_with_args(
+    heading_sentence_with_args(
         "the backup store takes <duration> per snapshot",
         "sets how long a snapshot takes to upload or download. Smaller backup files (metadata and \
          archived writes) each take 1% of that time",
         |values| parse_duration_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
-    header_line_without_args(
+    header_sentence_without_args(
         "two operators share a Lease",
         "runs two operator replicas with leader election. Faults that kill or pause the operator \
          target the replica that holds the Lease",
@@ -142,20 +144,30 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
 ];
 
-const fn header_line_without_args(
+const fn header_sentence_without_args(
     pattern: &'static str,
     help_text: &'static str,
     statement: Statement,
 ) -> Sentence {
-    Sentence::new(pattern, &[FileSection::Heading], help_text, StatementBuilder::Always(statement))
+    Sentence::new(
+        pattern,
+        &[ScenarioFileSection::Heading],
+        help_text,
+        StatementBuilder::Always(statement),
+    )
 }
 
-const fn header_line_with_args(
+const fn heading_sentence_with_args(
     pattern: &'static str,
     help_text: &'static str,
     build: fn(&[SlotValue]) -> Option<Statement>,
 ) -> Sentence {
-    Sentence::new(pattern, &[FileSection::Heading], help_text, StatementBuilder::Statement(build))
+    Sentence::new(
+        pattern,
+        &[ScenarioFileSection::Heading],
+        help_text,
+        StatementBuilder::Statement(build),
+    )
 }
 
 fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<Statement> {

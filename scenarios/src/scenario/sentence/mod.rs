@@ -15,12 +15,12 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
     Action, Cluster, EnvironmentSetting, Expectation, Span, Traffic, actions,
-    aliases::current_and_older_patterns, slot::SlotValue,
+    aliases::current_and_legacy_syntax_pairs, slot::SlotValue,
 };
 pub use crate::compat::scenario_sentence::*;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum FileSection {
+pub enum ScenarioFileSection {
     /// The part of a scenario file before its first `step` line, which declares the cluster and its environment.
     #[default]
     Heading,
@@ -64,7 +64,7 @@ pub struct Sentence {
     /// and `|` separates alternative words.
     pub form: Cow<'static, str>,
     /// The file sections that allow this sentence.
-    pub places: &'static [FileSection],
+    pub places: &'static [ScenarioFileSection],
     /// One-line description for the help output.
     pub meaning: &'static str,
     pub(super) make: StatementBuilder,
@@ -89,7 +89,7 @@ pub(super) enum StatementBuilder {
 impl Sentence {
     const fn new(
         form: &'static str,
-        places: &'static [FileSection],
+        places: &'static [ScenarioFileSection],
         meaning: &'static str,
         make: StatementBuilder,
     ) -> Self {
@@ -98,7 +98,7 @@ impl Sentence {
 
     /// Whether this sentence pattern describes a fault with no trigger of its own, such as `kill the leader`. Only such
     /// a pattern may follow a trigger like `in 5s:`.
-    pub(super) fn is_immediate_fault(&self) -> bool {
+    pub(super) fn is_fault_without_trigger(&self) -> bool {
         matches!(self.make, StatementBuilder::Fault(_))
     }
 
@@ -112,7 +112,7 @@ impl Sentence {
                 Some(Statement::Do(Action::User(row.to_user_action(values))))
             }
             StatementBuilder::Expectation(make) => make(values).map(Statement::Expect),
-            StatementBuilder::Fault(fault) => faults::immediate_fault_statement(*fault, values),
+            StatementBuilder::Fault(fault) => faults::statement_for_immediate_fault(*fault, values),
             StatementBuilder::When(situation) => {
                 faults::conditional_fault_statement(*situation, values)
             }
@@ -122,15 +122,16 @@ impl Sentence {
 
 static FINALLY_SENTENCE: Sentence = Sentence::new(
     "finally",
-    &[FileSection::Step],
+    &[ScenarioFileSection::Step],
     "starts the checks that run after the last step",
     StatementBuilder::Always(Statement::Finally),
 );
 
 /// The older wordings that the parser still accepts. Each is paired with the pattern that replaced it.
-static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
-    let sentences = current_and_older_patterns().filter_map(|(form, alias)| {
-        let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;
+static OLDER_SENTENCE_WORDINGS: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
+    let sentences = current_and_legacy_syntax_pairs().filter_map(|(form, alias)| {
+        let Sentence { places, make, .. } =
+            canonical_sentence_patterns().find(|it| it.form == form)?;
         let meaning = "older wording of the previous entry, still accepted in scenario files";
         Some((form, Sentence::new(alias, places, meaning, make.clone())))
     });
@@ -139,20 +140,21 @@ static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
 
 /// Returns all line patterns of the scenario language. Older wordings are listed right after their current wording.
 pub fn sentences() -> impl Iterator<Item = &'static Sentence> {
-    canonical_sentences().flat_map(|sentence| {
-        let aliases = ALIAS_SENTENCES.iter().filter(move |(form, _)| sentence.form == *form);
+    canonical_sentence_patterns().flat_map(|sentence| {
+        let aliases =
+            OLDER_SENTENCE_WORDINGS.iter().filter(move |(form, _)| sentence.form == *form);
         iter::once(sentence).chain(aliases.map(|(_, alias)| alias))
     })
 }
 
-pub(super) fn alias_sentences() -> impl Iterator<Item = &'static Sentence> {
-    ALIAS_SENTENCES.iter().map(|(_, alias)| alias)
+pub(super) fn sentence_patterns_with_older_wording() -> impl Iterator<Item = &'static Sentence> {
+    OLDER_SENTENCE_WORDINGS.iter().map(|(_, alias)| alias)
 }
 
-pub(super) fn canonical_sentences() -> impl Iterator<Item = &'static Sentence> {
-    let written = heading::SENTENCES.iter().chain(step_actions::sentences());
+pub(super) fn canonical_sentence_patterns() -> impl Iterator<Item = &'static Sentence> {
+    let written = heading::HEADER_SENTENCES.iter().chain(step_actions::sentences());
     let written = written.chain(expectations::SENTENCES);
-    written.chain(faults::sentences()).chain([&FINALLY_SENTENCE])
+    written.chain(faults::all_fault_sentences()).chain([&FINALLY_SENTENCE])
 }
 
 fn extract_single_duration_argument(values: &[SlotValue]) -> Option<Span> {
@@ -161,7 +163,7 @@ fn extract_single_duration_argument(values: &[SlotValue]) -> Option<Span> {
 
 /// Formats a sentence pattern for help output, such as `expect SIZE members within DURATION`.
 #[must_use]
-pub fn format_pattern(form: &str) -> String {
+pub fn format_pattern_for_help(form: &str) -> String {
     let words = form.split(' ').map(|part| match part.strip_prefix('<') {
         Some(slot) => slot.trim_end_matches('>').to_uppercase(),
         None => part.split('|').next().unwrap_or(part).to_owned(),
@@ -185,8 +187,11 @@ mod tests {
 
     #[test]
     fn a_colon_is_followed_by_a_space_except_in_a_taint() {
-        let cluster = format_pattern("cluster <name> : size <size> , a|b");
+        let cluster = format_pattern_for_help("cluster <name> : size <size> , a|b");
         assert_eq!(cluster, "cluster NAME: size SIZE, a");
-        assert_eq!(format_pattern("the taint a=b : NoSchedule"), "the taint a=b:NoSchedule");
+        assert_eq!(
+            format_pattern_for_help("the taint a=b : NoSchedule"),
+            "the taint a=b:NoSchedule"
+        );
     }
 }

@@ -5,23 +5,25 @@ use std::sync::LazyLock;
 
 use chaos::{faults::ScheduledFault, targeting::FaultTrigger};
 
-use super::{FileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument};
+use super::{
+    ScenarioFileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument,
+};
 use crate::scenario::{
     Action, actions,
     actions::{action_definitions, external::CREATE_UNMANAGED_OBJECT},
     slot::SlotValue::{self, Fault, Number, Span, Text},
 };
 
-static SENTENCES: &[Sentence] = &[
+static BASIC_STEP_SENTENCES: &[Sentence] = &[
     Sentence::new(
         "step <title>",
-        &[FileSection::Heading, FileSection::Step],
+        &[ScenarioFileSection::Heading, ScenarioFileSection::Step],
         "starts a new step",
         StatementBuilder::Statement(parse_step),
     ),
     Sentence::new(
         "wait <duration>",
-        &[FileSection::Step],
+        &[ScenarioFileSection::Step],
         "waits for the duration",
         StatementBuilder::Action(|values| {
             extract_single_duration_argument(values).map(Action::Wait)
@@ -29,7 +31,7 @@ static SENTENCES: &[Sentence] = &[
     ),
     Sentence::new(
         "wait for <duration>",
-        &[FileSection::Step],
+        &[ScenarioFileSection::Step],
         "same as `wait DURATION`",
         StatementBuilder::Action(|values| {
             extract_single_duration_argument(values).map(Action::Wait)
@@ -37,26 +39,26 @@ static SENTENCES: &[Sentence] = &[
     ),
     Sentence::new(
         "in <duration> : <fault>",
-        &[FileSection::Step],
+        &[ScenarioFileSection::Step],
         "injects the fault after the delay, while the scenario continues",
         StatementBuilder::Action(parse_delayed_fault),
     ),
     Sentence::new(
         "every <duration> : <fault>",
-        &[FileSection::Step],
+        &[ScenarioFileSection::Step],
         "injects the fault at this interval while the scenario continues. The line `heal \
          everything` stops the repetition",
         StatementBuilder::Action(parse_repeated_fault),
     ),
     Sentence::new(
         "every <duration> , <times> times : <fault>",
-        &[FileSection::Step],
+        &[ScenarioFileSection::Step],
         "injects the fault at this interval, the given number of times",
         StatementBuilder::Action(parse_repeated_fault),
     ),
     Sentence::new(
         "heal everything",
-        &[FileSection::Step],
+        &[ScenarioFileSection::Step],
         "ends all active faults and cancels all scheduled ones",
         StatementBuilder::Always(Statement::Do(Action::Heal)),
     ),
@@ -65,22 +67,22 @@ static SENTENCES: &[Sentence] = &[
 static USER_ACTION_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
     let forms =
         action_definitions().flat_map(|row| [Some(row.words), row.also].map(|form| (row, form)));
-    forms.filter_map(|(row, form)| Some(user_action_sentence(row, form?))).collect()
+    forms.filter_map(|(row, form)| Some(sentence_for_user_action(row, form?))).collect()
 });
 
 pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
-    SENTENCES.iter().chain(USER_ACTION_SENTENCES.iter())
+    BASIC_STEP_SENTENCES.iter().chain(USER_ACTION_SENTENCES.iter())
 }
 
-fn user_action_sentence(
+fn sentence_for_user_action(
     definition: &'static actions::ActionDefinition,
     pattern: &'static str,
 ) -> Sentence {
     // A user-owned object may exist before the cluster does, so the heading allows it too.
-    let places: &[FileSection] = if definition.words == CREATE_UNMANAGED_OBJECT.words {
-        &[FileSection::Heading, FileSection::Step]
+    let places: &[ScenarioFileSection] = if definition.words == CREATE_UNMANAGED_OBJECT.words {
+        &[ScenarioFileSection::Heading, ScenarioFileSection::Step]
     } else {
-        &[FileSection::Step]
+        &[ScenarioFileSection::Step]
     };
     Sentence::new(pattern, places, definition.meaning, StatementBuilder::User(definition))
 }

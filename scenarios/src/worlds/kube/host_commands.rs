@@ -26,7 +26,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// A fault command that the user defines in the `--commands` file. It gets its target in variables such as `$NODE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum HostCommand {
+pub enum HostFaultCommand {
     /// `kill -9` on the process in container `$CONTAINER_ID` of pod `$POD` on `$NODE`.
     Kill,
     /// Suspends the container's process with `SIGSTOP`.
@@ -53,7 +53,7 @@ pub enum HostCommand {
     ApiStart,
 }
 
-impl HostCommand {
+impl HostFaultCommand {
     /// Returns the command's key in the `--commands` file.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -75,14 +75,14 @@ impl HostCommand {
     }
 }
 
-/// The shell command for each [`HostCommand`], as read from the `--commands` file.
+/// The shell command for each [`HostFaultCommand`], as read from the `--commands` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct HostCommandTable(BTreeMap<HostCommand, String>);
+pub struct ConfiguredHostShellCommands(BTreeMap<HostFaultCommand, String>);
 
 pub(crate) type CommandEnv = Vec<(&'static str, String)>;
 
-impl HostCommandTable {
+impl ConfiguredHostShellCommands {
     /// Reads a `--commands` file.
     ///
     /// # Errors
@@ -96,7 +96,7 @@ impl HostCommandTable {
     }
 
     /// Fails if the command is not defined, naming the command to add to the `--commands` file.
-    pub(crate) fn check_defined(&self, command: HostCommand) -> WorldResult {
+    pub(crate) fn check_command_is_defined(&self, command: HostFaultCommand) -> WorldResult {
         if self.0.contains_key(&command) {
             return Ok(());
         }
@@ -109,8 +109,8 @@ impl HostCommandTable {
     }
 
     /// Runs a host command. Fails if it is not defined, exits with an error, or times out.
-    pub(crate) async fn run(&self, command: HostCommand, env: &CommandEnv) -> WorldResult {
-        self.check_defined(command)?;
+    pub(crate) async fn run(&self, command: HostFaultCommand, env: &CommandEnv) -> WorldResult {
+        self.check_command_is_defined(command)?;
         let line = &self.0[&command];
         let why = match timeout(COMMAND_TIMEOUT, run_shell(line, env)).await {
             Ok(Ok(())) => return Ok(()),
@@ -141,7 +141,7 @@ mod tests {
 
     use super::*;
 
-    fn parse_table(text: &str) -> HostCommandTable {
+    fn parse_table(text: &str) -> ConfiguredHostShellCommands {
         serde_saphyr::from_str(text).expect("a table")
     }
 
@@ -151,14 +151,14 @@ mod tests {
         let file = folder.path().join("out").display().to_string();
         let commands = parse_table(&format!("node-off: echo \"${{NODE#node-}}\" > {file}"));
         let env = vec![("NODE", "node-3".to_owned())];
-        commands.run(HostCommand::NodeOff, &env).await.expect("it runs");
+        commands.run(HostFaultCommand::NodeOff, &env).await.expect("it runs");
         assert_eq!(std::fs::read_to_string(file).expect("written"), "3\n");
     }
 
     #[tokio::test]
     async fn a_failed_command_reports_its_last_stderr_line() {
         let commands = parse_table("heal: echo first >&2; echo no such switch >&2; exit 3");
-        let failed = commands.run(HostCommand::Heal, &CommandEnv::new()).await;
+        let failed = commands.run(HostFaultCommand::Heal, &CommandEnv::new()).await;
         let text = failed.expect_err("it fails").to_string();
         assert!(text.contains("no such switch"), "{text}");
         assert!(!text.contains("first >&2; echo no such switch: "), "{text}");
@@ -166,8 +166,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_undefined_command_is_named_in_the_error() {
-        let failed =
-            HostCommandTable::default().run(HostCommand::NodeOff, &CommandEnv::new()).await;
+        let failed = ConfiguredHostShellCommands::default()
+            .run(HostFaultCommand::NodeOff, &CommandEnv::new())
+            .await;
         let text = failed.expect_err("it is not there").to_string();
         assert!(text.contains("the command `node-off`"), "{text}");
     }
@@ -185,7 +186,7 @@ mod tests {
         for bytes in saved {
             let mut file = tempfile::NamedTempFile::new().expect("a file");
             file.write_all(&bytes).expect("written");
-            assert_eq!(HostCommandTable::from_file(file.path()), Ok(parse_table(plain)));
+            assert_eq!(ConfiguredHostShellCommands::from_file(file.path()), Ok(parse_table(plain)));
         }
     }
 
@@ -193,14 +194,14 @@ mod tests {
     fn an_unsupported_encoding_is_rejected_with_the_line_number() {
         let mut file = tempfile::NamedTempFile::new().expect("a file");
         file.write_all(b"node-off: true\nnode-on: echo \x93on\x94\n").expect("written");
-        let error = HostCommandTable::from_file(file.path()).expect_err("Windows-1252");
+        let error = ConfiguredHostShellCommands::from_file(file.path()).expect_err("Windows-1252");
         assert!(error.contains("line 2"), "{error}");
     }
 
     #[test]
     fn an_unknown_command_name_is_rejected() {
-        let error =
-            serde_saphyr::from_str::<HostCommandTable>("node-of: true").expect_err("refused");
+        let error = serde_saphyr::from_str::<ConfiguredHostShellCommands>("node-of: true")
+            .expect_err("refused");
         assert!(error.to_string().contains("node-off"), "{error}");
     }
 }

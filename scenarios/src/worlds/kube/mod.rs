@@ -27,7 +27,7 @@ mod world;
 
 pub use crate::compat::worlds_kube::*;
 use chaos::{inspect::format_error_chain, world::WorldSetupError};
-pub use options::{KubeOptions, OperatorChoice, PodAccessChoice};
+pub use options::{KubeOptions, OperatorChoice, PodConnectionMode};
 
 fn kube_setup_error(operation: &str, error: &kube::Error) -> WorldSetupError {
     super::world_setup_error(operation, format_error_chain(error))

@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use chaos::{
-    adapter::{Adapter, cluster_api_resource},
+    adapter::{Adapter, api_resource_for_cluster_kind},
     inspect::{cluster_api, format_error_chain},
     world::WorldSetupError,
 };
@@ -22,7 +22,7 @@ use super::kube_setup_error;
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The namespace in which a scenario runs, either created for the run or given by the user.
-pub(crate) struct RunNamespace {
+pub(crate) struct ScenarioNamespace {
     kube: Client,
     pub(crate) name: String,
     is_temporary: bool,
@@ -30,7 +30,7 @@ pub(crate) struct RunNamespace {
     preexisting_pvc_uids: BTreeSet<String>,
 }
 
-impl RunNamespace {
+impl ScenarioNamespace {
     /// Uses the namespace `existing_name`, or creates a temporary one if that is `None`.
     pub(crate) async fn use_existing_or_create_temp(
         kube: &Client,
@@ -54,7 +54,10 @@ impl RunNamespace {
             return Ok(namespace);
         }
         let doing = format!("list the PVCs in namespace {}", namespace.name);
-        let pvcs = namespace.list_pvcs().await.map_err(|error| kube_setup_error(&doing, &error))?;
+        let pvcs = namespace
+            .list_pvc_uids_and_names()
+            .await
+            .map_err(|error| kube_setup_error(&doing, &error))?;
         namespace.preexisting_pvc_uids = pvcs.into_iter().map(|(uid, _)| uid).collect();
         Ok(namespace)
     }
@@ -88,7 +91,7 @@ impl RunNamespace {
     /// # Errors
     ///
     /// Returns the reason for the failure and a command for manual cleanup.
-    pub(crate) async fn clean_up(
+    pub(crate) async fn delete_run_objects_with_timeout(
         &self,
         cluster: &str,
         pvc_owners: &[&str],
@@ -97,10 +100,10 @@ impl RunNamespace {
         let by_hand = if self.is_temporary {
             format!("kubectl delete namespace {}", self.name)
         } else {
-            let kind = cluster_api_resource(adapter);
+            let kind = api_resource_for_cluster_kind(adapter);
             format!("kubectl delete -n {} {}.{} {cluster}", self.name, kind.plural, kind.group)
         };
-        let deletion = self.delete_run_objects(cluster, pvc_owners, adapter);
+        let deletion = self.delete_objects_created_by_run(cluster, pvc_owners, adapter);
         let why = match timeout(CLEANUP_TIMEOUT, deletion).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => format_error_chain(&error),
@@ -112,7 +115,7 @@ impl RunNamespace {
         ))
     }
 
-    async fn delete_run_objects(
+    async fn delete_objects_created_by_run(
         &self,
         cluster: &str,
         pvc_owners: &[&str],
@@ -132,7 +135,7 @@ impl RunNamespace {
             sleep(Duration::from_millis(500)).await;
         }
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
-        for (uid, name) in self.list_pvcs().await? {
+        for (uid, name) in self.list_pvc_uids_and_names().await? {
             // Other users of the namespace may have created PVCs during the run.
             let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
             if !self.preexisting_pvc_uids.contains(&uid)
@@ -145,7 +148,7 @@ impl RunNamespace {
     }
 
     /// Returns the UID and name of each PVC in the namespace.
-    async fn list_pvcs(&self) -> Result<Vec<(String, String)>, kube::Error> {
+    async fn list_pvc_uids_and_names(&self) -> Result<Vec<(String, String)>, kube::Error> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
         let found = claims.list(&ListParams::default()).await?.into_iter();
         Ok(found.filter_map(|claim| Some((claim.metadata.uid?, claim.metadata.name?))).collect())
@@ -193,7 +196,7 @@ mod tests {
     #[tokio::test]
     async fn a_temporary_namespace_is_returned_for_cleanup_even_if_pvcs_cannot_be_listed() {
         let kube = Client::new(tower::service_fn(respond), "default");
-        assert!(RunNamespace::use_existing_or_create_temp(&kube, None).await.is_ok());
-        assert!(RunNamespace::use_existing_or_create_temp(&kube, Some("shop")).await.is_err());
+        assert!(ScenarioNamespace::use_existing_or_create_temp(&kube, None).await.is_ok());
+        assert!(ScenarioNamespace::use_existing_or_create_temp(&kube, Some("shop")).await.is_err());
     }
 }

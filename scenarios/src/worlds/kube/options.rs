@@ -38,7 +38,7 @@ pub struct KubeOptions {
     pub commands: Option<PathBuf>,
     /// How to connect to pods from this machine.
     #[arg(long, value_enum, default_value_t)]
-    pub reach: PodAccessChoice,
+    pub reach: PodConnectionMode,
 }
 
 /// The value of `--operator`: which operator the run tests.
@@ -77,7 +77,7 @@ impl fmt::Display for OperatorChoice {
 
 /// How to connect to pods from this machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum PodAccessChoice {
+pub enum PodConnectionMode {
     /// Connect to pod IPs if they are reachable, and otherwise use `kubectl port-forward`.
     #[default]
     Auto,
@@ -93,7 +93,7 @@ impl KubeOptions {
     pub fn to_arguments(&self) -> Vec<String> {
         let path = |path: &Path| path.display().to_string();
         let reach = self.reach.to_possible_value();
-        let reach = reach.filter(|_| self.reach != PodAccessChoice::default());
+        let reach = reach.filter(|_| self.reach != PodConnectionMode::default());
         let operator = Some(self.operator.to_string());
         let operator = operator.filter(|_| self.operator != OperatorChoice::default());
         let valued = [
@@ -138,7 +138,7 @@ mod tests {
             operator: OperatorChoice::Program("target/debug/operator".into()),
             image: Some("quay.io/coreos/etcd".to_owned()),
             commands: Some("kind-config/commands.yaml".into()),
-            reach: PodAccessChoice::Forward,
+            reach: PodConnectionMode::Forward,
         };
         let arguments = ["line".to_owned()].into_iter().chain(options.to_arguments());
         assert_eq!(Line::parse_from(arguments).kube, options);

@@ -31,7 +31,7 @@ use serde::de::DeserializeOwned;
 use tokio::{net::TcpStream, sync::OnceCell, time::timeout};
 use tonic::transport;
 
-use super::{PodAccessChoice, connection::KubeConnection, port_forward::PortForwarder};
+use super::{PodConnectionMode, connection::KubeConnection, port_forward::PortForwarder};
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
@@ -68,12 +68,12 @@ impl PodDialer {
     pub(crate) fn start(
         connection: &KubeConnection,
         namespace: &str,
-        choice: PodAccessChoice,
+        choice: PodConnectionMode,
     ) -> Self {
         let mode = match choice {
-            PodAccessChoice::Auto => OnceCell::new(),
-            PodAccessChoice::Direct => OnceCell::new_with(Some(PodAccessMode::Direct)),
-            PodAccessChoice::Forward => OnceCell::new_with(Some(PodAccessMode::Forward)),
+            PodConnectionMode::Auto => OnceCell::new(),
+            PodConnectionMode::Direct => OnceCell::new_with(Some(PodAccessMode::Direct)),
+            PodConnectionMode::Forward => OnceCell::new_with(Some(PodAccessMode::Forward)),
         };
         Self {
             pods: spawn_reflector(Api::namespaced(connection.kube.clone(), namespace)),

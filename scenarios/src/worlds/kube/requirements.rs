@@ -13,7 +13,7 @@ use super::kube_setup_error;
 use crate::scenario::{
     KubernetesSetup,
     kubernetes_setup::{
-        CONTROL_PLANE_SENTENCE, scenario_lines_for_add_ons, volume_topology_sentence,
+        TAINTED_CONTROL_PLANE_SENTENCE, scenario_lines_for_add_ons, volume_topology_sentence,
     },
 };
 
@@ -24,7 +24,7 @@ const ZONAL_PROVISIONERS: [&str; 3] =
 
 const CONTROL_PLANE_TAINT: &str = "node-role.kubernetes.io/control-plane";
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
-const DEFAULT_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
+const DEFAULT_STORAGE_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
 
 pub(crate) async fn check_scenario_requirements(
     kube: &Client,
@@ -66,10 +66,10 @@ fn first_unmet_requirement(
     classes: &[StorageClass],
 ) -> Option<&'static str> {
     if topology.control_plane && !nodes.iter().any(has_control_plane_taint) {
-        return Some(CONTROL_PLANE_SENTENCE);
+        return Some(TAINTED_CONTROL_PLANE_SENTENCE);
     }
     let is_default = |class: &&StorageClass| {
-        class.annotations().get(DEFAULT_CLASS_ANNOTATION).is_some_and(|it| it == "true")
+        class.annotations().get(DEFAULT_STORAGE_CLASS_ANNOTATION).is_some_and(|it| it == "true")
     };
     let class = classes.iter().find(is_default);
     let provisioner = class.map_or("", |class| class.provisioner.as_str());
@@ -102,7 +102,7 @@ mod tests {
             serde_json::from_value::<Node>(node).expect("a node")
         };
         let class: StorageClass = serde_json::from_value(json!({
-            "metadata": {"name": "standard", "annotations": {DEFAULT_CLASS_ANNOTATION: "true"}},
+            "metadata": {"name": "standard", "annotations": {DEFAULT_STORAGE_CLASS_ANNOTATION: "true"}},
             "provisioner": LOCAL_PROVISIONERS[0],
         }))
         .expect("a class");
@@ -115,6 +115,6 @@ mod tests {
         let plain = [node(json!([]))];
         let found =
             first_unmet_requirement(places(VolumeTopology::Everywhere, true), &plain, &classes);
-        assert_eq!(found, Some(CONTROL_PLANE_SENTENCE));
+        assert_eq!(found, Some(TAINTED_CONTROL_PLANE_SENTENCE));
     }
 }

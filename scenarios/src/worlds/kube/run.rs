@@ -29,16 +29,16 @@ use tokio::{
 use super::{
     KubeOptions,
     connection::KubeConnection,
-    host_commands::HostCommandTable,
-    namespace::RunNamespace,
-    operator::Operator,
+    host_commands::ConfiguredHostShellCommands,
+    namespace::ScenarioNamespace,
+    operator::RunningOperator,
     pod_dialer::{PodAccessMode, PodDialer},
     requirements,
-    sampler::StatusSampler,
+    sampler::ClusterStatusSampler,
     world::KubeWorld,
 };
 use crate::{
-    client::{AUXILIARY_PVC_NAME_PARTS, User},
+    client::{NAME_FRAGMENTS_OF_EXTRA_PVCS, User},
     report::{
         TimelineEntry, TimelineEntrySource, Verdict,
         run::{EventSink, RunEvent, RunOutcomeWithTrace, RunRequest},
@@ -57,7 +57,7 @@ const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// Fails if no usable cluster is available.
 pub fn run(
     options: &KubeOptions,
-    commands: &HostCommandTable,
+    commands: &ConfiguredHostShellCommands,
     request: &RunRequest,
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
@@ -72,7 +72,7 @@ pub fn run(
 
 async fn run_with_cleanup(
     options: &KubeOptions,
-    commands: &HostCommandTable,
+    commands: &ConfiguredHostShellCommands,
     request: &RunRequest,
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
@@ -82,7 +82,7 @@ async fn run_with_cleanup(
     let connection = KubeConnection::open(options).await?;
     requirements::check_scenario_requirements(&connection.kube, &scenario.surroundings).await?;
     let (given, adapter) = (options.namespace.as_deref(), request.adapter.as_deref());
-    let namespace = RunNamespace::use_existing_or_create_temp(&connection.kube, given).await?;
+    let namespace = ScenarioNamespace::use_existing_or_create_temp(&connection.kube, given).await?;
     namespace.check_cluster_name_is_free(&scenario.cluster.name, adapter).await?;
     let set_up = tokio::select! {
         set_up = set_up_world(options, commands, &connection, &namespace, request) => set_up,
@@ -113,7 +113,7 @@ async fn run_with_cleanup(
         eprintln!("kept namespace {} for inspection", namespace.name);
     } else {
         let cleaned = tokio::select! {
-            cleaned = namespace.clean_up(&scenario.cluster.name, &AUXILIARY_PVC_NAME_PARTS, adapter) => cleaned,
+            cleaned = namespace.delete_run_objects_with_timeout(&scenario.cluster.name, &NAME_FRAGMENTS_OF_EXTRA_PVCS, adapter) => cleaned,
             () = signals.next() => Err(format!("cleanup was interrupted, so namespace {} was left behind. \
                  Delete the test's remaining objects with kubectl", namespace.name)),
         };
@@ -126,9 +126,9 @@ async fn run_with_cleanup(
 
 async fn set_up_world(
     options: &KubeOptions,
-    commands: &HostCommandTable,
+    commands: &ConfiguredHostShellCommands,
     connection: &KubeConnection,
-    namespace: &RunNamespace,
+    namespace: &ScenarioNamespace,
     RunRequest { scenario, adapter, .. }: &RunRequest,
 ) -> Result<(Arc<KubeWorld>, User), WorldSetupError> {
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
@@ -137,12 +137,24 @@ async fn set_up_world(
     let dialer = Arc::new(PodDialer::start(connection, namespace, options.reach));
     let interceptor = Arc::new(OperatorInterceptor::default());
     let (choice, calls) = (&options.operator, interceptor.clone());
-    let operator =
-        Operator::find_or_start(choice, connection, namespace, &dialer, calls, adapter.as_deref())
-            .await?;
+    let operator = RunningOperator::find_or_start(
+        choice,
+        connection,
+        namespace,
+        &dialer,
+        calls,
+        adapter.as_deref(),
+    )
+    .await?;
     let cluster = &scenario.cluster.name;
     let world = Arc::new(KubeWorld {
-        sampler: StatusSampler::start(kube.clone(), namespace, cluster, clock, adapter.clone()),
+        sampler: ClusterStatusSampler::start(
+            kube.clone(),
+            namespace,
+            cluster,
+            clock,
+            adapter.clone(),
+        ),
         adapter: adapter.clone(),
         kube,
         namespace: namespace.to_owned(),
@@ -161,7 +173,7 @@ async fn set_up_world(
 
 async fn run_scenario(
     connection: &KubeConnection,
-    namespace: &RunNamespace,
+    namespace: &ScenarioNamespace,
     (world, user): (&KubeWorld, &User),
     events: EventSink<'_>,
     request: &RunRequest,
@@ -172,14 +184,14 @@ async fn run_scenario(
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
     log(events, format!("using namespace {} on {server} to test {operator}", namespace.name));
-    let outcome = runner::run_request(user, request, events).await;
-    log(events, describe_sampling_results(world));
+    let outcome = runner::run_requested_scenario(user, request, events).await;
+    log(events, describe_status_polling_and_pod_access(world));
     log(events, describe_pod_access(world));
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
 
 /// Returns a timeline message about how often the EtcdCluster status was polled, and how accurate it was.
-fn describe_sampling_results(world: &KubeWorld) -> String {
+fn describe_status_polling_and_pod_access(world: &KubeWorld) -> String {
     let found = world.sampler.results();
     format!(
         "polled the EtcdCluster status to check readyReplicas ({} reads succeeded, {} failed). \

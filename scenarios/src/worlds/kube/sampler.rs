@@ -21,10 +21,10 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Timeout for one sample, which reads both the EtcdCluster status and the pods. The status is compared with the pods,
 /// so the two reads must be close together in time.
-const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
+const STATUS_AND_PODS_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Polls and checks the status of one cluster until it is dropped.
-pub(crate) struct StatusSampler {
+pub(crate) struct ClusterStatusSampler {
     results: Arc<Mutex<StatusSamplingResults>>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -39,13 +39,13 @@ pub(crate) struct StatusSamplingResults {
     pub(crate) violations: Vec<Violation>,
 }
 
-impl Drop for StatusSampler {
+impl Drop for ClusterStatusSampler {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl StatusSampler {
+impl ClusterStatusSampler {
     pub(crate) fn start(
         kube: Client,
         namespace: &str,
@@ -70,15 +70,15 @@ async fn run_sampling_loop(
     adapter: Option<Arc<Adapter>>,
     results: Arc<Mutex<StatusSamplingResults>>,
 ) {
-    let mut checker = ReadyCountChecker::default();
+    let mut checker = ReadyCountAccuracyChecker::default();
     let mut ticks = interval(SAMPLE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let read = read_sample(&kube, &namespace, &cluster, adapter.as_deref());
-        let sample = timeout(SAMPLE_TIMEOUT, read).await.ok().and_then(Result::ok);
+        let sample = timeout(STATUS_AND_PODS_READ_TIMEOUT, read).await.ok().and_then(Result::ok);
         let sample = sample.map(|sample| Observation { at: clock.elapsed(), ..sample });
-        checker.check_sample(sample.as_ref(), &mut results.lock());
+        checker.check_and_record_status_sample(sample.as_ref(), &mut results.lock());
     }
 }
 
@@ -96,13 +96,17 @@ async fn read_sample(
 }
 
 #[derive(Default)]
-struct ReadyCountChecker {
+struct ReadyCountAccuracyChecker {
     rule: ReadyCountIsAccurate,
     violated: bool,
 }
 
-impl ReadyCountChecker {
-    fn check_sample(&mut self, sample: Option<&Observation>, results: &mut StatusSamplingResults) {
+impl ReadyCountAccuracyChecker {
+    fn check_and_record_status_sample(
+        &mut self,
+        sample: Option<&Observation>,
+        results: &mut StatusSamplingResults,
+    ) {
         let Some(sample) = sample else {
             results.unanswered += 1;
             *self = Self::default();
@@ -110,7 +114,8 @@ impl ReadyCountChecker {
         };
         results.samples += 1;
         let evidence = self.rule.judge(sample);
-        results.max_overcount = results.max_overcount.max(self.rule.longest_overcount_time());
+        results.max_overcount =
+            results.max_overcount.max(self.rule.longest_ready_overcount_duration());
         // Report a continuous violation only once.
         if let Some(evidence) = evidence.clone().filter(|_| !self.violated) {
             let (invariant, at) = (self.rule.name(), sample.at);
@@ -137,9 +142,9 @@ mod tests {
 
     fn check_samples(samples: &[Option<Observation>]) -> StatusSamplingResults {
         let (mut checker, mut results) =
-            (ReadyCountChecker::default(), StatusSamplingResults::default());
+            (ReadyCountAccuracyChecker::default(), StatusSamplingResults::default());
         for sample in samples {
-            checker.check_sample(sample.as_ref(), &mut results);
+            checker.check_and_record_status_sample(sample.as_ref(), &mut results);
         }
         results
     }

@@ -19,8 +19,8 @@ use chaos::{
     adapter::Adapter,
     inspect::{format_error_chain, kubernetes_error},
     world::{
-        ActiveFault, CallCounts, NetworkFault, OperatorInterceptor, World, WorldOperationError,
-        WorldResult, unsupported_error,
+        ActiveFault, ApiAndEtcdCallCounts, NetworkFault, OperatorInterceptor, World,
+        WorldOperationError, WorldResult, unsupported_error,
     },
 };
 use etcd_client::Client;
@@ -33,10 +33,10 @@ use tokio::task::JoinSet;
 
 use super::{
     command_variables::{local_source_address, pod_command_env},
-    host_commands::{CommandEnv, HostCommand, HostCommandTable},
-    operator::Operator,
+    host_commands::{CommandEnv, ConfiguredHostShellCommands, HostFaultCommand},
+    operator::RunningOperator,
     pod_dialer::PodDialer,
-    sampler::StatusSampler,
+    sampler::ClusterStatusSampler,
 };
 
 /// How long the test retries its own Kubernetes requests before it fails the run.
@@ -46,13 +46,13 @@ const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) struct KubeWorld {
     pub(crate) kube: kube::Client,
     pub(crate) namespace: String,
-    pub(crate) commands: HostCommandTable,
+    pub(crate) commands: ConfiguredHostShellCommands,
     pub(crate) dialer: Arc<PodDialer>,
-    pub(crate) operator: Arc<Operator>,
+    pub(crate) operator: Arc<RunningOperator>,
     /// Intercepts the operator's calls, if it runs in this process.
     pub(crate) interceptor: Arc<OperatorInterceptor>,
     pub(crate) adapter: Option<Arc<Adapter>>,
-    pub(crate) sampler: StatusSampler,
+    pub(crate) sampler: ClusterStatusSampler,
     pub(crate) clock: Clock,
     /// The scenario's background tasks, such as etcd client traffic. They are aborted when the run ends.
     pub(crate) tasks: Mutex<JoinSet<()>>,
@@ -64,10 +64,10 @@ impl KubeWorld {
     async fn run_fault_command_with_undo(
         &self,
         fault: &ActiveFault,
-        (inject, undo): (HostCommand, HostCommand),
+        (inject, undo): (HostFaultCommand, HostFaultCommand),
         env: CommandEnv,
     ) -> WorldResult {
-        self.commands.check_defined(inject)?;
+        self.commands.check_command_is_defined(inject)?;
         self.register_undo_command(fault, undo, env.clone())?;
         self.commands.run(inject, &env).await
     }
@@ -75,10 +75,10 @@ impl KubeWorld {
     fn register_undo_command(
         &self,
         fault: &ActiveFault,
-        undo: HostCommand,
+        undo: HostFaultCommand,
         env: CommandEnv,
     ) -> WorldResult {
-        self.commands.check_defined(undo)?;
+        self.commands.check_command_is_defined(undo)?;
         let commands = Arc::new(self.commands.clone());
         fault.add_async_undo(move || {
             let (commands, env) = (Arc::clone(&commands), env.clone());
@@ -96,12 +96,12 @@ impl KubeWorld {
         let pod = pods.get(&fault.victim.pod).await;
         let pod = pod
             .map_err(|error| kubernetes_error(&format!("read pod {}", fault.victim.pod), error))?;
-        let mut env = self.common_fault_command_env();
+        let mut env = self.env_shared_by_fault_commands();
         env.extend(pod_command_env(&pod));
         Ok(env)
     }
 
-    fn common_fault_command_env(&self) -> CommandEnv {
+    fn env_shared_by_fault_commands(&self) -> CommandEnv {
         let mut env = vec![
             ("NAMESPACE", self.namespace.clone()),
             ("NODES", self.dialer.node_names().join(" ")),
@@ -163,7 +163,7 @@ impl World for KubeWorld {
         API_RETRY_TIMEOUT
     }
 
-    fn calls(&self) -> Option<CallCounts> {
+    fn calls(&self) -> Option<ApiAndEtcdCallCounts> {
         self.operator.call_counts()
     }
 
@@ -215,22 +215,22 @@ impl World for KubeWorld {
     }
 
     async fn stop_api_server(&self, fault: &ActiveFault) -> WorldResult {
-        let commands = (HostCommand::ApiKill, HostCommand::ApiStart);
-        self.run_fault_command_with_undo(fault, commands, self.common_fault_command_env()).await
+        let commands = (HostFaultCommand::ApiKill, HostFaultCommand::ApiStart);
+        self.run_fault_command_with_undo(fault, commands, self.env_shared_by_fault_commands()).await
     }
 
     async fn freeze_api_server(&self, fault: &ActiveFault) -> WorldResult {
-        let commands = (HostCommand::ApiFreeze, HostCommand::ApiThaw);
-        self.run_fault_command_with_undo(fault, commands, self.common_fault_command_env()).await
+        let commands = (HostFaultCommand::ApiFreeze, HostFaultCommand::ApiThaw);
+        self.run_fault_command_with_undo(fault, commands, self.env_shared_by_fault_commands()).await
     }
 
     async fn kill(&self, fault: &ActiveFault) -> WorldResult {
-        self.commands.check_defined(HostCommand::Kill)?;
-        self.commands.run(HostCommand::Kill, &self.fault_command_env(fault).await?).await
+        self.commands.check_command_is_defined(HostFaultCommand::Kill)?;
+        self.commands.run(HostFaultCommand::Kill, &self.fault_command_env(fault).await?).await
     }
 
     async fn freeze(&self, fault: &ActiveFault) -> WorldResult {
-        let commands = (HostCommand::Pause, HostCommand::Resume);
+        let commands = (HostFaultCommand::Pause, HostFaultCommand::Resume);
         self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?)
             .await
     }
@@ -238,7 +238,7 @@ impl World for KubeWorld {
     /// Partitions the fault's target pod, like a failed overlay network. Probes from the pod's own node still pass.
     async fn disturb(&self, fault: &ActiveFault, packets: NetworkFault) -> WorldResult {
         let NetworkFault::Lost { to, from } = packets else { return Err(unsupported_error("")) };
-        self.commands.check_defined(HostCommand::Cut)?;
+        self.commands.check_command_is_defined(HostFaultCommand::Cut)?;
         let addresses = self.dialer.pod_uids_and_ips();
         let own = addresses.iter().find(|(uid, _)| *uid == fault.victim.uid);
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
@@ -248,7 +248,11 @@ impl World for KubeWorld {
                  IP address"
             ))
         })?;
-        self.register_undo_command(fault, HostCommand::Heal, self.common_fault_command_env())?;
+        self.register_undo_command(
+            fault,
+            HostFaultCommand::Heal,
+            self.env_shared_by_fault_commands(),
+        )?;
         for other in self.ips_to_block_for_partition(own) {
             let has_address = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
             if fault.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
@@ -256,9 +260,9 @@ impl World for KubeWorld {
             }
             let directions = [(to, other, own), (from, own, other)].into_iter();
             for (_, from, to) in directions.filter(|(is_cut, ..)| *is_cut) {
-                let mut env = self.common_fault_command_env();
+                let mut env = self.env_shared_by_fault_commands();
                 env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
-                self.commands.run(HostCommand::Cut, &env).await?;
+                self.commands.run(HostFaultCommand::Cut, &env).await?;
             }
         }
         Ok(())
@@ -266,8 +270,10 @@ impl World for KubeWorld {
 
     async fn power(&self, fault: &ActiveFault, power: NodePowerState) -> WorldResult {
         let commands = match power {
-            NodePowerState::Off => (HostCommand::NodeOff, HostCommand::NodeOn),
-            NodePowerState::KubeletDown => (HostCommand::KubeletDown, HostCommand::KubeletUp),
+            NodePowerState::Off => (HostFaultCommand::NodeOff, HostFaultCommand::NodeOn),
+            NodePowerState::KubeletDown => {
+                (HostFaultCommand::KubeletDown, HostFaultCommand::KubeletUp)
+            }
             NodePowerState::OldFiles | NodePowerState::On => return Err(unsupported_error("")),
         };
         self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?)

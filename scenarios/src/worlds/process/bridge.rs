@@ -12,7 +12,7 @@ use std::{
 
 use simulator::{
     net::{HostId, Net},
-    world::{ClientInstrumentation, Connector, Gateway, World, WorldResolver},
+    world::{CallCounterAndInterceptor, Connector, Gateway, SimulatedNameResolver, World},
 };
 use tokio::net::{TcpListener, UdpSocket};
 
@@ -22,7 +22,7 @@ use super::{address::CLUSTER_DNS_IP, dns, network};
 #[derive(Clone)]
 pub(super) struct SimNetworkBridge {
     pub(super) net: Arc<dyn Net>,
-    names: WorldResolver,
+    names: SimulatedNameResolver,
 }
 
 impl SimNetworkBridge {
@@ -35,13 +35,14 @@ impl SimNetworkBridge {
     pub(super) fn create_network_namespace(
         &self,
         host: HostId,
-        instrumentation: Option<ClientInstrumentation>,
+        instrumentation: Option<CallCounterAndInterceptor>,
     ) -> io::Result<OwnedFd> {
-        let (namespace, (listeners, dns_socket)) = network::create_catch_all_net_namespace(|| {
-            let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
-            let listeners = Gateway::PROXIED_PORTS.map(listen);
-            Ok((listeners, net::UdpSocket::bind((CLUSTER_DNS_IP, dns::PORT))?))
-        })?;
+        let (namespace, (listeners, dns_socket)) =
+            network::create_net_namespace_for_all_cluster_ips(|| {
+                let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
+                let listeners = Gateway::PROXIED_PORTS.map(listen);
+                Ok((listeners, net::UdpSocket::bind((CLUSTER_DNS_IP, dns::PORT))?))
+            })?;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), host);
         let gateway = Gateway { connector, tap: instrumentation };
         for listener in listeners {

@@ -14,7 +14,8 @@ use simulator::{
     kubernetes::runtime::StartFailed,
     net::BoxFuture,
     runtime::{
-        ContainerLaunchSpec, ContainerStartRequest, Images, OneShotExit, OneShotProcess, Process,
+        ContainerLaunchSpec, ContainerStartRequest, Images, OneShotProcess, OneShotProcessResult,
+        Process,
     },
     world::World,
 };
@@ -104,7 +105,7 @@ impl BusyboxImage {
     fn start_script(
         &self,
         ContainerStartRequest { host, label, program, .. }: ContainerStartRequest,
-    ) -> io::Result<ScriptProcess> {
+    ) -> io::Result<BusyboxScriptProcess> {
         let root = tempfile::tempdir_in(&self.disk)?;
         self.busybox.write_root_filesystem(root.path(), &program)?;
         let defaults = image::DEFAULT_ENV.into_iter().chain([("HOSTNAME", label.as_str())]);
@@ -123,14 +124,19 @@ impl BusyboxImage {
         let work = async move {
             let code = exit.await.unwrap_or(-1);
             drop(owned);
-            OneShotExit { code, words: String::new() }
+            OneShotProcessResult { code, words: String::new() }
         };
         let task = OneShotProcess::start(&*self.bridges.net, host, Box::pin(work));
-        Ok(ScriptProcess { task, process, root, scratch: program.disks.into_keys().collect() })
+        Ok(BusyboxScriptProcess {
+            task,
+            process,
+            root,
+            scratch: program.disks.into_keys().collect(),
+        })
     }
 }
 
-struct ScriptProcess {
+struct BusyboxScriptProcess {
     task: OneShotProcess,
     process: container::Process,
     root: TempDir,
@@ -138,7 +144,7 @@ struct ScriptProcess {
     scratch: Vec<String>,
 }
 
-impl Process for ScriptProcess {
+impl Process for BusyboxScriptProcess {
     fn terminate(&self) {
         self.task.terminate();
     }

@@ -178,7 +178,7 @@ impl Process {
         let reader = reader.spawn(move || log.collect_output(output, on_line))?;
         let process = self.clone();
         thread::Builder::new().name("wait".into()).spawn(move || {
-            let code = process.reap(child, pid);
+            let code = process.wait_for_exit_code(child, pid);
             let _ = reader.join();
             on_exit(code);
         })?;
@@ -199,7 +199,7 @@ impl Process {
     }
 
     /// Waits for the process to exit and returns its exit code.
-    fn reap(&self, mut child: Child, pid: Pid) -> i32 {
+    fn wait_for_exit_code(&self, mut child: Child, pid: Pid) -> i32 {
         // Other errors are permanent. For example, nix returns `EINVAL` if a real-time signal killed the process.
         let exited = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while waitid(Id::Pid(pid), exited) == Err(Errno::EINTR) {}

@@ -20,7 +20,7 @@ pub(super) fn replace_volume_files(
 ) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let old = fs::read_link(folder.join(CURRENT_DATA_SYMLINK)).ok();
-    let new = next_volume_data_dir_name(old.as_deref());
+    let new = next_versioned_dir_name(old.as_deref());
     fs::create_dir(folder.join(&new))?;
     for (name, content) in files {
         fs::write(folder.join(&new).join(name), content)?;
@@ -32,7 +32,7 @@ pub(super) fn replace_volume_files(
     old.map_or(Ok(()), |old| fs::remove_dir_all(folder.join(old)))
 }
 
-fn next_volume_data_dir_name(old: Option<&Path>) -> PathBuf {
+fn next_versioned_dir_name(old: Option<&Path>) -> PathBuf {
     let number = old.and_then(|path| path.to_str()?.trim_start_matches('.').parse::<u64>().ok());
     PathBuf::from(format!("..{}", number.unwrap_or(0) + 1))
 }

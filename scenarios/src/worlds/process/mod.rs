@@ -29,12 +29,12 @@ mod runtime;
 mod sandbox;
 mod supervisor;
 
-pub use address::in_process_host_ips;
+pub use address::ips_for_in_process_hosts;
 pub use busybox::Busybox;
 pub use etcd_binary::{EtcdBinary, FindEtcdError};
 pub use faults::{NoSuchPod, OneWayPartition, ProcessFaultInjector};
-pub use operator_program::{OperatorCommands, OperatorProgram};
+pub use operator_program::{OperatorLaunchCommands, OperatorProgram};
 pub use permission::SandboxError;
 pub use runtime::ProcessRuntime;
 pub use sandbox::NamespaceSandbox;
-pub use supervisor::{ProcessRole, enter_sandbox};
+pub use supervisor::{SandboxProcessRole, enter_sandbox};

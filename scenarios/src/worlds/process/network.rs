@@ -106,7 +106,7 @@ pub(super) fn create_pod_network(interface_suffix: u64, ip: Ipv4Addr) -> io::Res
 
 /// Creates a network namespace that routes all of 10.0.0.0/8 to loopback. A local socket can then accept connections to
 /// any pod or Service IP. Calls `listen` inside the namespace to open such sockets.
-pub(super) fn create_catch_all_net_namespace<T: Send>(
+pub(super) fn create_net_namespace_for_all_cluster_ips<T: Send>(
     listen: impl FnOnce() -> io::Result<T> + Send,
 ) -> io::Result<(OwnedFd, T)> {
     let namespace = create_empty_net_namespace()?;

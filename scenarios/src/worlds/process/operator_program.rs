@@ -12,14 +12,14 @@ use std::{
 };
 
 use chaos::world::{
-    ActiveFault, CallCounts, ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest,
-    WorldOperationError, WorldResult, unsupported_error,
+    ActiveFault, ApiAndEtcdCallCounts, ExternalOperatorProcess, OPERATOR_RESTART_DELAY,
+    OperatorUnderTest, WorldOperationError, WorldResult, unsupported_error,
 };
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use simulator::{
     net::{HostId, KillMode},
-    world::{API_PORT, CallCounter, ClientInstrumentation, Interceptor, World},
+    world::{API_PORT, CallCounter, CallCounterAndInterceptor, OutgoingCallInterceptor, World},
 };
 use tokio::{
     sync::{oneshot, watch},
@@ -43,7 +43,7 @@ const LEASE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Shell commands and environment for starting the operator under test.
 #[derive(Clone, Debug)]
-pub struct OperatorCommands {
+pub struct OperatorLaunchCommands {
     pub operator: String,
     pub another_build: Option<String>,
     pub environment: BTreeMap<String, String>,
@@ -57,8 +57,8 @@ pub struct OperatorProgram {
 struct OperatorSupervisor {
     world: World,
     host: HostId,
-    commands: OperatorCommands,
-    interceptor: Option<Arc<dyn Interceptor>>,
+    commands: OperatorLaunchCommands,
+    interceptor: Option<Arc<dyn OutgoingCallInterceptor>>,
     counter: CallCounter,
     held_down: watch::Sender<bool>,
     state: Mutex<SupervisorState>,
@@ -85,8 +85,8 @@ impl OperatorProgram {
     /// When the simulated network has no free address.
     pub fn start(
         world: &World,
-        commands: OperatorCommands,
-        interceptor: Option<Arc<dyn Interceptor>>,
+        commands: OperatorLaunchCommands,
+        interceptor: Option<Arc<dyn OutgoingCallInterceptor>>,
     ) -> io::Result<Self> {
         let (world, host) = (world.clone(), world.net().add_host("operator")?);
         let (counter, held_down, state, lines) = Default::default();
@@ -134,7 +134,8 @@ impl OperatorSupervisor {
         let supervisor = Arc::downgrade(self);
         let die = move || supervisor.upgrade().iter().for_each(|it| it.kill());
         let interceptor = self.interceptor.clone();
-        let tap = interceptor.map(|it| ClientInstrumentation::new(self.counter.clone(), it, die));
+        let tap =
+            interceptor.map(|it| CallCounterAndInterceptor::new(self.counter.clone(), it, die));
         let network =
             SimNetworkBridge::from_world(&self.world).create_network_namespace(self.host, tap)?;
         let api_server_ip = self.world.net().ip(self.world.api_server_host());
@@ -167,7 +168,7 @@ impl OperatorSupervisor {
     }
 
     fn write_request_count(&self) -> u64 {
-        CallCounts::from(&self.counter).total_write_count()
+        ApiAndEtcdCallCounts::from(&self.counter).total_write_count()
     }
 
     fn record_exit(&self, exit_reason: String) {
@@ -225,12 +226,12 @@ impl OperatorUnderTest for OperatorProgram {
         }
     }
 
-    fn program(&self) -> Option<&dyn ExternalOperator> {
+    fn program(&self) -> Option<&dyn ExternalOperatorProcess> {
         Some(self)
     }
 }
 
-impl ExternalOperator for OperatorProgram {
+impl ExternalOperatorProcess for OperatorProgram {
     fn last_lines(&self) -> Vec<String> {
         self.supervisor.lines.lock().iter().cloned().collect()
     }

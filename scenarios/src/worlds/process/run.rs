@@ -16,7 +16,7 @@ use simulator::{
 };
 
 use super::{
-    EtcdBinary, NamespaceSandbox, ProcessFaultInjector, ProcessRuntime, in_process_host_ips,
+    EtcdBinary, NamespaceSandbox, ProcessFaultInjector, ProcessRuntime, ips_for_in_process_hosts,
 };
 use crate::{
     report::run::{EventSink, RunOutcomeWithTrace, RunRequest},
@@ -56,7 +56,7 @@ pub fn run(
         let pods = PodBackend::Processes(faults);
         let start = async |interceptor| match third_party {
             Some(third_party) => third_party.start(&world, interceptor).await,
-            None => in_process_operator::start(&world, request, interceptor),
+            None => in_process_operator::start_in_process_operator(&world, request, interceptor),
         };
         simulated::run(&world, pods, start, request, events).await
     })
@@ -73,7 +73,7 @@ async fn start_world(
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, MAX_TRACE_LINES);
-    let net = Arc::new(LoopbackNet::with_addresses(in_process_host_ips(), trace.clone()));
+    let net = Arc::new(LoopbackNet::with_addresses(ips_for_in_process_hosts(), trace.clone()));
     let platform = Platform { net, clock, trace: trace.clone() };
     let mut faults = None;
     let runtime = |context: RuntimeContext| {

@@ -30,13 +30,13 @@ use super::{
 use crate::stop_signal::EXIT_WITH_PARENT_ENV;
 
 /// Time the sandboxed process has to exit after a signal before it is killed.
-const KILL_DELAY_SECONDS: u32 = 3;
+const KILL_GRACE_PERIOD_SECONDS: u32 = 3;
 
 const FORWARDED_SIGNALS: [Signal; 4] =
     [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
 
 /// Whether this process is the sandboxed command or its supervisor.
-pub enum ProcessRole {
+pub enum SandboxProcessRole {
     /// The re-executed command, inside the sandbox.
     Inside(NamespaceSandbox),
     /// This is the parent process, outside the sandbox. The sandboxed child has finished with this exit code.
@@ -51,12 +51,12 @@ pub enum ProcessRole {
 /// # Errors
 ///
 /// If this user may not create namespaces. The message says how to allow it.
-pub fn enter_sandbox() -> Result<ProcessRole, SandboxError> {
+pub fn enter_sandbox() -> Result<SandboxProcessRole, SandboxError> {
     if let Some(sandbox) = NamespaceSandbox::init_if_inside_sandbox()? {
-        return Ok(ProcessRole::Inside(sandbox));
+        return Ok(SandboxProcessRole::Inside(sandbox));
     }
     create_namespaces()?;
-    supervise().map(ProcessRole::Outside).map_err(|source| SandboxError::Start { source })
+    supervise().map(SandboxProcessRole::Outside).map_err(|source| SandboxError::Start { source })
 }
 
 /// Creates the sandbox's Linux namespaces and moves this process into them. The PID namespace is an exception: only
@@ -109,7 +109,7 @@ fn supervise() -> io::Result<ExitCode> {
     if env::var_os(EXIT_WITH_PARENT_ENV).is_some() {
         prctl::set_pdeathsig(Signal::SIGKILL)?;
     }
-    let mut child = spawn_sandboxed()?;
+    let mut child = spawn_self_as_supervised_child()?;
     let command = Pid::from_raw(child.id().cast_signed());
     let mut forwarded = None;
     loop {
@@ -129,7 +129,7 @@ fn supervise() -> io::Result<ExitCode> {
     }
 }
 
-/// Sends `signal` to the sandboxed process, and schedules a `SIGKILL` after `KILL_DELAY_SECONDS`. Kills the process
+/// Sends `signal` to the sandboxed process, and schedules a `SIGKILL` after `KILL_GRACE_PERIOD_SECONDS`. Kills the process
 /// immediately if it has no handler for `signal`.
 fn terminate_gracefully(pid: Pid, signal: Signal) -> nix::Result<()> {
     // The process is PID 1 of its namespace, so Linux would discard `signal` unless there is a handler.
@@ -137,7 +137,7 @@ fn terminate_gracefully(pid: Pid, signal: Signal) -> nix::Result<()> {
         return kill(pid, Signal::SIGKILL);
     }
     // Use an alarm, because threads cannot be spawned after unsharing the PID namespace.
-    alarm::set(KILL_DELAY_SECONDS);
+    alarm::set(KILL_GRACE_PERIOD_SECONDS);
     kill(pid, signal)
 }
 
@@ -152,7 +152,7 @@ fn parse_handled_signal_mask(status: &str) -> Option<u64> {
     u64::from_str_radix(mask.trim(), 16).ok()
 }
 
-fn spawn_sandboxed() -> io::Result<Child> {
+fn spawn_self_as_supervised_child() -> io::Result<Child> {
     let mut arguments = env::args_os();
     let name = arguments.next().unwrap_or_default();
     let mut command = Command::new("/proc/self/exe");

@@ -89,7 +89,7 @@ impl AuthChange {
     }
 
     /// Describes this change for the simulation's event log. Returns `None` for logins and password changes.
-    pub(super) fn describe(&self) -> Option<String> {
+    pub(super) fn describe_for_event_log(&self) -> Option<String> {
         Some(match self.op.as_ref()? {
             AuthOp::Enable(true) => "enable authentication".to_owned(),
             AuthOp::Enable(false) => "disable authentication".to_owned(),
@@ -196,7 +196,7 @@ impl AuthStore {
         self.check_permission(caller, key, range_end, PERMISSION_READ)
     }
 
-    pub(super) fn check_write(
+    pub(super) fn check_write_permission(
         &self,
         caller: &AuthInfo,
         key: &[u8],

@@ -6,7 +6,7 @@
 use super::Permission;
 
 /// Returns the exclusive end of a range, or `None` if it is unbounded.
-fn exclusive_end(key: &[u8], range_end: &[u8]) -> Option<Vec<u8>> {
+fn exclusive_range_end(key: &[u8], range_end: &[u8]) -> Option<Vec<u8>> {
     match range_end {
         [] => Some([key, &[0]].concat()),
         [0] => None,
@@ -19,9 +19,10 @@ pub(super) fn covers_range<'a>(
     key: &[u8],
     range_end: &[u8],
 ) -> bool {
-    let permissions: Vec<_> =
-        permissions.map(|it| (it.key.as_slice(), exclusive_end(&it.key, &it.range_end))).collect();
-    let (mut reached, limit) = (key.to_vec(), exclusive_end(key, range_end));
+    let permissions: Vec<_> = permissions
+        .map(|it| (it.key.as_slice(), exclusive_range_end(&it.key, &it.range_end)))
+        .collect();
+    let (mut reached, limit) = (key.to_vec(), exclusive_range_end(key, range_end));
     loop {
         if limit.as_ref().is_some_and(|limit| reached >= *limit) {
             return true;

@@ -48,7 +48,7 @@ impl AuthStore {
         ]
     }
 
-    pub(crate) fn user_rows(&self) -> impl Iterator<Item = Row> {
+    pub(crate) fn database_rows_for_users(&self) -> impl Iterator<Item = Row> {
         self.users.iter().map(|(name, user)| {
             let stored = StoredUser {
                 name: name.clone(),

@@ -244,7 +244,7 @@ impl FlagValues {
             skip_initial_ticks: self.get_bool("initial-election-tick-advance", true),
             force_new_cluster: self.get_bool("force-new-cluster", false),
             quota: self.quota_bytes(),
-            compaction: self.auto_compaction(has_compaction_mode),
+            compaction: self.auto_compaction_setting(has_compaction_mode),
             is_compact_hash_check_on: self.is_compact_hash_check_enabled(),
             compact_hash_check_interval: (self.get_duration("compact-hash-check-time"))
                 .unwrap_or(DEFAULT_COMPACT_HASH_CHECK_INTERVAL),
@@ -257,7 +257,7 @@ impl FlagValues {
             first_compaction: quirks.first_compaction,
             catch_up: self.snapshot_catch_up_entries(),
             max_learners: self.get_usize("max-learners", 1),
-            tls: self.server_tls(""),
+            tls: self.tls_files_for_listener(""),
             peer_tls: self.peer_tls(),
             name,
             advertise_peer,
@@ -310,7 +310,7 @@ impl FlagValues {
         self.values.get(name).map_or(default, |value| is_true(value))
     }
 
-    fn auto_compaction(&self, has_compaction_mode: bool) -> Option<AutoCompaction> {
+    fn auto_compaction_setting(&self, has_compaction_mode: bool) -> Option<AutoCompaction> {
         let kept = self.get_string("auto-compaction-retention", "0");
         if self.get_string("auto-compaction-mode", "periodic") == "revision" {
             let revisions = kept.parse().ok().filter(|revisions| *revisions > 0);
@@ -395,7 +395,7 @@ fn read_config_file(
             (FlagType::Number, Value::Number(value)) => value.to_string(),
             (FlagType::Text, Value::String(value)) => value.clone(),
             (FlagType::Text, Value::Number(_) | Value::Bool(_) | Value::Array(_))
-                if !is_string_only_option(&name) =>
+                if !must_be_string_in_config_file(&name) =>
             {
                 value.to_string()
             }
@@ -407,7 +407,7 @@ fn read_config_file(
 }
 
 /// Whether etcd requires this option to be a string in a configuration file.
-fn is_string_only_option(name: &str) -> bool {
+fn must_be_string_in_config_file(name: &str) -> bool {
     name.ends_with("-urls") || matches!(name, "name" | "data-dir" | "initial-cluster")
 }
 

@@ -30,7 +30,7 @@ impl FlagValues {
 
     /// Returns the TLS file paths of one port. `flag_prefix` is `""` for the client port and `"peer-"` for the peer
     /// port.
-    pub(super) fn server_tls(&self, flag_prefix: &str) -> Option<ServerTls> {
+    pub(super) fn tls_files_for_listener(&self, flag_prefix: &str) -> Option<ServerTls> {
         let file = |name: &str| self.get_path(&format!("{flag_prefix}{name}"));
         let verifies_clients = self.get_bool(&format!("{flag_prefix}client-cert-auth"), false);
         Some(ServerTls {
@@ -41,7 +41,7 @@ impl FlagValues {
     }
 
     pub(super) fn peer_tls(&self) -> Option<PeerTls> {
-        let server = self.server_tls("peer-")?;
+        let server = self.tls_files_for_listener("peer-")?;
         let own = (server.certificate.clone(), server.key.clone());
         let client = self.get_path("peer-client-cert-file");
         let client = client.zip(self.get_path("peer-client-key-file")).unwrap_or(own);

@@ -12,7 +12,7 @@ use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 
 use super::{Member, MemberExitReason};
 use crate::{
-    command::{Command, ConfChangeContext, Op},
+    command::{ConfChangeContext, Op, ReplicatedCommand},
     membership::Change,
     state::{ALARM_NO_SPACE, Applied},
     version::Version,
@@ -41,7 +41,7 @@ impl Member {
     fn apply_command(&mut self, entry: &Entry, now: Duration) {
         let command = decode_command(entry);
         let revision = self.state.store.revision();
-        let result = self.state.apply(&command, self.quirks());
+        let result = self.state.apply(&command, self.version_quirks());
         if let Some(op) = &command.op {
             self.padding_needs_snapshot |= matches!(op, Op::Grow(_));
             self.leases.on_op_applied(op, result.is_ok(), now);
@@ -56,7 +56,9 @@ impl Member {
         let is_full = writes && self.allocated >= self.config.quota;
         self.effects.full |= is_full && !self.state.has_alarm(ALARM_NO_SPACE);
         if let Some(sender) = self.waiting.remove(&command.request) {
-            if let (Some(what), Ok(_)) = (command.op.as_ref().and_then(Op::describe), &result) {
+            if let (Some(what), Ok(_)) =
+                (command.op.as_ref().and_then(Op::describe_for_trace), &result)
+            {
                 self.effects.lines.push(what);
             }
             // The caller may have dropped the receiver.
@@ -75,7 +77,7 @@ impl Member {
         if result.is_ok() {
             self.apply_valid_membership_change(&raw, change);
         }
-        if self.stopped && self.random_race_outcome(request) {
+        if self.stopped && self.flip_coin_for_goroutine_race(request) {
             // A member that removes itself races between stopping and responding, so the client gets the member list or
             // "server stopped". Both were observed on leaders and followers.
             return;
@@ -103,8 +105,9 @@ impl Member {
     }
 }
 
-pub(crate) fn decode_command(entry: &Entry) -> Command {
-    Command::decode(entry.data.as_slice()).expect("a Raft entry should hold a valid command")
+pub(crate) fn decode_command(entry: &Entry) -> ReplicatedCommand {
+    ReplicatedCommand::decode(entry.data.as_slice())
+        .expect("a Raft entry should hold a valid command")
 }
 
 /// Decodes a membership change entry into Raft's `ConfChange`, the etcd-level change and the request ID.

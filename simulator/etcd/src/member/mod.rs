@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 
 use super::{
     auth::AuthInfo,
-    command::{Command, Op},
+    command::{Op, ReplicatedCommand},
     config::Config,
     consensus::{RaftNode, RaftOutput, RaftPanic, RaftTiming, splitmix64},
     disk::{DataDir, DataDirHandle},
@@ -193,7 +193,7 @@ impl Member {
         self.version
     }
 
-    pub(super) fn quirks(&self) -> Quirks {
+    pub(super) fn version_quirks(&self) -> Quirks {
         self.version.quirks()
     }
 
@@ -234,9 +234,9 @@ impl Member {
     /// After a restart, both are stale until the member is part of a quorum again:
     /// - `committed` is 0.
     /// - `applied` is the log's commit index at startup, even if the database contains later entries.
-    pub(super) fn proposal_metrics(&self) -> (u64, u64) {
+    pub(super) fn committed_and_applied_for_metrics(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
-        (self.raft.written_commit_index(), applied)
+        (self.raft.last_persisted_commit_index(), applied)
     }
 
     /// Makes the latest commit index durable, as a clean shutdown does.
@@ -246,7 +246,7 @@ impl Member {
 
     /// Returns the storage version of the database, if this etcd release reports one.
     pub(super) fn storage_version(&self) -> Option<Version> {
-        self.format.filter(|_| self.quirks().tells_storage)
+        self.format.filter(|_| self.version_quirks().tells_storage)
     }
 
     pub(super) fn db_size_bytes(&self) -> i64 {
@@ -256,18 +256,18 @@ impl Member {
     /// Returns the hash of all keys at `revision` if the store was last compacted at exactly that revision.
     pub(super) fn hash_at_compaction(&self, revision: i64) -> Option<u32> {
         let store = &self.state.store;
-        (store.compact_revision() == revision).then(|| store.hash(revision))
+        (store.compact_revision() == revision).then(|| store.hash_kv(revision))
     }
 
     /// Returns (last compacted revision, hash of all keys at `revision`). `None` if the store does not have `revision`.
-    pub(super) fn hash_at_revision(&self, revision: i64) -> Option<(i64, u32)> {
+    pub(super) fn compact_revision_and_hash_at(&self, revision: i64) -> Option<(i64, u32)> {
         let store = &self.state.store;
         let is_stored = (store.compact_revision()..=store.revision()).contains(&revision);
-        is_stored.then(|| (store.compact_revision(), store.hash(revision)))
+        is_stored.then(|| (store.compact_revision(), store.hash_kv(revision)))
     }
 
     /// Simulates a bit flip in the database, which only a hash check detects.
-    pub(super) fn flip_database_bit(&mut self) {
+    pub(super) fn simulate_database_bit_flip(&mut self) {
         self.state.store.mark_corrupt();
         self.dir.update(|dir| dir.damaged = true);
         self.effects.lines.push("a bit flip corrupted the database".to_owned());
@@ -283,17 +283,17 @@ impl Member {
     /// Proposes `op` through Raft on behalf of etcd itself, not of a client. Returns `None` if there is no leader or
     /// the member has stopped.
     pub(super) fn propose(&mut self, op: Op) -> Option<ResponseReceiver<Applied>> {
-        self.propose_for_caller(op, None)
+        self.propose_on_behalf_of_user(op, None)
     }
 
     /// Proposes a command on behalf of `caller`, whose permissions are checked when it is applied.
-    pub(super) fn propose_for_caller(
+    pub(super) fn propose_on_behalf_of_user(
         &mut self,
         op: Op,
         caller: Option<AuthInfo>,
     ) -> Option<ResponseReceiver<Applied>> {
         let request = self.allocate_request_id();
-        let command = Command { request, op: Some(op), caller };
+        let command = ReplicatedCommand { request, op: Some(op), caller };
         if self.stopped || !self.raft.propose(command.encode_to_vec()) {
             return None;
         }
@@ -312,7 +312,7 @@ impl Member {
         }
         self.record_received_message(&message, now);
         if self.raft.is_read_index_reply_from_unknown_peer(&message)
-            && self.quirks().reads_need_a_listed_leader
+            && self.version_quirks().reads_need_a_listed_leader
         {
             return;
         }
@@ -418,7 +418,7 @@ impl Member {
         }
         self.raft.advance_applied_index(self.applied);
         self.reads.record_read_indexes(&output.reads, self.applied);
-        self.reads.complete_applied_reads(self.applied);
+        self.reads.complete_reads_up_to_index(self.applied);
         self.snapshot_if_due();
     }
 
@@ -473,7 +473,7 @@ impl Member {
 
     /// Picks the winner of a race between two etcd goroutines, as a pseudo-random boolean. The result is reproducible:
     /// it depends only on `salt` and the member's next request ID.
-    pub(super) fn random_race_outcome(&self, salt: u64) -> bool {
+    pub(super) fn flip_coin_for_goroutine_race(&self, salt: u64) -> bool {
         splitmix64(self.next_request ^ salt) & 1 == 0
     }
 

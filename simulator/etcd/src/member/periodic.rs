@@ -88,8 +88,8 @@ impl Member {
     /// changes, the storage version lags until the next run.
     fn update_storage_version(&mut self) {
         let format = self.cluster_version();
-        let format =
-            format.filter(|format| self.quirks().tells_storage && *format >= MIN_STORAGE_VERSION);
+        let format = format
+            .filter(|format| self.version_quirks().tells_storage && *format >= MIN_STORAGE_VERSION);
         if format.is_some() && format != self.format {
             self.format = format;
             self.dir.update(|dir| dir.format = format);

@@ -32,18 +32,18 @@ impl PendingReads {
     /// has already been applied.
     pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied_index: u64) {
         for state in states {
-            let Some(id) = read_id_from_context(&state.request_ctx) else { continue };
+            let Some(id) = parse_read_request_id(&state.request_ctx) else { continue };
             // Raft confirms reads in order, so earlier reads that have no index yet get the same index.
             for read in self.waiting.range_mut(..=id).map(|(_, read)| read) {
                 read.index.get_or_insert(state.index);
             }
         }
         if !states.is_empty() {
-            self.complete_applied_reads(applied_index);
+            self.complete_reads_up_to_index(applied_index);
         }
     }
 
-    pub(super) fn complete_applied_reads(&mut self, applied_index: u64) {
+    pub(super) fn complete_reads_up_to_index(&mut self, applied_index: u64) {
         let is_ready = |read: &PendingRead| read.index.is_some_and(|index| index <= applied_index);
         let ready = self.waiting.iter().filter(|(_, read)| is_ready(read)).map(|(id, _)| *id);
         for id in ready.collect::<Vec<_>>() {
@@ -108,7 +108,7 @@ fn encode_read_context(member: u64, id: u64) -> Vec<u8> {
     [member.to_be_bytes(), id.to_be_bytes()].concat()
 }
 
-fn read_id_from_context(context: &[u8]) -> Option<u64> {
+fn parse_read_request_id(context: &[u8]) -> Option<u64> {
     let id: [u8; 8] = context.get(8..)?.try_into().ok()?;
     Some(u64::from_be_bytes(id))
 }

@@ -27,7 +27,7 @@ impl Member {
         }
         let voters = self.state.members.voters().count();
         let healthy = self.healthy_voter_count(now);
-        let enough = if self.quirks().add_needs_every_voter {
+        let enough = if self.version_quirks().add_needs_every_voter {
             healthy == voters
         } else {
             voters == 1 || healthy >= quorum(voters + 1)
@@ -69,7 +69,9 @@ impl Member {
     /// Proposes a membership change. Returns `None` if there is no leader or this member has stopped.
     pub(crate) fn propose_change(&mut self, change: &Change) -> Option<ResponseReceiver<Applied>> {
         let request = self.allocate_request_id();
-        if self.stopped || !self.raft.propose_change(encode_membership_change(change, request)) {
+        if self.stopped
+            || !self.raft.try_propose_conf_change(encode_membership_change(change, request))
+        {
             return None;
         }
         Some(self.register_response_waiter(request))

@@ -24,7 +24,7 @@ impl Member {
             self.compact_log(self.config.catch_up);
         }
         // As in etcd, send the latest state: it may contain a member's published client URLs.
-        let lacking = self.raft.follower_needs_snapshot();
+        let lacking = self.raft.has_follower_needing_snapshot();
         if lacking && self.raft.outgoing_snapshot_index() != Some(self.applied) {
             let snapshot = self.snapshot();
             self.raft.set_outgoing_snapshot(Some(snapshot));

@@ -115,7 +115,7 @@ impl Member {
 
     /// Starts or ends a period in which the simulation injects no faults. During that period, members skip heartbeats
     /// to save CPU time.
-    pub(crate) fn set_fault_free_period(&mut self, is_fault_free: bool, now: Duration) {
+    pub(crate) fn start_or_end_fault_free_period(&mut self, is_fault_free: bool, now: Duration) {
         if std::mem::replace(&mut self.ticks.is_idle, is_fault_free) && !is_fault_free {
             self.ticks.skip_due_ticks(now);
             self.ticks.mark_cluster_unstable(now);

@@ -22,7 +22,7 @@ use super::{
     },
 };
 use crate::{
-    process::{LogLevel, Process},
+    process::{LogLevel, ProcessEnvironment},
     server::Server,
     urls::Url,
     version::Version,
@@ -30,7 +30,7 @@ use crate::{
 
 /// How long this member waits for a peer to connect and fetch its Raft messages. After this timeout, the member opens a
 /// fallback connection to the peer and pushes the messages.
-const WAIT_FOR_PEER_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
+const INBOUND_PEER_CONNECTION_TIMEOUT: Duration = Duration::from_secs(1);
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a connection may stay silent before TCP keepalive closes it: 30 s until the first probe, then nine probes
 /// 15 s apart. Source: `NewTransport` in etcd's `client/pkg/transport`.
@@ -98,7 +98,7 @@ async fn dial_and_receive_from_peer(
         member.config().peer_dial_timeout()
     });
     match open_stream(server.process(), url, &request, limit).await {
-        Ok((stream, reply)) => match reply.response() {
+        Ok((stream, reply)) => match reply.decode_response() {
             Some(PeerResponse::Streaming) => {
                 let kind = tokio::select! {
                     biased;
@@ -128,13 +128,13 @@ async fn send_over_fallback_connection(
     dialled_by_peer: &Notify,
 ) {
     if !server.peers().has_outgoing_stream(peer)
-        && timeout(WAIT_FOR_PEER_DIAL_TIMEOUT, dialled_by_peer.notified()).await.is_err()
+        && timeout(INBOUND_PEER_CONNECTION_TIMEOUT, dialled_by_peer.notified()).await.is_err()
     {
         while !server.peers().has_outgoing_stream(peer) {
             let request = server.peers().build_request(PeerOperation::Pipeline, peer);
             if let Ok((stream, reply)) =
-                open_stream(server.process(), url, &request, WAIT_FOR_PEER_DIAL_TIMEOUT).await
-                && reply.response() == Some(PeerResponse::Streaming)
+                open_stream(server.process(), url, &request, INBOUND_PEER_CONNECTION_TIMEOUT).await
+                && reply.decode_response() == Some(PeerResponse::Streaming)
                 && let Some(outbox) = server.peers().open_outbox(peer)
             {
                 // The loop reopens a broken connection.
@@ -192,7 +192,7 @@ async fn wait_until_redial_needed(dialled_by_peer: &Notify) {
 
 /// Logs why the connection to `peer` ended, unless `reason` equals `last_logged`.
 fn log_stream_end(
-    process: &Process,
+    process: &ProcessEnvironment,
     peer: u64,
     reason: &StreamEndReason,
     last_logged: &mut Option<StreamEndReason>,
@@ -220,7 +220,7 @@ fn log_stream_end(
 /// Sends one request to `url` and returns the reply. `dial_timeout` limits the time to connect, since dialling an
 /// unassigned address would hang. The wait for the reply is unlimited, as in etcd (`rafthttp.NewRoundTripper`).
 pub(crate) async fn send_to_url(
-    process: &Process,
+    process: &ProcessEnvironment,
     url: &Url,
     request: &PeerRequest,
     dial_timeout: Duration,
@@ -231,7 +231,7 @@ pub(crate) async fn send_to_url(
 }
 
 pub(super) async fn open_stream(
-    process: &Process,
+    process: &ProcessEnvironment,
     url: &Url,
     request: &PeerRequest,
     dial_timeout: Duration,

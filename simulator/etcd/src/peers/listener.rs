@@ -41,7 +41,7 @@ async fn accept_tls(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> 
     let process = server.process();
     let tls = process.peer_tls().map(|tls| &tls.server);
     let (stream, _) =
-        tls::accept_tls_handshake(process, tls, stream).await.inspect_err(|error| {
+        tls::accept_tls_and_get_client_name(process, tls, stream).await.inspect_err(|error| {
             let message = "rejected connection on peer endpoint";
             process.log(LogLevel::Warn, message, &[("error", &error.to_string())]);
         })?;
@@ -49,7 +49,7 @@ async fn accept_tls(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> 
 }
 
 /// How a peer connection is used after the reply has been sent.
-enum ConnectionMode {
+enum ConnectionUseAfterReply {
     Nothing,
     /// Send this member's Raft messages to the peer.
     Messages(mpsc::Receiver<OutgoingMessage>),
@@ -77,21 +77,23 @@ async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> i
     });
     write_message(&mut stream, &reply).await?;
     match mode {
-        ConnectionMode::Messages(outbox) => {
+        ConnectionUseAfterReply::Messages(outbox) => {
             send_messages(server, request.from, stream, outbox).await
         }
-        ConnectionMode::Pipeline => receive_messages(server, stream).await,
-        ConnectionMode::Snapshot => snapshot_transfer::receive_snapshot(server, stream).await,
-        ConnectionMode::Nothing => stream.shutdown().await,
+        ConnectionUseAfterReply::Pipeline => receive_messages(server, stream).await,
+        ConnectionUseAfterReply::Snapshot => {
+            snapshot_transfer::receive_snapshot(server, stream).await
+        }
+        ConnectionUseAfterReply::Nothing => stream.shutdown().await,
     }
 }
 
 async fn handle_request(
     server: &Arc<Server>,
     request: &PeerRequest,
-) -> (PeerResponse, ConnectionMode) {
+) -> (PeerResponse, ConnectionUseAfterReply) {
     let Some(kind) = request.decode_operation() else {
-        return (PeerResponse::Misdirected, ConnectionMode::Nothing);
+        return (PeerResponse::Misdirected, ConnectionUseAfterReply::Nothing);
     };
     let response = match kind {
         // A joining member sends these before it knows the cluster ID.
@@ -101,10 +103,10 @@ async fn handle_request(
         PeerOperation::Version => PeerResponse::Version,
         _ => match reject_if_invalid_peer(server, request) {
             Some(rejection) => rejection,
-            None => return handle_member_request(server, request, kind).await,
+            None => return handle_validated_peer_request(server, request, kind).await,
         },
     };
-    (response, ConnectionMode::Nothing)
+    (response, ConnectionUseAfterReply::Nothing)
 }
 
 fn reject_if_invalid_peer(server: &Arc<Server>, request: &PeerRequest) -> Option<PeerResponse> {
@@ -113,7 +115,7 @@ fn reject_if_invalid_peer(server: &Arc<Server>, request: &PeerRequest) -> Option
         (state.cluster, member.id(), state.members.is_removed(request.from))
     });
     if request.cluster != cluster {
-        if server.peers().record_cluster_mismatch(request.cluster) {
+        if server.peers().record_cluster_id_mismatch_if_new(request.cluster) {
             let (ours, theirs) = (format!("{cluster:x}"), format!("{:x}", request.cluster));
             let fields = [("local-member-cluster-id", &*ours), ("remote-peer-cluster-id", &theirs)];
             server.process().log(LogLevel::Warn, "request cluster ID mismatch", &fields);
@@ -126,24 +128,30 @@ fn reject_if_invalid_peer(server: &Arc<Server>, request: &PeerRequest) -> Option
     (request.to != own).then_some(PeerResponse::Misdirected)
 }
 
-async fn handle_member_request(
+async fn handle_validated_peer_request(
     server: &Arc<Server>,
     request: &PeerRequest,
     kind: PeerOperation,
-) -> (PeerResponse, ConnectionMode) {
+) -> (PeerResponse, ConnectionUseAfterReply) {
     let response = match kind {
         PeerOperation::Stream => {
             let peers = server.peers();
             return match peers.open_outbox(request.from) {
-                Some(outbox) => (PeerResponse::Streaming, ConnectionMode::Messages(outbox)),
+                Some(outbox) => {
+                    (PeerResponse::Streaming, ConnectionUseAfterReply::Messages(outbox))
+                }
                 None => {
                     peers.register_unknown_peer(server, request.from, &request.urls);
-                    (PeerResponse::Unknown, ConnectionMode::Nothing)
+                    (PeerResponse::Unknown, ConnectionUseAfterReply::Nothing)
                 }
             };
         }
-        PeerOperation::Pipeline => return (PeerResponse::Streaming, ConnectionMode::Pipeline),
-        PeerOperation::Snapshot => return (PeerResponse::Streaming, ConnectionMode::Snapshot),
+        PeerOperation::Pipeline => {
+            return (PeerResponse::Streaming, ConnectionUseAfterReply::Pipeline);
+        }
+        PeerOperation::Snapshot => {
+            return (PeerResponse::Streaming, ConnectionUseAfterReply::Snapshot);
+        }
         PeerOperation::Promote(id) => match server.promote_learner_without_forwarding(id).await {
             Ok(Applied::Members(members)) => PeerResponse::Members(members),
             Ok(_) => {
@@ -166,11 +174,11 @@ async fn handle_member_request(
             PeerResponse::Hash(server.with_member(|member| member.hash_at_compaction(revision)))
         }
         PeerOperation::HashAtRevision(revision) => PeerResponse::HashAtRevision(
-            server.with_member(|member| member.hash_at_revision(revision)),
+            server.with_member(|member| member.compact_revision_and_hash_at(revision)),
         ),
         PeerOperation::Members | PeerOperation::Version => PeerResponse::Misdirected,
     };
-    (response, ConnectionMode::Nothing)
+    (response, ConnectionUseAfterReply::Nothing)
 }
 
 /// Receives Raft messages on a connection that the sending peer dialled (etcd's "pipeline").
@@ -198,12 +206,14 @@ pub(super) async fn send_messages(
             buffer.clear();
             let mut snapshot = false;
             match timeout(KEEPALIVE_INTERVAL, outbox.recv()).await {
-                Ok(Some(message)) => snapshot |= append_message(&mut buffer, &message),
+                Ok(Some(message)) => {
+                    snapshot |= append_message_and_report_if_snapshot(&mut buffer, &message)
+                }
                 Ok(None) => return writing.shutdown().await,
                 Err(_) => append_frame(&mut buffer, &[]),
             }
             while let Ok(message) = outbox.try_recv() {
-                snapshot |= append_message(&mut buffer, &message);
+                snapshot |= append_message_and_report_if_snapshot(&mut buffer, &message);
             }
             writing.write_all(&buffer).await?;
             writing.flush().await?;
@@ -225,7 +235,7 @@ pub(super) async fn send_messages(
 }
 
 /// Appends `message` to `buffer` as one frame. Returns whether the message is a snapshot.
-fn append_message(buffer: &mut Vec<u8>, message: &OutgoingMessage) -> bool {
+fn append_message_and_report_if_snapshot(buffer: &mut Vec<u8>, message: &OutgoingMessage) -> bool {
     append_frame(buffer, &message.body);
     message.is_snapshot
 }

@@ -18,20 +18,20 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::{process::Process, server::Server, urls::Url};
+use super::{process::ProcessEnvironment, server::Server, urls::Url};
 use protocol::{PeerOperation, PeerResponse};
 
 pub(super) use dial::send_to_url;
 pub(super) use listener::serve;
-pub(super) use snapshot_transfer::start_snapshot_transfer_if_large as start_large_snapshot;
+pub(super) use snapshot_transfer::try_start_large_snapshot_transfer as start_large_snapshot;
 
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX_CAPACITY: usize = 4096;
 
-pub(super) struct Peers {
+pub(super) struct PeerTransport {
     own: u64,
     cluster: u64,
-    process: Arc<Process>,
+    process: Arc<ProcessEnvironment>,
     /// Extra peer URLs, by member ID (etcd's `AddRemote`). With these, a lagging member can reach a leader that is not
     /// in its member list yet.
     ///
@@ -62,9 +62,9 @@ struct OutgoingMessage {
     is_snapshot: bool,
 }
 
-impl Peers {
+impl PeerTransport {
     pub(super) fn new(
-        process: Arc<Process>,
+        process: Arc<ProcessEnvironment>,
         own: u64,
         cluster: u64,
         remotes: BTreeMap<u64, Vec<String>>,
@@ -124,7 +124,7 @@ impl Peers {
     }
 
     /// Queues a Raft message for its recipient. Returns `false` if the message was dropped.
-    pub(super) fn send(&self, message: &Message) -> bool {
+    pub(super) fn try_queue_raft_message(&self, message: &Message) -> bool {
         let mut table = self.table.lock();
         let Some(peer) = table.get_mut(&message.to) else { return false };
         let kind = message.get_msg_type();
@@ -154,7 +154,7 @@ impl Peers {
         let request = self.build_request(operation, peer);
         for url in self.urls_of(peer) {
             if let Ok(reply) = send_to_url(&self.process, &url, &request, self.dial_timeout).await {
-                return reply.response();
+                return reply.decode_response();
             }
         }
         None
@@ -203,14 +203,14 @@ impl Peers {
     }
 
     /// Returns the ID of each peer that has ever been connected, and whether it is connected now.
-    pub(super) fn peer_connection_states(&self) -> Vec<(u64, bool)> {
+    pub(super) fn peer_ids_with_connected_flag(&self) -> Vec<(u64, bool)> {
         let table = self.table.lock();
         table.iter().filter_map(|(id, peer)| Some((*id, peer.connected?))).collect()
     }
 
     /// Records that a peer was rejected because it belongs to another cluster. Returns `false` if the previous
     /// rejection was for the same cluster ID, so that the caller can avoid logging it again.
-    fn record_cluster_mismatch(&self, cluster: u64) -> bool {
+    fn record_cluster_id_mismatch_if_new(&self, cluster: u64) -> bool {
         self.last_mismatch.lock().replace(cluster) != Some(cluster)
     }
 

@@ -168,7 +168,7 @@ impl EncodedPeerResponse {
         reply
     }
 
-    pub(crate) fn response(&self) -> Option<PeerResponse> {
+    pub(crate) fn decode_response(&self) -> Option<PeerResponse> {
         let first = self.numbers.first().copied();
         Some(match self.kind {
             1 => PeerResponse::Streaming,
@@ -260,7 +260,10 @@ mod tests {
             PeerResponse::Hash(Some(u32::MAX)),
             PeerResponse::Refused(Failure::LearnerNotReady),
         ] {
-            assert_eq!(EncodedPeerResponse::new(response.clone()).response(), Some(response));
+            assert_eq!(
+                EncodedPeerResponse::new(response.clone()).decode_response(),
+                Some(response)
+            );
         }
     }
 }

@@ -33,7 +33,7 @@ const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
 
 /// Starts sending the snapshot in `message` over a separate connection, if the snapshot is large. For a small snapshot,
 /// sends nothing and returns `false`: the caller should send it as an ordinary Raft message.
-pub(crate) fn start_snapshot_transfer_if_large(server: &Arc<Server>, message: &Message) -> bool {
+pub(crate) fn try_start_large_snapshot_transfer(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.with_member(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();
     if size < server.process().bandwidth_bytes_per_second() / SNAPSHOT_CHUNKS_PER_SECOND {
@@ -71,7 +71,7 @@ async fn send_snapshot(server: &Arc<Server>, message: &Message, size_bytes: u64)
     let limit = server.with_member(|member| member.config().peer_dial_timeout());
     let url = peers.urls_of(message.to).into_iter().next().ok_or(io::ErrorKind::NotFound)?;
     let (mut stream, reply) = open_stream(server.process(), &url, &request, limit).await?;
-    if reply.response() != Some(PeerResponse::Streaming) {
+    if reply.decode_response() != Some(PeerResponse::Streaming) {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
     let mut left = size_bytes;

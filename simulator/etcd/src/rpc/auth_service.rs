@@ -50,7 +50,7 @@ impl GrpcApi {
         })
     }
 
-    pub(super) async fn replicate_as_caller(
+    pub(super) async fn replicate_with_credentials(
         &self,
         credentials: &Credentials,
         op: Op,
@@ -58,7 +58,7 @@ impl GrpcApi {
         let caller = self.identify_caller(credentials)?;
         let is_enabled = self.server.with_member(|member| member.state().auth.enabled);
         let caller = (is_enabled || caller.revision > 0).then_some(caller);
-        self.server.replicate_with_caller_auth(caller, op).await
+        self.server.propose_as_caller_and_wait(caller, op).await
     }
 
     pub(super) fn require_root(&self, credentials: &Credentials) -> Result<(), Failure> {
@@ -68,7 +68,7 @@ impl GrpcApi {
 
     /// Checks that the caller is authenticated. Older etcd releases skip this check.
     pub(super) fn require_authenticated(&self, credentials: &Credentials) -> Result<(), Failure> {
-        if !self.server.with_member(|member| member.quirks().asks_who_looks) {
+        if !self.server.with_member(|member| member.version_quirks().asks_who_looks) {
             return Ok(());
         }
         let caller = self.identify_caller(credentials)?;
@@ -77,12 +77,12 @@ impl GrpcApi {
 
     /// Converts an auth error to the gRPC status that etcd's Maintenance service returns. In some etcd releases, that
     /// service reports auth errors with the code `Unknown`.
-    pub(super) fn auth_error_to_maintenance_status(
+    pub(super) fn map_auth_error_for_maintenance_rpc(
         &self,
         auth_result: Result<(), Failure>,
     ) -> Result<(), Status> {
         let translates =
-            |member: &super::Member| member.quirks().translates_refusals_in_maintenance;
+            |member: &super::Member| member.version_quirks().translates_refusals_in_maintenance;
         match auth_result {
             Err(Failure::Access(failure)) if !self.server.with_member(translates) => {
                 let message = failure.to_string().replace("etcdserver: ", "auth: ");
@@ -112,9 +112,9 @@ impl GrpcApi {
         B: Message + Default + 'static,
     {
         let change = |request: Request<A>| async move {
-            let credentials = self.admit_voter_call(method, &request)?;
+            let credentials = self.admit_call_served_only_by_voters(method, &request)?;
             let op = Some(op(request.into_inner()));
-            self.replicate_as_caller(&credentials, Op::Auth(AuthChange { op })).await?;
+            self.replicate_with_credentials(&credentials, Op::Auth(AuthChange { op })).await?;
             Ok(Response::new(respond(self.header_with_revision())))
         };
         serve_unary(request, change).await
@@ -127,7 +127,7 @@ impl GrpcApi {
         request: &Request<T>,
         read: impl FnOnce(&AuthStore, &AuthInfo) -> AuthResult<U>,
     ) -> Result<(Option<PbResponseHeader>, U), Status> {
-        let credentials = self.admit_voter_call(method, request)?;
+        let credentials = self.admit_call_served_only_by_voters(method, request)?;
         self.server.wait_for_read_index().await?;
         let caller = self.identify_caller(&credentials)?;
         let found = self.with_auth_state(|auth| read(auth, &caller))?;
@@ -287,7 +287,7 @@ impl GrpcApi {
         &self,
         request: Request<PbAuthenticateRequest>,
     ) -> RpcResult<PbAuthenticateResponse> {
-        self.admit_voter_call("Authenticate", &request)?;
+        self.admit_call_served_only_by_voters("Authenticate", &request)?;
         let PbAuthenticateRequest { name: user, password } = request.into_inner();
         self.server.wait_for_read_index().await?;
         self.with_auth_state(|auth| auth.check_password(&user, &password))?;
@@ -295,7 +295,7 @@ impl GrpcApi {
         let token = format!("{number:016x}.{number}");
         let login = IssuedToken { user, token: token.clone() };
         let op = Some(AuthOp::Login(login));
-        self.server.replicate(Op::Auth(AuthChange { op })).await?;
+        self.server.replicate_through_raft(Op::Auth(AuthChange { op })).await?;
         Ok(Response::new(PbAuthenticateResponse { header: self.header_with_revision(), token }))
     }
 }

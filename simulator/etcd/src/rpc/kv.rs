@@ -24,7 +24,7 @@ impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
         use AllowedMemberRoles::{All, Voters};
         let served_by = if request.get_ref().serializable { All } else { Voters };
-        let credentials = self.admit_call_for_roles("Range", served_by, &request)?;
+        let credentials = self.admit_call_and_read_credentials("Range", served_by, &request)?;
         let request = request.into_inner();
         validate_range_request(&request)?;
         if request.serializable {
@@ -48,29 +48,29 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbRangeRequest>,
     ) -> RpcResult<Self::RangeStreamStream> {
-        self.admit_voter_call("RangeStream", &request)?;
+        self.admit_call_served_only_by_voters("RangeStream", &request)?;
         Err(Failure::NotModelled("RangeStream").into())
     }
 
     async fn put(&self, request: Request<PbPutRequest>) -> RpcResult<PbPutResponse> {
-        let credentials = self.admit_voter_call("Put", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("Put", &request)?;
         let request = request.into_inner();
         check_put(&request)?;
         self.server.check_request_size(&request)?;
         self.enforce_quota(request.key.len() + request.value.len() + PUT_OVERHEAD_BYTES).await?;
-        let applied = self.replicate_as_caller(&credentials, Op::Put(request)).await?;
+        let applied = self.replicate_with_credentials(&credentials, Op::Put(request)).await?;
         let Applied::Put(mut response) = applied else { return Err(wrong_response_type_error()) };
         response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
 
     async fn delete_range(&self, request: Request<PbDeleteRequest>) -> RpcResult<PbDeleteResponse> {
-        let credentials = self.admit_voter_call("DeleteRange", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("DeleteRange", &request)?;
         let request = request.into_inner();
         if request.key.is_empty() {
             return Err(Failure::EmptyKey.into());
         }
-        let applied = self.replicate_as_caller(&credentials, Op::Delete(request)).await?;
+        let applied = self.replicate_with_credentials(&credentials, Op::Delete(request)).await?;
         let Applied::Delete(mut response) = applied else {
             return Err(wrong_response_type_error());
         };
@@ -79,7 +79,7 @@ impl PbKvService for GrpcApi {
     }
 
     async fn txn(&self, request: Request<PbTxnRequest>) -> RpcResult<PbTxnResponse> {
-        let credentials = self.admit_voter_call("Txn", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("Txn", &request)?;
         let request = request.into_inner();
         let max_ops = self.server.with_member(|member| member.config().max_txn_ops);
         check_txn(&request, max_ops)?;
@@ -88,7 +88,7 @@ impl PbKvService for GrpcApi {
             if txn_puts(&request) {
                 self.enforce_quota(request.encoded_len()).await?;
             }
-            match self.replicate_as_caller(&credentials, Op::Txn(request)).await? {
+            match self.replicate_with_credentials(&credentials, Op::Txn(request)).await? {
                 Applied::Txn(response) => response,
                 _ => return Err(wrong_response_type_error()),
             }
@@ -108,12 +108,12 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbCompactionRequest>,
     ) -> RpcResult<PbCompactionResponse> {
-        let credentials = self.admit_voter_call("Compact", &request)?;
-        if self.server.with_member(|member| member.quirks().asks_who_looks) {
+        let credentials = self.admit_call_served_only_by_voters("Compact", &request)?;
+        if self.server.with_member(|member| member.version_quirks().asks_who_looks) {
             self.require_root(&credentials)?;
         }
         let op = Op::Compact(request.into_inner());
-        let Applied::Compact(mut response) = self.server.replicate(op).await? else {
+        let Applied::Compact(mut response) = self.server.replicate_through_raft(op).await? else {
             return Err(wrong_response_type_error());
         };
         response.header = self.header_with_revision();
@@ -134,7 +134,7 @@ impl GrpcApi {
         }
         if !raised {
             let alarm = PbAlarmRequest { action: 1, member_id: id, alarm: ALARM_NO_SPACE };
-            self.server.replicate(Op::Alarm(alarm)).await?;
+            self.server.replicate_through_raft(Op::Alarm(alarm)).await?;
         }
         Err(Failure::NoSpace)
     }

@@ -21,7 +21,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseGrantRequest>,
     ) -> RpcResult<PbLeaseGrantResponse> {
-        self.admit_voter_call("LeaseGrant", &request)?;
+        self.admit_call_served_only_by_voters("LeaseGrant", &request)?;
         let mut request = request.into_inner();
         if request.ttl > MAX_TTL_SECONDS {
             return Err(Failure::LeaseTtlTooLarge.into());
@@ -34,7 +34,8 @@ impl PbLeaseService for GrpcApi {
             self.server.with_member(|member| request.ttl.max(member.min_lease_ttl_seconds()));
         self.enforce_quota(0).await?;
         let op = Op::LeaseGrant(request);
-        let Applied::LeaseGrant(mut response) = self.server.replicate(op).await? else {
+        let Applied::LeaseGrant(mut response) = self.server.replicate_through_raft(op).await?
+        else {
             return Err(wrong_response_type_error());
         };
         response.header = self.header_with_revision();
@@ -45,9 +46,10 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseRevokeRequest>,
     ) -> RpcResult<PbLeaseRevokeResponse> {
-        let credentials = self.admit_voter_call("LeaseRevoke", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("LeaseRevoke", &request)?;
         let op = Op::LeaseRevoke(request.into_inner());
-        let Applied::LeaseRevoke(mut response) = self.replicate_as_caller(&credentials, op).await?
+        let Applied::LeaseRevoke(mut response) =
+            self.replicate_with_credentials(&credentials, op).await?
         else {
             return Err(wrong_response_type_error());
         };
@@ -61,7 +63,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<Streaming<PbLeaseKeepAliveRequest>>,
     ) -> RpcResult<Self::LeaseKeepAliveStream> {
-        let credentials = self.admit_voter_call("LeaseKeepAlive", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("LeaseKeepAlive", &request)?;
         let api = self.clone();
         let responses = request.into_inner().then(move |message| {
             let (api, credentials) = (api.clone(), credentials.clone());
@@ -74,7 +76,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseTimeToLiveRequest>,
     ) -> RpcResult<PbLeaseTimeToLiveResponse> {
-        let credentials = self.admit_voter_call("LeaseTimeToLive", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("LeaseTimeToLive", &request)?;
         let caller = self.identify_caller(&credentials)?;
         let PbLeaseTimeToLiveRequest { id, keys } = request.into_inner();
         self.server.with_member(|member| member.state().authorize_lease_read(&caller, id))?;
@@ -94,10 +96,10 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseLeasesRequest>,
     ) -> RpcResult<PbLeaseLeasesResponse> {
-        let credentials = self.admit_voter_call("LeaseLeases", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("LeaseLeases", &request)?;
         let caller = self.identify_caller(&credentials)?;
         let leases = self.server.with_member(|member| {
-            let (state, checks_auth) = (member.state(), member.quirks().asks_who_looks);
+            let (state, checks_auth) = (member.state(), member.version_quirks().asks_who_looks);
             if checks_auth {
                 state.auth.check_authenticated(&caller)?;
             }

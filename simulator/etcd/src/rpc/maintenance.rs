@@ -34,20 +34,21 @@ const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 #[tonic::async_trait]
 impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
-        let credentials = self.admit_call_for_roles("Status", AllowedMemberRoles::All, &request)?;
-        self.auth_error_to_maintenance_status(self.require_authenticated(&credentials))?;
+        let credentials =
+            self.admit_call_and_read_credentials("Status", AllowedMemberRoles::All, &request)?;
+        self.map_auth_error_for_maintenance_rpc(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
 
     async fn alarm(&self, request: Request<PbAlarmRequest>) -> RpcResult<PbAlarmResponse> {
-        let credentials = self.admit_voter_call("Alarm", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("Alarm", &request)?;
         if request.get_ref().action == 0 {
-            self.auth_error_to_maintenance_status(self.require_authenticated(&credentials))?;
-        } else if self.server.with_member(|member| member.quirks().asks_who_looks) {
-            self.auth_error_to_maintenance_status(self.require_root(&credentials))?;
+            self.map_auth_error_for_maintenance_rpc(self.require_authenticated(&credentials))?;
+        } else if self.server.with_member(|member| member.version_quirks().asks_who_looks) {
+            self.map_auth_error_for_maintenance_rpc(self.require_root(&credentials))?;
         }
         let op = Op::Alarm(request.into_inner());
-        let Applied::Alarm(mut response) = self.server.replicate(op).await? else {
+        let Applied::Alarm(mut response) = self.server.replicate_through_raft(op).await? else {
             return Err(wrong_response_type_error());
         };
         response.header = self.header_with_revision();
@@ -68,7 +69,7 @@ impl PbMaintenanceService for GrpcApi {
         let header = self.header_with_revision();
         let store_hash = |member: &Member| {
             let store = &member.state().store;
-            store.hash(store.revision())
+            store.hash_kv(store.revision())
         };
         Ok(Response::new(PbHashResponse { header, hash: self.server.with_member(store_hash) }))
     }
@@ -78,7 +79,7 @@ impl PbMaintenanceService for GrpcApi {
         let requested = request.into_inner().revision;
         self.server.wait_for_defrag().await;
         let header = self.header_with_revision();
-        let has_revision = self.server.with_member(|member| member.quirks().tells_storage);
+        let has_revision = self.server.with_member(|member| member.version_quirks().tells_storage);
         let (revision, compacted, hash) = self.server.with_member(|member| {
             let store = &member.state().store;
             let revision = if requested > 0 { requested } else { store.revision() };
@@ -88,7 +89,7 @@ impl PbMaintenanceService for GrpcApi {
             if revision < store.compact_revision() {
                 return Err(Failure::Compacted);
             }
-            Ok((revision, store.compact_revision(), store.hash(revision)))
+            Ok((revision, store.compact_revision(), store.hash_kv(revision)))
         })?;
         // etcd reports -1 before the first compaction.
         let compact_revision = if compacted > 0 { compacted } else { -1 };
@@ -104,11 +105,11 @@ impl PbMaintenanceService for GrpcApi {
         request: Request<PbSnapshotRequest>,
     ) -> RpcResult<Self::SnapshotStream> {
         let credentials =
-            self.admit_call_for_roles("Snapshot", AllowedMemberRoles::All, &request)?;
-        self.auth_error_to_maintenance_status(self.require_root(&credentials))?;
+            self.admit_call_and_read_credentials("Snapshot", AllowedMemberRoles::All, &request)?;
+        self.map_auth_error_for_maintenance_rpc(self.require_root(&credentials))?;
         self.server.wait_for_defrag().await;
         let (mut state, version) = self.server.with_member(|member| {
-            let version = member.quirks().tells_storage.then(|| member.version());
+            let version = member.version_quirks().tells_storage.then(|| member.version());
             let file = database_file::encode_database(member.state(), version);
             (file, version.map_or_else(String::new, |it| it.to_cluster_version().to_string()))
         });
@@ -150,7 +151,7 @@ impl PbMaintenanceService for GrpcApi {
         let (cluster, enabled, is_supported) = self.server.with_member(|member| {
             let state = member.state();
             let version = state.cluster_version.clone().unwrap_or_default();
-            (version, state.downgrade.is_some(), member.quirks().tells_storage)
+            (version, state.downgrade.is_some(), member.version_quirks().tells_storage)
         });
         if !is_supported {
             return Err(
@@ -172,7 +173,7 @@ impl PbMaintenanceService for GrpcApi {
             target
         };
         if request.action != DOWNGRADE_VALIDATE {
-            self.server.replicate(Op::Downgrade(op)).await?;
+            self.server.replicate_through_raft(Op::Downgrade(op)).await?;
         }
         let version = format!("{}.{}", current.major, current.minor);
         Ok(Response::new(PbDowngradeResponse { header: self.header_with_revision(), version }))
@@ -180,21 +181,21 @@ impl PbMaintenanceService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// Checks a Maintenance call as [`Self::admit_voter_call`] does, and also requires the root role.
+    /// Checks a Maintenance call as [`Self::admit_call_served_only_by_voters`] does, and also requires the root role.
     fn authorize_root_call<T>(
         &self,
         method: &'static str,
         request: &Request<T>,
     ) -> Result<(), Status> {
-        let credentials = self.admit_voter_call(method, request)?;
-        self.auth_error_to_maintenance_status(self.require_root(&credentials))
+        let credentials = self.admit_call_served_only_by_voters(method, request)?;
+        self.map_auth_error_for_maintenance_rpc(self.require_root(&credentials))
     }
 }
 
 fn status_response(member: &Member) -> PbStatusResponse {
     let (state, version) = (member.state(), member.version());
     let leader = member.leader();
-    let blanks = member.quirks().blanks_around_alarms;
+    let blanks = member.version_quirks().blanks_around_alarms;
     let mut errors: Vec<String> =
         state.alarms().iter().map(|alarm| format_alarm(alarm, blanks)).collect();
     if leader == 0 {
@@ -215,7 +216,7 @@ fn status_response(member: &Member) -> PbStatusResponse {
         is_learner: member.is_learner(),
         ..PbStatusResponse::default()
     };
-    if member.quirks().tells_storage {
+    if member.version_quirks().tells_storage {
         let format = member.storage_version().unwrap_or_else(|| version.to_cluster_version());
         response.storage_version = format.to_string();
         response.db_size_quota = member.config().quota;

@@ -83,18 +83,18 @@ impl GrpcApi {
 
     /// Records a gRPC call in the call counts, and returns the caller's credentials. Fails if this member is a learner,
     /// or if the client set `require-leader` and there is no leader.
-    fn admit_voter_call<T>(
+    fn admit_call_served_only_by_voters<T>(
         &self,
         method: &'static str,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
-        self.admit_call_for_roles(method, AllowedMemberRoles::Voters, request)
+        self.admit_call_and_read_credentials(method, AllowedMemberRoles::Voters, request)
     }
 
     /// Runs the first steps of a gRPC call: records the call in the call counts, and returns the caller's credentials.
     /// Fails if this member is a learner and `served_by` allows only voters.
     /// Also fails if the client set `require-leader` and this member knows no leader.
-    fn admit_call_for_roles<T>(
+    fn admit_call_and_read_credentials<T>(
         &self,
         method: &'static str,
         served_by: AllowedMemberRoles,
@@ -104,7 +104,7 @@ impl GrpcApi {
         let wants_leader = requires_leader(request);
         self.server.with_member(|member| {
             if served_by == AllowedMemberRoles::Voters && member.is_learner() {
-                return Err(Failure::LearnerRefuses(member.quirks().learner_refusal));
+                return Err(Failure::LearnerRefuses(member.version_quirks().learner_refusal));
             }
             if wants_leader && member.leader() == 0 {
                 return Err(Failure::NoLeader);

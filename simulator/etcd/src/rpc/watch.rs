@@ -34,7 +34,7 @@ impl PbWatchService for GrpcApi {
         &self,
         request: Request<Streaming<PbWatchRequest>>,
     ) -> RpcResult<Self::WatchStream> {
-        let credentials = self.admit_voter_call("Watch", &request)?;
+        let credentials = self.admit_call_served_only_by_voters("Watch", &request)?;
         let wants_leader = requires_leader(&request);
         let (responses, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
         let session = WatchSession {
@@ -97,7 +97,7 @@ impl WatchSession {
                     Some(Err(_)) | None => Err(StreamClosed),
                 },
                 // The sender lives as long as the server, which this stream holds.
-                _ = revisions.changed() => self.send_events_to_all().await,
+                _ = revisions.changed() => self.send_events_to_all_watchers().await,
             };
             if result.is_err() {
                 return;
@@ -117,7 +117,7 @@ impl WatchSession {
                 }
                 let span = KeyRange::new(&create.key, &create.range_end);
                 if let Some(reason) =
-                    self.invalid_watch_reason(create.watch_id, &span, create.start_revision)
+                    self.why_watch_request_is_invalid(create.watch_id, &span, create.start_revision)
                 {
                     return self.reject_watch_request(reason).await;
                 }
@@ -159,7 +159,7 @@ impl WatchSession {
     }
 
     /// Validates a request to create a watch. Returns etcd's error text if the request is invalid, or else `None`.
-    fn invalid_watch_reason(
+    fn why_watch_request_is_invalid(
         &self,
         watch_id: i64,
         key_range: &KeyRange,
@@ -171,8 +171,9 @@ impl WatchSession {
         if key_range.is_empty() {
             return Some("mvcc: watcher range is empty".to_owned());
         }
-        let refuses =
-            self.server().with_member(|member| member.quirks().no_watch_before_the_beginning);
+        let refuses = self
+            .server()
+            .with_member(|member| member.version_quirks().no_watch_before_the_beginning);
         (start_revision < 0 && refuses).then(|| Failure::Compacted.to_string())
     }
 
@@ -226,7 +227,7 @@ impl WatchSession {
         self.next_id
     }
 
-    async fn send_events_to_all(&mut self) -> Result<(), StreamClosed> {
+    async fn send_events_to_all_watchers(&mut self) -> Result<(), StreamClosed> {
         for id in self.watchers.keys().copied().collect::<Vec<_>>() {
             self.send_events(id).await?;
         }

@@ -30,7 +30,7 @@ impl Server {
             if self.wait_for_read_index().await.is_ok() {
                 let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next check raises the alarm.
-                let _ = self.replicate(Op::Alarm(alarm)).await;
+                let _ = self.replicate_through_raft(Op::Alarm(alarm)).await;
             }
         }
     }
@@ -41,7 +41,7 @@ impl Server {
         let (revision, own, mut peers) = self.with_member(|member| {
             let revision = member.state().store.revision();
             let peers = member.state().members.ids().filter(|id| *id != member.id());
-            (revision, member.hash_at_revision(revision), peers.collect::<Vec<u64>>())
+            (revision, member.compact_revision_and_hash_at(revision), peers.collect::<Vec<u64>>())
         });
         let (own_compacted, own_hash) = own?;
         peers.sort_unstable();

@@ -22,7 +22,7 @@ use crate::{
     membership::quorum,
     peers::protocol::{PeerOperation, PeerResponse},
     state::ALARM_CORRUPT,
-    version::CorruptionAttribution,
+    version::CorruptAlarmTargetRule,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -74,7 +74,7 @@ impl Server {
                 continue;
             }
             due_after = interval;
-            if self.replicate_compaction(revisions.front().copied().unwrap_or(0)).await {
+            if self.try_compact_through_raft(revisions.front().copied().unwrap_or(0)).await {
                 last = Instant::now();
             }
         }
@@ -87,21 +87,21 @@ impl Server {
             let revision =
                 self.with_member(|member| member.state().store.revision()) - retained_revisions;
             let is_due = revision > 0 && revision != last && self.with_member(Member::is_leader);
-            if is_due && self.replicate_compaction(revision).await {
+            if is_due && self.try_compact_through_raft(revision).await {
                 last = revision;
             }
         }
     }
 
     /// Compacts the store to `revision` through Raft. Returns `true` on success, or if it was already compacted.
-    async fn replicate_compaction(self: &Arc<Self>, revision: i64) -> bool {
+    async fn try_compact_through_raft(self: &Arc<Self>, revision: i64) -> bool {
         let request = PbCompactionRequest { revision, physical: false };
-        let done = self.replicate(Op::Compact(request)).await;
+        let done = self.replicate_through_raft(Op::Compact(request)).await;
         matches!(done, Ok(_) | Err(Failure::Compacted))
     }
 
     /// Runs etcd's compact hash check, which detects corruption: after each compaction, the leader compares the hashes
-    /// of all members. [`CorruptionAttribution`] says which members each release blames for a mismatch.
+    /// of all members. [`CorruptAlarmTargetRule`] says which members each release blames for a mismatch.
     ///
     /// Not modelled: before 3.5.10, restarting the leader during a compaction causes a false alarm (etcd issue 15919).
     async fn run_compact_hash_check(self: Arc<Self>) {
@@ -136,11 +136,11 @@ impl Server {
             }
         }
         if by_hash.len() > 1 {
-            let attribution = self.with_member(|member| member.quirks().names_the_corrupt);
+            let attribution = self.with_member(|member| member.version_quirks().names_the_corrupt);
             for member_id in choose_members_for_corrupt_alarm(attribution, own, by_hash, size) {
                 let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next comparison raises the alarm.
-                let _ = self.replicate(Op::Alarm(alarm)).await;
+                let _ = self.replicate_through_raft(Op::Alarm(alarm)).await;
             }
         }
         all_answered
@@ -175,22 +175,22 @@ impl Server {
 /// Returns the IDs of the members that get a CORRUPT alarm after a hash mismatch. Returns `[0]` if etcd cannot tell
 /// which members are corrupt.
 fn choose_members_for_corrupt_alarm(
-    attribution: CorruptionAttribution,
+    attribution: CorruptAlarmTargetRule,
     leader: u64,
     members_by_hash: BTreeMap<u32, Vec<u64>>,
     cluster_size: usize,
 ) -> Vec<u64> {
     let is_healthy = |ids: &Vec<u64>| match attribution {
-        CorruptionAttribution::WhoDiffersFromTheLeader => ids.contains(&leader),
-        CorruptionAttribution::Nobody => false,
-        CorruptionAttribution::WhoDiffersFromAMajority => ids.len() >= quorum(cluster_size),
+        CorruptAlarmTargetRule::WhoDiffersFromTheLeader => ids.contains(&leader),
+        CorruptAlarmTargetRule::Nobody => false,
+        CorruptAlarmTargetRule::WhoDiffersFromAMajority => ids.len() >= quorum(cluster_size),
     };
     if !members_by_hash.values().any(is_healthy) {
         return vec![0];
     }
     let peers = members_by_hash.into_values().filter(|ids| !is_healthy(ids)).flatten();
     match attribution {
-        CorruptionAttribution::WhoDiffersFromTheLeader => peers.min().into_iter().collect(),
+        CorruptAlarmTargetRule::WhoDiffersFromTheLeader => peers.min().into_iter().collect(),
         _ => peers.collect(),
     }
 }

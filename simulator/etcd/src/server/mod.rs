@@ -27,8 +27,8 @@ use super::{
     command::Op,
     crash::EtcdPanic,
     member::{Member, MemberExitReason, PendingSideEffects},
-    peers::{self, Peers},
-    process::{LogLevel, Process},
+    peers::{self, PeerTransport},
+    process::{LogLevel, ProcessEnvironment},
     state::ALARM_NO_SPACE,
 };
 
@@ -42,9 +42,9 @@ const STARTUP_PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A running etcd server: the [`Member`] state machine with its process, peers and timers.
 pub(super) struct Server {
     member: Mutex<Member>,
-    process: Arc<Process>,
-    peers: Peers,
-    timer: Mutex<MemberDeadlines>,
+    process: Arc<ProcessEnvironment>,
+    peers: PeerTransport,
+    timer: Mutex<TickAndFsyncDeadlines>,
     rearmed: Notify,
     leader: watch::Sender<u64>,
     revision: watch::Sender<i64>,
@@ -55,21 +55,25 @@ pub(super) struct Server {
 
 /// When the member's next tick is due and when its disk sync finishes, as times since the simulation started.
 #[derive(Clone, Copy, Debug, Default)]
-struct MemberDeadlines {
+struct TickAndFsyncDeadlines {
     tick_at: Duration,
     sync_at: Option<Duration>,
     /// The deadline that the timer task is currently sleeping until.
     armed_for: Option<Duration>,
 }
 
-impl MemberDeadlines {
+impl TickAndFsyncDeadlines {
     fn next_deadline(&self) -> Duration {
         self.sync_at.map_or(self.tick_at, |at| at.min(self.tick_at))
     }
 }
 
 impl Server {
-    pub(super) fn new(process: Arc<Process>, member: Member, peers: Peers) -> Arc<Self> {
+    pub(super) fn new(
+        process: Arc<ProcessEnvironment>,
+        member: Member,
+        peers: PeerTransport,
+    ) -> Arc<Self> {
         Arc::new(Self {
             member: Mutex::new(member),
             process,
@@ -97,11 +101,11 @@ impl Server {
         self.process.register_server(self);
     }
 
-    pub(super) fn process(&self) -> &Arc<Process> {
+    pub(super) fn process(&self) -> &Arc<ProcessEnvironment> {
         &self.process
     }
 
-    pub(super) fn peers(&self) -> &Peers {
+    pub(super) fn peers(&self) -> &PeerTransport {
         &self.peers
     }
 
@@ -127,20 +131,20 @@ impl Server {
         let now = self.process.now();
         let (result, effects, wake) = {
             let mut member = self.member.lock();
-            member.set_fault_free_period(self.process.is_network_fault_free(), now);
+            member.start_or_end_fault_free_period(self.process.is_network_fault_free(), now);
             member.run_due_ticks(now);
             let result = act(&mut member, now);
             member.advance(now);
             (result, member.take_effects(), member.plan_next_wakeup())
         };
-        self.set_timer(wake, effects.sync.map(|time| now + time));
-        self.perform_effects(effects);
+        self.set_tick_and_fsync_deadlines(wake, effects.sync.map(|time| now + time));
+        self.perform_pending_side_effects(effects);
         result
     }
 
     /// Sets the deadlines for the next tick and for the end of the current fsync. Wakes the timer task if it is
     /// sleeping until a later time.
-    fn set_timer(&self, tick_at: Duration, sync_at: Option<Duration>) {
+    fn set_tick_and_fsync_deadlines(&self, tick_at: Duration, sync_at: Option<Duration>) {
         let mut timer = self.timer.lock();
         timer.tick_at = tick_at;
         timer.sync_at = sync_at.or(timer.sync_at);
@@ -150,7 +154,7 @@ impl Server {
         }
     }
 
-    fn perform_effects(self: &Arc<Self>, effects: PendingSideEffects) {
+    fn perform_pending_side_effects(self: &Arc<Self>, effects: PendingSideEffects) {
         for line in &effects.lines {
             self.process.trace(line);
             self.process.log(LogLevel::Info, line, &[]);
@@ -171,7 +175,8 @@ impl Server {
             let (server, id) = (Arc::clone(self), self.with_member(Member::id));
             let alarm = PbAlarmRequest { action: 1, member_id: id, alarm: ALARM_NO_SPACE };
             // If this fails, the next write raises the alarm again.
-            self.process.spawn(async move { drop(server.replicate(Op::Alarm(alarm)).await) });
+            self.process
+                .spawn(async move { drop(server.replicate_through_raft(Op::Alarm(alarm)).await) });
         }
         if let Some(end) = effects.end {
             self.handle_member_termination(end);
@@ -184,7 +189,7 @@ impl Server {
             if is_snapshot && peers::start_large_snapshot(self, &message) {
                 continue;
             }
-            if !self.peers.send(&message) {
+            if !self.peers.try_queue_raft_message(&message) {
                 self.member.lock().report_unreachable(message.to, is_snapshot);
             }
         }
@@ -203,7 +208,7 @@ impl Server {
                 }
                 continue;
             }
-            if self.poll_fsync_finished(now) {
+            if self.take_finished_fsync(now) {
                 self.with_member_mut(Member::on_sync_finished);
             } else {
                 self.with_member_mut(|_, _| ());
@@ -212,7 +217,7 @@ impl Server {
     }
 
     /// Records the deadline that the timer task will sleep until, and returns `(deadline, current time)`.
-    /// [`Self::set_timer`] wakes the task early if it sets an earlier deadline.
+    /// [`Self::set_tick_and_fsync_deadlines`] wakes the task early if it sets an earlier deadline.
     fn arm_timer(&self) -> (Duration, Duration) {
         let mut timer = self.timer.lock();
         let next = timer.next_deadline();
@@ -221,7 +226,7 @@ impl Server {
     }
 
     /// Returns whether the simulated fsync has finished by `now`. Each fsync is reported only once.
-    fn poll_fsync_finished(&self, now: Duration) -> bool {
+    fn take_finished_fsync(&self, now: Duration) -> bool {
         self.timer.lock().sync_at.take_if(|at| *at <= now).is_some()
     }
 
@@ -256,7 +261,7 @@ impl Server {
                 self.process.log(LogLevel::Warn, advice, &[]);
                 self.process.trace(error);
                 if !self.serves.load(Ordering::Relaxed)
-                    && self.with_member(|member| member.random_race_outcome(0))
+                    && self.with_member(|member| member.flip_coin_for_goroutine_race(0))
                 {
                     // etcd's `select` picks at random between two ready events: the server has stopped, or a listener
                     // has given up waiting for it to become ready.

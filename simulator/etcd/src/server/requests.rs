@@ -31,12 +31,15 @@ impl Server {
         if fits { Ok(()) } else { Err(Failure::RequestTooLarge) }
     }
 
-    pub(crate) async fn replicate(self: &Arc<Self>, op: Op) -> Result<Applied, Failure> {
-        self.replicate_with_caller_auth(None, op).await
+    pub(crate) async fn replicate_through_raft(
+        self: &Arc<Self>,
+        op: Op,
+    ) -> Result<Applied, Failure> {
+        self.propose_as_caller_and_wait(None, op).await
     }
 
     /// Proposes `op` through Raft and waits for the result. `caller`'s permissions are checked when `op` is applied.
-    pub(crate) async fn replicate_with_caller_auth(
+    pub(crate) async fn propose_as_caller_and_wait(
         self: &Arc<Self>,
         caller: Option<AuthInfo>,
         op: Op,
@@ -46,7 +49,7 @@ impl Server {
         // Without a leader, etcd's Raft accepts no proposals, so a timeout is a context deadline error. After the
         // proposal is accepted, it is a request timeout.
         let proposal = self.await_leader_and_propose(|member| {
-            member.propose_for_caller(op.clone(), caller.clone())
+            member.propose_on_behalf_of_user(op.clone(), caller.clone())
         });
         let answer =
             timeout_at(deadline, proposal).await.map_err(|_| Failure::DeadlineExceeded)??;

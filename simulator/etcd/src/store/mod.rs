@@ -16,7 +16,7 @@ use etcd_client::proto::{
 use super::failure::Failure;
 
 pub(super) use range::{KeyRange, validate_range_request};
-pub(super) use rows::decode_row;
+pub(super) use rows::decode_key_value_and_corruption_flag;
 pub(super) use txn::{check_put, check_txn, has_puts as txn_puts, has_writes as txn_writes};
 
 const EMPTY_DATABASE_BYTES: i64 = 20_480;
@@ -24,7 +24,7 @@ const KEY_OVERHEAD_BYTES: usize = 64;
 
 /// Position of a change in history: its revision and its index within that transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct HistoryPosition {
+struct RevisionAndSubRevision {
     revision: i64,
     position: i64,
 }
@@ -47,9 +47,9 @@ pub(super) struct Store {
     revision: i64,
     /// The compact revision, or -1 before the first compaction.
     compacted: i64,
-    versions: BTreeMap<HistoryPosition, KeyVersion>,
+    versions: BTreeMap<RevisionAndSubRevision, KeyVersion>,
     /// Maps each key to the positions of its entries in `versions`, oldest first.
-    index: BTreeMap<Vec<u8>, Vec<HistoryPosition>>,
+    index: BTreeMap<Vec<u8>, Vec<RevisionAndSubRevision>>,
     bytes: i64,
     /// Fake bytes that simulate a large database. They are included in `bytes`, but no data is stored for them.
     synthetic: i64,
@@ -76,7 +76,7 @@ impl Store {
         self.is_damaged
     }
 
-    pub(super) fn with_corruption(self, is_damaged: bool) -> Self {
+    pub(super) fn with_corrupt_flag(self, is_damaged: bool) -> Self {
         Self { is_damaged, ..self }
     }
 
@@ -85,7 +85,7 @@ impl Store {
         self.is_damaged = true;
     }
 
-    pub(super) fn remove_padding(&mut self) {
+    pub(super) fn remove_fake_size_padding(&mut self) {
         self.bytes -= self.synthetic;
         self.synthetic = 0;
     }
@@ -104,7 +104,7 @@ impl Store {
     }
 
     /// Returns how many fake bytes were added to the reported size to simulate a large database.
-    pub(super) fn padding_bytes(&self) -> i64 {
+    pub(super) fn fake_database_size_padding_bytes(&self) -> i64 {
         self.synthetic
     }
 
@@ -116,7 +116,7 @@ impl Store {
     }
 
     pub(super) fn write(&mut self) -> WriteTxn<'_> {
-        let now = HistoryPosition { revision: self.revision + 1, position: 0 };
+        let now = RevisionAndSubRevision { revision: self.revision + 1, position: 0 };
         WriteTxn { store: self, now }
     }
 
@@ -151,12 +151,14 @@ impl Store {
         span: &KeyRange,
         with_previous: bool,
     ) -> Vec<PbEvent> {
-        let since = self.versions.range(HistoryPosition { revision, position: 0 }..);
+        let since = self.versions.range(RevisionAndSubRevision { revision, position: 0 }..);
         let changes = since.filter(|(_, version)| span.contains(&version.kv.key));
         let events = changes.map(|(at, version)| PbEvent {
             r#type: i32::from(version.deleted),
             kv: Some(version.kv.clone()),
-            prev_kv: with_previous.then(|| self.previous_version(*at, &version.kv.key)).flatten(),
+            prev_kv: with_previous
+                .then(|| self.previous_version_of_key(*at, &version.kv.key))
+                .flatten(),
         });
         events.collect()
     }
@@ -181,13 +183,13 @@ impl Store {
         let bytes = EMPTY_DATABASE_BYTES + synthetic;
         let mut store = Self { revision, compacted, synthetic, bytes, ..Self::default() };
         for (position, deleted, kv) in versions {
-            let at = HistoryPosition { revision: kv.mod_revision, position };
+            let at = RevisionAndSubRevision { revision: kv.mod_revision, position };
             store.insert(at, KeyVersion { kv, deleted });
         }
         store
     }
 
-    fn insert(&mut self, position: HistoryPosition, version: KeyVersion) {
+    fn insert(&mut self, position: RevisionAndSubRevision, version: KeyVersion) {
         self.bytes += version.size_bytes();
         self.index.entry(version.kv.key.clone()).or_default().push(position);
         self.versions.insert(position, version);
@@ -199,14 +201,18 @@ impl Store {
 
     fn visible_version_at(
         &self,
-        history: &[HistoryPosition],
+        history: &[RevisionAndSubRevision],
         revision: i64,
     ) -> Option<&PbKeyValue> {
         let at = history.iter().rev().find(|at| at.revision <= revision)?;
         self.versions.get(at).filter(|version| !version.deleted).map(|version| &version.kv)
     }
 
-    fn previous_version(&self, position: HistoryPosition, key: &[u8]) -> Option<PbKeyValue> {
+    fn previous_version_of_key(
+        &self,
+        position: RevisionAndSubRevision,
+        key: &[u8],
+    ) -> Option<PbKeyValue> {
         let earlier = self.index.get(key)?.iter().rev().find(|other| **other < position)?;
         self.versions.get(earlier).filter(|version| !version.deleted).map(|v| v.kv.clone())
     }
@@ -215,7 +221,7 @@ impl Store {
 /// A write transaction in progress. It sees its own writes.
 pub(super) struct WriteTxn<'a> {
     store: &'a mut Store,
-    now: HistoryPosition,
+    now: RevisionAndSubRevision,
 }
 
 impl Drop for WriteTxn<'_> {
@@ -252,7 +258,7 @@ impl WriteTxn<'_> {
             mod_revision: self.now.revision,
             version: previous.as_ref().map_or(0, |kv| kv.version) + 1,
         };
-        self.record_version(KeyVersion { kv, deleted: false });
+        self.record_key_version(KeyVersion { kv, deleted: false });
         Ok(PbPutResponse { header: None, prev_kv: previous.filter(|_| request.prev_kv) })
     }
 
@@ -263,14 +269,14 @@ impl WriteTxn<'_> {
         for old in &deleted_kvs {
             let (key, mod_revision) = (old.key.clone(), self.now.revision);
             let kv = PbKeyValue { key, mod_revision, ..PbKeyValue::default() };
-            self.record_version(KeyVersion { kv, deleted: true });
+            self.record_key_version(KeyVersion { kv, deleted: true });
         }
         let deleted = i64::try_from(deleted_kvs.len()).unwrap_or(i64::MAX);
         let prev_kvs = if request.prev_kv { deleted_kvs } else { Vec::new() };
         PbDeleteResponse { header: None, deleted, prev_kvs }
     }
 
-    fn record_version(&mut self, version: KeyVersion) {
+    fn record_key_version(&mut self, version: KeyVersion) {
         self.store.insert(self.now, version);
         self.now.position += 1;
     }

@@ -9,7 +9,7 @@ use etcd_client::proto::PbKeyValue;
 use etcd_database::{KeyHasher, Revision, Row};
 use prost::Message as _;
 
-use super::{HistoryPosition, KeyVersion, Store};
+use super::{KeyVersion, RevisionAndSubRevision, Store};
 
 /// An encoded protobuf field that etcd does not define. Appended to rows to simulate corruption.
 const CORRUPTION_MARKER: [u8; 2] = [0x78, 1];
@@ -20,7 +20,7 @@ impl Store {
         self.versions.iter().map(|(at, version)| self.encode_row(*at, version))
     }
 
-    fn encode_row(&self, position: HistoryPosition, version: &KeyVersion) -> Row {
+    fn encode_row(&self, position: RevisionAndSubRevision, version: &KeyVersion) -> Row {
         let kv = &version.kv;
         let mut value = match version.deleted {
             true => PbKeyValue { key: kv.key.clone(), ..PbKeyValue::default() }.encode_to_vec(),
@@ -40,12 +40,12 @@ impl Store {
     }
 
     /// Computes etcd's `HashKV` checksum over the key versions up to `revision`.
-    pub(crate) fn hash(&self, revision: i64) -> u32 {
+    pub(crate) fn hash_kv(&self, revision: i64) -> u32 {
         let live = self.index.values().filter_map(|history| {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;
             (!self.versions.get(at)?.deleted).then_some(*at)
         });
-        let live: BTreeSet<HistoryPosition> = live.collect();
+        let live: BTreeSet<RevisionAndSubRevision> = live.collect();
         let mut hasher = KeyHasher::default();
         for (at, version) in &self.versions {
             // A version at or below the compact revision is skipped, unless it is still live at `revision`.
@@ -60,7 +60,10 @@ impl Store {
 }
 
 /// Decodes a database row. Returns the key-value pair, and whether the row is marked with simulated corruption.
-pub(crate) fn decode_row(revision: Revision, row: &Row) -> Option<(PbKeyValue, bool)> {
+pub(crate) fn decode_key_value_and_corruption_flag(
+    revision: Revision,
+    row: &Row,
+) -> Option<(PbKeyValue, bool)> {
     let mut kv = PbKeyValue::decode(row.value.clone()).ok()?;
     let is_damaged = kv.encoded_len() != row.value.len();
     kv.mod_revision = revision.main;

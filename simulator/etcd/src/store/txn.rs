@@ -138,12 +138,12 @@ type TxnBranchChoices = VecDeque<bool>;
 
 impl WriteTxn<'_> {
     /// Returns the lease IDs of the puts that the transaction would execute. As in etcd, the other branch is ignored.
-    pub(crate) fn required_leases(&self, request: &PbTxnRequest) -> Vec<i64> {
+    pub(crate) fn lease_ids_of_executed_puts(&self, request: &PbTxnRequest) -> Vec<i64> {
         let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
         let branch = if succeeded { &request.success } else { &request.failure };
         let leases = branch.iter().flat_map(|op| match &op.request {
             Some(Op::RequestPut(put)) if put.lease != 0 => vec![put.lease],
-            Some(Op::RequestTxn(txn)) => self.required_leases(txn),
+            Some(Op::RequestTxn(txn)) => self.lease_ids_of_executed_puts(txn),
             _ => Vec::new(),
         });
         leases.collect()
@@ -326,6 +326,6 @@ mod tests {
         let mut nested = txn(vec![put(1)]);
         nested.failure = txn(vec![put(2)]).success;
         let outer = txn(vec![Op::RequestTxn(nested)]);
-        assert_eq!(Store::default().write().required_leases(&outer), [1]);
+        assert_eq!(Store::default().write().lease_ids_of_executed_puts(&outer), [1]);
     }
 }

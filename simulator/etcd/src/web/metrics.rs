@@ -18,7 +18,7 @@ pub(super) fn render_metrics(server: &Arc<Server>) -> String {
     let local = server.with_member(Member::id);
     let _ =
         writeln!(text, "# TYPE etcd_server_id gauge\netcd_server_id{{server_id=\"{local:x}\"}} 1");
-    for (remote, is_connected) in server.peers().peer_connection_states() {
+    for (remote, is_connected) in server.peers().peer_ids_with_connected_flag() {
         let (name, value) = ("etcd_network_active_peers", i64::from(is_connected));
         let _ = writeln!(text, "{name}{{Local=\"{local:x}\",Remote=\"{remote:x}\"}} {value}");
     }
@@ -30,7 +30,7 @@ pub(super) fn render_metrics(server: &Arc<Server>) -> String {
 
 fn gauge_values(member: &Member) -> [(&'static str, i64); 9] {
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-    let (committed, applied) = member.proposal_metrics();
+    let (committed, applied) = member.committed_and_applied_for_metrics();
     let store = &member.state().store;
     [
         ("etcd_debugging_mvcc_current_revision", store.revision()),

@@ -14,7 +14,7 @@ use hyper::{rt::Executor, server::conn, service::service_fn};
 use hyper_util::rt::TokioIo;
 
 use super::{
-    process::{LogLevel, Process},
+    process::{LogLevel, ProcessEnvironment},
     rpc::GrpcApi,
     server::Server,
     tls,
@@ -23,7 +23,7 @@ use pages::ListenPortKind::{self, Clients, Metrics};
 use simulator_net::{Listener, Stream};
 use sniff::{Protocol, detect_protocol};
 
-pub(super) use pages::predict_metrics_port_status;
+pub(super) use pages::predict_http_status_on_metrics_port;
 
 pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     while let Ok((stream, _)) = listener.accept().await {
@@ -58,17 +58,19 @@ async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stre
         })
     };
     match protocol {
-        Protocol::Tls if serves(true) => match accept_tls(&server, stream).await {
-            Ok((Protocol::Grpc, stream, name)) => {
-                serve_grpc(api.with_client_common_name(name), server, stream).await
+        Protocol::Tls if serves(true) => {
+            match accept_tls_and_detect_protocol(&server, stream).await {
+                Ok((Protocol::Grpc, stream, name)) => {
+                    serve_grpc(api.with_client_common_name(name), server, stream).await
+                }
+                Ok((_, stream, _)) => serve_http1(server, stream, Clients).await,
+                Err(error) => {
+                    let message = "rejected connection on client endpoint";
+                    let error = error.to_string();
+                    server.process().log(LogLevel::Warn, message, &[("error", &error)]);
+                }
             }
-            Ok((_, stream, _)) => serve_http1(server, stream, Clients).await,
-            Err(error) => {
-                let message = "rejected connection on client endpoint";
-                let error = error.to_string();
-                server.process().log(LogLevel::Warn, message, &[("error", &error)]);
-            }
-        },
+        }
         Protocol::Grpc if serves(false) => serve_grpc(api, server, stream).await,
         Protocol::Http if serves(false) => serve_http1(server, stream, Clients).await,
         // The client used TLS on a plaintext port, or the reverse.
@@ -79,12 +81,13 @@ async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stre
 /// Performs the TLS handshake with a client, then detects the protocol used over TLS, such as gRPC.
 ///
 /// Returns that protocol, the decrypted stream and the common name of the client certificate.
-async fn accept_tls(
+async fn accept_tls_and_detect_protocol(
     server: &Server,
     stream: Stream,
 ) -> io::Result<(Protocol, Stream, Option<String>)> {
     let tls = server.with_member(|member| member.config().tls.clone());
-    let (stream, name) = tls::accept_tls_handshake(server.process(), tls.as_ref(), stream).await?;
+    let (stream, name) =
+        tls::accept_tls_and_get_client_name(server.process(), tls.as_ref(), stream).await?;
     let (protocol, stream) = detect_protocol(stream).await?;
     Ok((protocol, stream, name))
 }
@@ -109,7 +112,7 @@ async fn serve_grpc(api: GrpcApi, server: Arc<Server>, stream: Stream) {
         let api = api.clone();
         async move { Ok::<_, Infallible>(api.route(request).await) }
     });
-    let executor = ProcessExecutor(Arc::clone(server.process()));
+    let executor = ProcessTaskSpawner(Arc::clone(server.process()));
     let connection =
         conn::http2::Builder::new(executor).serve_connection(TokioIo::new(stream), service);
     // The client handles a broken connection.
@@ -127,9 +130,9 @@ async fn serve_http1(server: Arc<Server>, stream: Stream, port: ListenPortKind) 
 }
 
 #[derive(Clone)]
-struct ProcessExecutor(Arc<Process>);
+struct ProcessTaskSpawner(Arc<ProcessEnvironment>);
 
-impl<F> Executor<F> for ProcessExecutor
+impl<F> Executor<F> for ProcessTaskSpawner
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,

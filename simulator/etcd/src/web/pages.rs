@@ -46,7 +46,7 @@ async fn route_request<B>(
         return text_response(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned());
     }
     let query = QueryString(request.uri().query().unwrap_or_default());
-    let quirks = server.with_member(Member::quirks);
+    let quirks = server.with_member(Member::version_quirks);
     let path = request.uri().path();
     if ["/health", "/livez", "/readyz"].contains(&path) {
         // Each of these probes reads the database, so defragmentation blocks it.
@@ -74,7 +74,10 @@ async fn route_request<B>(
 /// Returns the HTTP status that a GET of `path` on the metrics port would get now, without using the network.
 ///
 /// Returns `None` if the request might block, for example on a linearizable read.
-pub(crate) fn predict_metrics_port_status(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
+pub(crate) fn predict_http_status_on_metrics_port(
+    server: &Arc<Server>,
+    path: &str,
+) -> Option<StatusCode> {
     if !server.can_serve_linearizable_read_now() {
         return None;
     }
@@ -120,7 +123,7 @@ async fn handle_health(
     read_mode: HealthCheckReadMode,
 ) -> HttpResponse {
     let reason = unhealthy_reason(server, query, read_mode).await;
-    let with_reason = server.with_member(|member| member.quirks().health_has_reason);
+    let with_reason = server.with_member(|member| member.version_quirks().health_has_reason);
     let healthy = reason.is_none();
     let reason = serde_json::Value::from(reason.unwrap_or_default());
     let body = match with_reason {
@@ -174,7 +177,7 @@ async fn handle_readyz(
             read_mode.check_linearizable_read(server).await.map_err(|failure| failure.to_string());
         checks.push(("linearizable_read", result));
     }
-    if server.with_member(|member| member.quirks().learners_are_unready) {
+    if server.with_member(|member| member.version_quirks().learners_are_unready) {
         let is_learner = server.with_member(Member::is_learner);
         let learner = if is_learner { Err("not supported for learner".to_owned()) } else { Ok(()) };
         checks.push(("non_learner", learner));
@@ -214,7 +217,7 @@ fn version_json(server: &Arc<Server>) -> String {
         let cluster = member.state().cluster_version.clone();
         let cluster = cluster.unwrap_or_else(|| "not_decided".to_owned());
         let server = member.version();
-        if member.quirks().tells_storage {
+        if member.version_quirks().tells_storage {
             let storage = format!("{}.{}.0", server.major, server.minor);
             return format!(
                 r#"{{"etcdserver":"{server}","etcdcluster":"{cluster}","storage":"{storage}"}}"#

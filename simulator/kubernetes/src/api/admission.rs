@@ -31,8 +31,8 @@ impl ApiServer {
             self.check_limit_ranges(resource, object)?;
         }
         if live.is_none() {
-            self.check_pod_owner_policy(resource, object)?;
+            self.check_pod_has_owner_if_required(resource, object)?;
         }
-        self.charge_quotas(writer, resource, object, live)
+        self.add_object_usage_to_quotas(writer, resource, object, live)
     }
 }

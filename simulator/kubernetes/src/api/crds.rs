@@ -21,7 +21,7 @@ use crate::object::Meta;
 
 /// For this long after a CRD becomes `Established`, the API server delays each request to create one of its custom
 /// resources. The delay has the same length.
-const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
+const CREATE_UNDER_NEW_CRD_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
 pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
@@ -44,8 +44,8 @@ impl ApiServer {
 
     /// Returns the time until which a request to create a custom resource is delayed because its CRD is new.
     ///
-    /// Returns `None` if there is no delay. See [`NEW_CRD_CREATE_DELAY`].
-    pub(super) fn create_delayed_until(
+    /// Returns `None` if there is no delay. See [`CREATE_UNDER_NEW_CRD_DELAY`].
+    pub(super) fn end_of_create_delay_for_new_crd(
         &self,
         request_time: Timestamp,
         resource: &Resource,
@@ -53,8 +53,8 @@ impl ApiServer {
         let definition = self.store.get(&DEFINITIONS.id, "", &resource.id)?;
         let established = definition.condition("Established")?["lastTransitionTime"].as_str()?;
         let established: Timestamp = established.parse().ok()?;
-        (request_time < established + NEW_CRD_CREATE_DELAY)
-            .then_some(request_time + NEW_CRD_CREATE_DELAY)
+        (request_time < established + CREATE_UNDER_NEW_CRD_DELAY)
+            .then_some(request_time + CREATE_UNDER_NEW_CRD_DELAY)
     }
 
     pub(super) fn check_crd_not_terminating(

@@ -6,11 +6,11 @@ use std::{borrow::Cow, sync::Arc};
 
 use serde_json::Value;
 
-use super::{Resource, jsonpath::JsonPath, kinds::Kind, names::api_version_sort_key};
+use super::{Resource, jsonpath::JsonPath, kinds::KindDefinition, names::api_version_sort_key};
 use crate::schema::{SchemaError, StructuralSchema, TypeSchema};
 
 /// A custom resource kind with all its served versions.
-pub(crate) struct CustomKind {
+pub(crate) struct CustomResourceKind {
     pub(crate) versions: Vec<ServedCrdVersion>,
     /// Whether the CRD has been updated since its creation. If so, stored objects may follow an older schema.
     pub(crate) changed: bool,
@@ -27,7 +27,7 @@ pub(crate) struct ServedCrdVersion {
     /// The schema that tells server-side apply how to merge lists and maps.
     pub(crate) shape: TypeSchema,
     pub(crate) columns: Vec<PrinterColumn>,
-    pub(crate) scale: Option<ScalePaths>,
+    pub(crate) scale: Option<ScaleSubresourcePaths>,
     /// The paths that field selectors may use, such as `spec.color`. They come from the CRD's `selectableFields`.
     pub(crate) selectable: Vec<String>,
     pub(crate) deprecation: Option<String>,
@@ -45,13 +45,13 @@ pub(crate) struct PrinterColumn {
 
 /// The JSON paths at which a custom resource keeps the replica counts and selector for its `scale` subresource.
 #[derive(Clone, Debug)]
-pub(crate) struct ScalePaths {
+pub(crate) struct ScaleSubresourcePaths {
     pub(crate) spec: String,
     pub(crate) status: String,
     pub(crate) selector: Option<String>,
 }
 
-impl CustomKind {
+impl CustomResourceKind {
     /// Builds the kind that `crd` defines. `changed` is `true` if `crd` is an update of an existing CRD.
     pub(crate) fn from_crd(crd: &Arc<Value>, changed: bool) -> Result<Self, SchemaError> {
         let versions = crd["spec"]["versions"].as_array().into_iter().flatten();
@@ -101,7 +101,7 @@ impl ServedCrdVersion {
             shape: TypeSchema::from_crd(schema)
                 .with_status_subresource(subresources.get("status").is_some_and(Value::is_object)),
             columns: columns.filter_map(PrinterColumn::from_crd).collect(),
-            scale: scale.map(ScalePaths::from_crd),
+            scale: scale.map(ScaleSubresourcePaths::from_crd),
             selectable: selectable.map(|field| strip_leading_dot(&field["jsonPath"])).collect(),
             deprecation: (version["deprecated"] == true)
                 .then(|| deprecation_warning(definition, version)),
@@ -146,7 +146,7 @@ impl PrinterColumn {
     }
 }
 
-impl ScalePaths {
+impl ScaleSubresourcePaths {
     fn from_crd(scale: &Value) -> Self {
         let path = |name: &str| strip_leading_dot(&scale[name]);
         Self {
@@ -181,7 +181,7 @@ fn resource_from_crd(definition: &Value, version: &Value) -> Resource {
         generation: true,
         unconditional_update: false,
         returns_deleted: false,
-        rules: &Kind::DEFAULTS,
+        rules: &KindDefinition::DEFAULTS,
     }
 }
 

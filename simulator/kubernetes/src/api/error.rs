@@ -112,7 +112,7 @@ impl ApiError {
     }
 
     #[must_use]
-    pub fn stale_resource_version(resource: &Resource, name: &str) -> Self {
+    pub fn resource_version_conflict(resource: &Resource, name: &str) -> Self {
         let why = "the object has been modified; please apply your changes to the latest version and try again";
         Self::conflict(resource, name, why)
     }

@@ -29,7 +29,7 @@ pub use crate::compat::api::*;
 pub(crate) use admission::namespace_quota_usage;
 pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
-    outage::WriteOutage,
+    outage::WriteOutageCause,
 };
 pub(crate) use error::ApiResult;
 pub use error::{ApiError, StatusCause};
@@ -43,7 +43,7 @@ pub use storage::{
 };
 pub use verbs::{
     rest::ApiResponse,
-    watch::{Watch, WatchOutput},
+    watch::{Watch, WatchPollResult},
 };
 pub use wire::{
     protobuf::protobuf_to_json,

@@ -12,7 +12,7 @@ const INVALID_DNS_1035_LABEL_MESSAGE: &str = "a DNS-1035 label must consist of l
 const GENERATED_NAME_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 const MAX_NAME_PREFIX_LENGTH: usize = 63 - 5;
 
-pub(super) fn check_dns_subdomain(name: &str) -> Option<String> {
+pub(super) fn find_dns_subdomain_problem(name: &str) -> Option<String> {
     if name.len() > 253 {
         return Some("must be no more than 253 characters".to_owned());
     }
@@ -27,7 +27,7 @@ pub(super) fn check_dns_label(name: &str) -> Option<String> {
         return None;
     }
     // A name that is valid except for its dots gets a more specific error.
-    let dots_only = check_dns_subdomain(name).is_none();
+    let dots_only = find_dns_subdomain_problem(name).is_none();
     Some(if dots_only { "must not contain dots" } else { INVALID_DNS_LABEL_MESSAGE }.to_owned())
 }
 
@@ -41,7 +41,7 @@ pub(super) fn check_dns_1035_label(name: &str) -> Option<String> {
 }
 
 /// Returns the validation error if `name` is not a valid URL path segment. Used for roles and role bindings.
-pub(super) fn check_name_is_path_segment(name: &str) -> Option<String> {
+pub(super) fn why_invalid_path_segment(name: &str) -> Option<String> {
     if name == "." || name == ".." {
         return Some(format!("may not be '{name}'"));
     }
@@ -101,7 +101,11 @@ mod tests {
             ("-a", false, false, false),
             ("", false, false, false),
         ] {
-            assert_eq!(check_dns_subdomain(name).is_none(), as_subdomain, "subdomain {name:?}");
+            assert_eq!(
+                find_dns_subdomain_problem(name).is_none(),
+                as_subdomain,
+                "subdomain {name:?}"
+            );
             assert_eq!(check_dns_label(name).is_none(), as_label, "label {name:?}");
             assert_eq!(check_dns_1035_label(name).is_none(), as_1035, "1035 label {name:?}");
         }

@@ -11,15 +11,15 @@ use serde_json::Value;
 
 use super::{
     Resource,
-    custom::{CustomKind, ServedCrdVersion},
+    custom::{CustomResourceKind, ServedCrdVersion},
     resource::BUILT_INS,
     storage::conversion,
 };
 use crate::object::Meta;
 
 #[derive(Clone, Default)]
-pub(super) struct Registry {
-    custom: BTreeMap<String, Arc<CustomKind>>,
+pub(super) struct ResourceTypeRegistry {
+    custom: BTreeMap<String, Arc<CustomResourceKind>>,
 }
 
 fn built_in_resources() -> &'static [Arc<Resource>] {
@@ -28,7 +28,7 @@ fn built_in_resources() -> &'static [Arc<Resource>] {
         .get_or_init(|| BUILT_INS.iter().map(|known| Arc::new((*known).clone())).collect())
 }
 
-impl Registry {
+impl ResourceTypeRegistry {
     pub(super) fn find(&self, group: &str, version: &str, plural: &str) -> Option<&Arc<Resource>> {
         self.all_served_resources()
             .find(|r| r.plural == plural && r.group == group && r.version == version)
@@ -41,7 +41,7 @@ impl Registry {
     }
 
     /// Returns each resource once, in its storage version. Skips aliases, such as the Events of `events.k8s.io`.
-    pub(super) fn storage_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
+    pub(super) fn resources_in_storage_version(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().filter_map(|kind| kind.storage_version());
         let own = |known: &&Arc<Resource>| known.rules.view.is_none();
         built_in_resources().iter().filter(own).chain(custom.map(|version| &version.resource))
@@ -60,7 +60,7 @@ impl Registry {
         self.custom.get(resource.id.as_ref())?.served_version_for(resource)
     }
 
-    pub(super) fn custom_kind(&self, name: &str) -> Option<&CustomKind> {
+    pub(super) fn custom_kind(&self, name: &str) -> Option<&CustomResourceKind> {
         self.custom.get(name).map(Arc::as_ref)
     }
 
@@ -71,7 +71,7 @@ impl Registry {
         if before.is_some_and(|kind| kind.matches_crd(definition)) {
             return;
         }
-        let kind = CustomKind::from_crd(definition, before.is_some())
+        let kind = CustomResourceKind::from_crd(definition, before.is_some())
             .expect("a stored CRD should have valid schemas");
         self.custom.insert(name.to_owned(), Arc::new(kind));
     }

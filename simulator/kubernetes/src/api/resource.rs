@@ -6,7 +6,7 @@
 
 use std::{borrow::Cow, fmt};
 
-use super::kinds::Kind;
+use super::kinds::KindDefinition;
 pub use super::kinds::list::*;
 
 type StaticStr = Cow<'static, str>;
@@ -40,11 +40,11 @@ pub struct Resource {
     /// Whether a delete that completes immediately returns the object instead of a `Status`.
     pub returns_deleted: bool,
     /// The kind-specific defaulting, validation and table hooks.
-    pub(super) rules: &'static Kind,
+    pub(super) rules: &'static KindDefinition,
 }
 
 impl Resource {
-    pub(super) const fn from_built_in_kind(rules: &'static Kind) -> Self {
+    pub(super) const fn from_built_in_kind(rules: &'static KindDefinition) -> Self {
         let ((group, version), [plural, singular, kind]) = (rules.api, rules.names);
         Self {
             id: Cow::Borrowed(rules.id),
@@ -75,13 +75,13 @@ impl Resource {
     /// Returns `plural.group`, the form in which error messages name a resource.
     #[must_use]
     pub fn qualified_name(&self) -> String {
-        with_group_suffix(&self.plural, &self.group)
+        group_qualified_name(&self.plural, &self.group)
     }
 
     /// Returns `Kind.group`, as used in validation errors.
     #[must_use]
     pub fn qualified_kind(&self) -> String {
-        with_group_suffix(&self.kind, &self.group)
+        group_qualified_name(&self.kind, &self.group)
     }
 
     /// Returns the URL prefix of the group and version, such as `/apis/apps/v1`.
@@ -98,7 +98,7 @@ impl fmt::Display for Resource {
     }
 }
 
-fn with_group_suffix(name: &str, group: &str) -> String {
+fn group_qualified_name(name: &str, group: &str) -> String {
     if group.is_empty() { name.to_owned() } else { format!("{name}.{group}") }
 }
 

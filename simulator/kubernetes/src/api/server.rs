@@ -11,11 +11,11 @@ use tokio::sync::watch;
 
 use super::{
     ApiError, ApiResult, Resource,
-    admission::{add_ons::AdmissionAddOns, outage::WriteOutage},
+    admission::{add_ons::AdmissionAddOns, outage::WriteOutageCause},
     crds::queue::CrdQueue,
     kinds::system_priority_classes,
     rbac::RbacState,
-    registry::Registry,
+    registry::ResourceTypeRegistry,
     resource::{NAMESPACES, PRIORITY_CLASSES, SERVICES},
     storage::store::{CreateDeleteCounts, Store},
 };
@@ -35,12 +35,12 @@ pub type LogSource = Box<dyn Fn(&LogRequest) -> Result<Vec<String>, ApiError> + 
 /// A simulated Kubernetes API server, implemented as a synchronous state machine.
 pub struct ApiServer {
     pub(super) store: Store,
-    pub(super) registry: Registry,
+    pub(super) registry: ResourceTypeRegistry,
     pub(super) rng: SmallRng,
     pub(super) logs: Option<LogSource>,
     pub(super) crd_queue: CrdQueue,
     pub(super) add_ons: AdmissionAddOns,
-    pub(super) outages: Vec<WriteOutage>,
+    pub(super) outages: Vec<WriteOutageCause>,
     pub(super) rbac: RbacState,
     calls: BTreeMap<(String, String), u64>,
 }
@@ -58,7 +58,7 @@ impl ApiServer {
     pub fn new_at_time(seed: u64, now: Timestamp) -> Self {
         let mut server = Self {
             store: Store::new(),
-            registry: Registry::default(),
+            registry: ResourceTypeRegistry::default(),
             rng: SmallRng::seed_from_u64(seed),
             logs: None,
             crd_queue: CrdQueue::default(),
@@ -107,7 +107,7 @@ impl ApiServer {
     /// Returns how often each object was created and deleted. Keys have the form `RESOURCE NAMESPACE/NAME`. Kubernetes
     /// Event objects are left out.
     #[must_use]
-    pub fn create_delete_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
+    pub fn create_and_delete_counts_by_object(&self) -> &BTreeMap<String, CreateDeleteCounts> {
         self.store.create_delete_counts()
     }
 
@@ -139,7 +139,7 @@ impl ApiServer {
     /// Returns each resource once, in its storage version: built-in ones first, then custom ones.
     #[must_use]
     pub fn resources(&self) -> Vec<Arc<Resource>> {
-        self.registry.storage_resources().cloned().collect()
+        self.registry.resources_in_storage_version().cloned().collect()
     }
 
     /// Returns the resource with this `apiVersion` and `kind`, for example to resolve an owner reference.
@@ -156,13 +156,13 @@ impl ApiServer {
     }
 
     #[must_use]
-    pub fn subscribe_revisions(&self) -> watch::Receiver<u64> {
+    pub fn subscribe_to_resource_version(&self) -> watch::Receiver<u64> {
         self.store.subscribe_revisions()
     }
 
     /// Returns the number of requests by user agent and action, for example `("kubectl", "list pods")`.
     #[must_use]
-    pub fn request_counts(&self) -> &BTreeMap<(String, String), u64> {
+    pub fn request_counts_by_user_agent_and_action(&self) -> &BTreeMap<(String, String), u64> {
         &self.calls
     }
 

@@ -69,7 +69,7 @@ pub(super) struct StubContainerRuntime {
     clock: Clock,
     /// Wakes the kubelets when the runtime has new container events.
     wake: Arc<Notify>,
-    /// Tells [`run_container_exit_loop`] that a container has started.
+    /// Tells [`end_short_lived_containers_forever`] that a container has started.
     started: Arc<Notify>,
     by_image: BTreeMap<String, Behavior>,
     by_pod: BTreeMap<NamespacedPodName, Behavior>,
@@ -86,7 +86,7 @@ pub(super) struct StubContainerRuntime {
 ///
 /// Recognizing an init container requires reading its pod from the API server. The runtime's `start` method runs while
 /// the API server is locked, so this work needs a separate task.
-pub(super) async fn run_container_exit_loop(
+pub(super) async fn end_short_lived_containers_forever(
     api: Arc<Mutex<ApiServer>>,
     runtime: Arc<Mutex<StubContainerRuntime>>,
 ) {
@@ -114,13 +114,13 @@ impl StubContainerRuntime {
         }
     }
 
-    fn behavior(&self, container: &RunningContainer) -> Behavior {
+    fn behavior_of_container(&self, container: &RunningContainer) -> Behavior {
         let chosen = self.by_pod.get(&container.pod).or(self.by_image.get(&container.image));
         chosen.copied().unwrap_or_default()
     }
 
     fn process_pending_exits(&mut self, api: &ApiServer) {
-        let exit_code = |container: &RunningContainer| match self.behavior(container) {
+        let exit_code = |container: &RunningContainer| match self.behavior_of_container(container) {
             Behavior::Exit(code) => Some(code),
             Behavior::Hang => None,
             Behavior::Healthy | Behavior::PullError => {
@@ -130,11 +130,11 @@ impl StubContainerRuntime {
         let running = self.running.iter();
         let ended: Vec<_> = running.filter_map(|(id, it)| Some((*id, exit_code(it)?))).collect();
         for (id, code) in ended {
-            self.end_container(id, code);
+            self.simulate_container_exit(id, code);
         }
     }
 
-    fn end_container(&mut self, container: ContainerId, code: i32) {
+    fn simulate_container_exit(&mut self, container: ContainerId, code: i32) {
         if self.running.remove(&container).is_some() {
             let at = self.clock.now();
             self.queue_event(RuntimeEvent::Exited { container, code, out_of_memory: false, at });
@@ -174,7 +174,7 @@ impl ContainerRuntime for StubContainerRuntime {
         };
         let (name, image) = (container.name.clone(), container.image.clone());
         let container = RunningContainer { pod, name, image };
-        if self.behavior(&container) == Behavior::PullError {
+        if self.behavior_of_container(&container) == Behavior::PullError {
             let message = format!("failed to resolve reference {:?}: not found", container.image);
             return Err(failed("ErrImagePull", message));
         }
@@ -192,11 +192,11 @@ impl ContainerRuntime for StubContainerRuntime {
             Signal::Terminate => 143,
             Signal::Kill => 137,
         };
-        self.end_container(container, code);
+        self.simulate_container_exit(container, code);
     }
 
     fn probe(&mut self, container: ContainerId, _: &HttpProbe, token: u64) {
-        let result = match self.running.get(&container).map(|it| self.behavior(it)) {
+        let result = match self.running.get(&container).map(|it| self.behavior_of_container(it)) {
             Some(Behavior::Healthy | Behavior::PullError) => Ok(200),
             Some(Behavior::Hang | Behavior::Exit(_)) | None => Err("connection refused".to_owned()),
         };

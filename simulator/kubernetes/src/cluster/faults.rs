@@ -67,7 +67,7 @@ impl Requests {
 #[must_use = "assert that `fired()` is above 0. Otherwise, the test can pass although the fault \
      never occurred"]
 pub struct Fault {
-    table: FaultTable,
+    table: InjectedFaults,
     index: usize,
 }
 
@@ -96,34 +96,34 @@ impl Cluster {
     /// If `code` is not between 400 and 599.
     pub fn fail(&self, requests: Requests, code: u16) -> Fault {
         assert!((400..600).contains(&code), "{code} is not an HTTP error code. Use 400 to 599");
-        self.inject(requests, FaultEffect::Fail(code))
+        self.inject_request_fault(requests, FaultEffect::Fail(code))
     }
 
     /// Delays requests on their way to the API server. They arrive even if the caller has stopped waiting.
     pub fn delay(&self, requests: Requests, delay: Duration) -> Fault {
-        self.inject(requests, FaultEffect::Delay(delay))
+        self.inject_request_fault(requests, FaultEffect::Delay(delay))
     }
 
     /// Drops the replies to successful requests: the API server applies each request, but the client sees a connection
     /// reset. A rejected request gets its normal reply and does not use up the fault.
     pub fn lose_reply(&self, requests: Requests) -> Fault {
-        self.inject(requests, FaultEffect::LoseReply)
+        self.inject_request_fault(requests, FaultEffect::LoseReply)
     }
 
     /// Holds back the events of all watches of `resource` until [`Fault::heal`], so that the controller's cache goes
     /// stale. Gets and lists stay current.
     pub fn stall_watches(&self, resource: &str) -> Fault {
-        self.inject(all_watches_of(resource), FaultEffect::Stall)
+        self.inject_request_fault(match_all_watches_of(resource), FaultEffect::Stall)
     }
 
     /// Forces the controller to list `resource` again. Open watches end with `410 Expired`, and any stalled events are
     /// lost. A new watch that resumes from an earlier `resourceVersion` gets the same error.
     pub fn expire_watches(&self, resource: &str) -> Fault {
         let revision = self.server.api.lock().revision();
-        self.inject(all_watches_of(resource), FaultEffect::Expire { revision })
+        self.inject_request_fault(match_all_watches_of(resource), FaultEffect::Expire { revision })
     }
 
-    fn inject(&self, requests: Requests, effect: FaultEffect) -> Fault {
+    fn inject_request_fault(&self, requests: Requests, effect: FaultEffect) -> Fault {
         if let Some((_, resource)) = &requests.target {
             let name = resource.split('/').next().unwrap_or_default();
             // An unknown name may belong to a CRD that is installed later.
@@ -145,7 +145,7 @@ impl Cluster {
     }
 }
 
-fn all_watches_of(resource: &str) -> Requests {
+fn match_all_watches_of(resource: &str) -> Requests {
     Requests::new(Verb::Watch, resource).times(usize::MAX)
 }
 
@@ -175,9 +175,9 @@ impl FaultRule {
 
 /// All faults injected into a cluster, oldest first. Open watches are notified when a fault is added or healed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct FaultTable(watch::Sender<Vec<FaultRule>>);
+pub(super) struct InjectedFaults(watch::Sender<Vec<FaultRule>>);
 
-impl FaultTable {
+impl InjectedFaults {
     fn add(&self, requests: Requests, effect: FaultEffect) -> Fault {
         let mut index = 0;
         self.0.send_modify(|rules| {
@@ -240,7 +240,7 @@ impl FaultTable {
 
     /// Wraps the watch stream `events` so that current and future faults can stall or expire the watch.
     /// `start_revision` is the `resourceVersion` at which the watch starts, or `None` if it uses `sendInitialEvents`.
-    pub(super) fn apply_to_watch(
+    pub(super) fn wrap_watch_with_faults(
         &self,
         call: &ApiRequest,
         start_revision: Option<u64>,
@@ -264,7 +264,7 @@ impl FaultTable {
 }
 
 struct FaultyWatch {
-    table: FaultTable,
+    table: InjectedFaults,
     call: ApiRequest,
     from: Option<u64>,
     /// The number of faults injected before the watch was opened. A fault with this index or a higher one was injected
@@ -279,7 +279,7 @@ impl FaultyWatch {
         let mut faults = self.table.0.subscribe();
         let mut held = Vec::new();
         loop {
-            if let Some(error) = self.trigger_expiry_fault() {
+            if let Some(error) = self.trigger_watch_expiry_fault() {
                 return Some(Err(error));
             }
             if !held.is_empty() && !self.is_stalled() {
@@ -290,14 +290,14 @@ impl FaultyWatch {
                 _ = faults.changed() => {}
                 lines = self.events.next() => {
                     let lines = lines?;
-                    self.count_stalled_events(&lines);
+                    self.record_fault_hits_for_stalled_events(&lines);
                     held.extend_from_slice(&lines);
                 }
             }
         }
     }
 
-    fn trigger_expiry_fault(&self) -> Option<ApiError> {
+    fn trigger_watch_expiry_fault(&self) -> Option<ApiError> {
         self.table.trigger_matching_fault(&self.call, |index, effect| {
             let FaultEffect::Expire { revision } = effect else { return None };
             let was_open = index >= self.older_faults;
@@ -311,7 +311,7 @@ impl FaultyWatch {
         rules.iter().any(|rule| rule.effect == FaultEffect::Stall && rule.applies_to(&self.call))
     }
 
-    fn count_stalled_events(&self, lines: &[u8]) {
+    fn record_fault_hits_for_stalled_events(&self, lines: &[u8]) {
         if !self.is_stalled() {
             return;
         }

@@ -31,7 +31,7 @@ pub use self::{
 };
 use self::{
     containers::StubContainerRuntime,
-    service::{Caller, Server},
+    service::{ApiCaller, FaultInjectingApiServer},
 };
 use crate::{
     api::ApiServer,
@@ -46,7 +46,7 @@ use crate::{
 const INITIAL_CLUSTER_AGE: SignedDuration = SignedDuration::from_secs(1);
 const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many lines of recent activity a failed wait shows.
-const RECENT_ACTIVITY_LINES: usize = 12;
+const ACTIVITY_LINES_IN_FAILURE_MESSAGE: usize = 12;
 
 /// An in-memory Kubernetes cluster: an API server, the built-in controllers, a scheduler and three nodes.
 ///
@@ -67,7 +67,7 @@ const RECENT_ACTIVITY_LINES: usize = 12;
 /// # }
 /// ```
 pub struct Cluster {
-    server: Arc<Server>,
+    server: Arc<FaultInjectingApiServer>,
     containers: Arc<Mutex<StubContainerRuntime>>,
     wait_timeout: Duration,
     /// The cluster's background tasks, such as the control plane. Dropping the cluster aborts them.
@@ -98,14 +98,17 @@ impl Cluster {
         let (plane, containers) = (Arc::new(Mutex::new(plane)), Arc::new(Mutex::new(containers)));
         api.set_log_source(container_log_callback(Arc::clone(&plane), containers.clone()));
         let api = Arc::new(Mutex::new(api));
-        let trace = Trace::new(clock, RECENT_ACTIVITY_LINES);
-        let server = Arc::new(Server::new(Arc::clone(&api), clock, trace.clone()));
+        let trace = Trace::new(clock, ACTIVITY_LINES_IN_FAILURE_MESSAGE);
+        let server = Arc::new(FaultInjectingApiServer::new(Arc::clone(&api), clock, trace.clone()));
 
         let mut tasks = JoinSet::new();
         let signals = ControlPlaneTaskSignals { wake, standstill: watch::channel(false).1 };
         let runtime = containers.clone();
         tasks.spawn(run_control_plane(Arc::clone(&api), plane, runtime, signals, clock, trace));
-        tasks.spawn(containers::run_container_exit_loop(Arc::clone(&api), Arc::clone(&containers)));
+        tasks.spawn(containers::end_short_lived_containers_forever(
+            Arc::clone(&api),
+            Arc::clone(&containers),
+        ));
         tasks.spawn(async move { ApiServer::run_crd_controllers(&api, clock).await });
         Self { server, containers, wait_timeout: DEFAULT_WAIT_TIMEOUT, _tasks: tasks }
     }
@@ -113,20 +116,20 @@ impl Cluster {
     /// Returns a client for the test's own requests. It has full permissions, and injected faults do not affect it.
     #[must_use]
     pub fn client(&self) -> Client {
-        self.server.client(Caller::Test)
+        self.server.client(ApiCaller::Test)
     }
 
     /// Returns a client for the controller under test. It has full permissions, and injected faults affect it.
     #[must_use]
     pub fn controller_client(&self) -> Client {
-        self.server.client(Caller::controller(None))
+        self.server.client(ApiCaller::for_controller(None))
     }
 
     /// Like [`Cluster::controller_client`], but with only the permissions that RBAC grants to a ServiceAccount. The
     /// client's default namespace is that of the account. Requests fail with 401 while the account does not exist.
     #[must_use]
     pub fn service_account_client(&self, namespace: &str, name: &str) -> Client {
-        self.server.client(Caller::controller(Some((namespace.to_owned(), name.to_owned()))))
+        self.server.client(ApiCaller::for_controller(Some((namespace.to_owned(), name.to_owned()))))
     }
 
     /// Returns one error message for each distinct request that RBAC denied. Each message names the account, verb and

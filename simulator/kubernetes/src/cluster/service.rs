@@ -18,9 +18,9 @@ use tokio::{sync::watch, time::sleep};
 use tower::BoxError;
 
 use super::{
-    faults::FaultTable,
+    faults::InjectedFaults,
     request::{ApiRequest, has_query_flag},
-    restart::Process,
+    restart::ControllerProcess,
 };
 use crate::api::{
     ApiError, ApiResponse, ApiServer, Reply, Request, Watch, resource::SERVICE_ACCOUNTS,
@@ -35,29 +35,29 @@ type HttpResponse = Response<UnsyncBoxBody<Bytes, Infallible>>;
 /// The namespace and name of a ServiceAccount.
 pub(super) type ServiceAccountRef = (String, String);
 
-pub(super) enum Caller {
+pub(super) enum ApiCaller {
     Test,
     Controller {
         /// The ServiceAccount that the controller runs as, or `None` for the cluster administrator.
         account: Option<ServiceAccountRef>,
         /// The handle through which a `RestartCheck` logs the controller's writes and kills it. `None` in other tests.
-        process: Option<Process>,
+        process: Option<ControllerProcess>,
     },
 }
 
-impl Caller {
-    pub(super) fn controller(account: Option<ServiceAccountRef>) -> Self {
+impl ApiCaller {
+    pub(super) fn for_controller(account: Option<ServiceAccountRef>) -> Self {
         Self::Controller { account, process: None }
     }
 
-    fn account(&self) -> Option<&ServiceAccountRef> {
+    fn service_account(&self) -> Option<&ServiceAccountRef> {
         match self {
             Self::Test => None,
             Self::Controller { account, .. } => account.as_ref(),
         }
     }
 
-    fn controller_process(&self) -> Option<&Process> {
+    fn controller_process(&self) -> Option<&ControllerProcess> {
         match self {
             Self::Test => None,
             Self::Controller { process, .. } => process.as_ref(),
@@ -68,7 +68,7 @@ impl Caller {
         let agent = if matches!(self, Self::Test) { "test" } else { "controller" };
         let headers = request.headers_mut();
         headers.entry(header::USER_AGENT).or_insert(HeaderValue::from_static(agent));
-        if let Some((namespace, name)) = self.account() {
+        if let Some((namespace, name)) = self.service_account() {
             let user = format!("system:serviceaccount:{namespace}:{name}");
             headers.insert("impersonate-user", user.try_into()?);
         }
@@ -77,16 +77,16 @@ impl Caller {
 }
 
 /// The in-process server behind a `Cluster`'s clients. It applies injected faults and calls the API server.
-pub(super) struct Server {
+pub(super) struct FaultInjectingApiServer {
     pub(super) api: Arc<Mutex<ApiServer>>,
     pub(super) clock: Clock,
     pub(super) trace: Trace,
-    pub(super) faults: FaultTable,
+    pub(super) faults: InjectedFaults,
     pub(super) failed_logins: Mutex<BTreeSet<String>>,
     is_stopped: watch::Sender<bool>,
 }
 
-impl Server {
+impl FaultInjectingApiServer {
     pub(super) fn new(api: Arc<Mutex<ApiServer>>, clock: Clock, trace: Trace) -> Self {
         let (faults, failed_logins, is_stopped) = Default::default();
         Self { api, clock, trace, faults, failed_logins, is_stopped }
@@ -96,8 +96,9 @@ impl Server {
         self.is_stopped.send_replace(true);
     }
 
-    pub(super) fn client(self: &Arc<Self>, caller: Caller) -> Client {
-        let namespace = caller.account().map_or("default", |(namespace, _)| namespace).to_owned();
+    pub(super) fn client(self: &Arc<Self>, caller: ApiCaller) -> Client {
+        let namespace =
+            caller.service_account().map_or("default", |(namespace, _)| namespace).to_owned();
         let (server, caller) = (Arc::clone(self), Arc::new(caller));
         let service = tower::service_fn(move |request| {
             let (server, caller) = (Arc::clone(&server), Arc::clone(&caller));
@@ -131,24 +132,24 @@ impl Server {
 
     async fn respond(
         self: &Arc<Self>,
-        caller: Arc<Caller>,
+        caller: Arc<ApiCaller>,
         request: http::Request<Body>,
     ) -> Result<HttpResponse, BoxError> {
         let (head, body) = request.into_parts();
         let mut request = Request::from_parts(head, body.collect_bytes().await?);
         caller.add_identity_headers(&mut request)?;
         sleep(REQUEST_DELAY).await;
-        if caller.controller_process().is_some_and(Process::is_killed) {
+        if caller.controller_process().is_some_and(ControllerProcess::is_killed) {
             return pending().await;
         }
         if let Err(error) = self.authenticate(&caller) {
             return Ok(reply_to_http_response(error.into()));
         }
-        if let Caller::Controller { .. } = *caller
+        if let ApiCaller::Controller { .. } = *caller
             && let Some(call) = ApiRequest::from_http(&request)
         {
             let Some(delay) = self.faults.trigger_delay_fault(&call) else {
-                return self.respond_with_faults(&caller, &call, &request).await;
+                return self.respond_with_fault_injection(&caller, &call, &request).await;
             };
             self.trace.record("fault", format_args!("{call} is delayed by {delay:?}"));
             // A request that was sent arrives even if the caller drops its future.
@@ -156,7 +157,7 @@ impl Server {
             let in_flight = tokio::spawn(async move {
                 let late = async {
                     sleep(delay).await;
-                    server.respond_with_faults(&caller, &call, &request).await
+                    server.respond_with_fault_injection(&caller, &call, &request).await
                 };
                 server.run_unless_stopped(late).await
             });
@@ -171,8 +172,8 @@ impl Server {
     }
 
     /// Rejects a ServiceAccount that does not exist, because no pod could get a token for it.
-    fn authenticate(&self, caller: &Caller) -> Result<(), ApiError> {
-        let Some((namespace, name)) = caller.account() else { return Ok(()) };
+    fn authenticate(&self, caller: &ApiCaller) -> Result<(), ApiError> {
+        let Some((namespace, name)) = caller.service_account() else { return Ok(()) };
         if self.api.lock().get(&SERVICE_ACCOUNTS, namespace, name).is_some() {
             return Ok(());
         }
@@ -181,9 +182,9 @@ impl Server {
         Err(ApiError::new(401, "Unauthorized", message))
     }
 
-    async fn respond_with_faults(
+    async fn respond_with_fault_injection(
         &self,
-        caller: &Caller,
+        caller: &ApiCaller,
         call: &ApiRequest,
         request: &Request,
     ) -> Result<HttpResponse, BoxError> {
@@ -204,7 +205,8 @@ impl Server {
             ApiResponse::Reply(reply) => reply_to_http_response(reply),
             ApiResponse::Watch(watch) => {
                 let from = (!has_query_flag(request, "sendInitialEvents")).then_some(watch.cursor);
-                let events = self.faults.apply_to_watch(call, from, self.watch_event_stream(watch));
+                let events =
+                    self.faults.wrap_watch_with_faults(call, from, self.watch_event_stream(watch));
                 self.watch_response(match caller.controller_process() {
                     Some(process) => process.clone().stall_watch_when_killed(events),
                     None => events,
@@ -216,11 +218,11 @@ impl Server {
     /// Passes a controller's request to the API server. Returns `None` if a `RestartCheck` has killed the controller.
     fn handle_unless_controller_killed(
         &self,
-        caller: &Caller,
+        caller: &ApiCaller,
         call: &ApiRequest,
         request: &Request,
     ) -> Option<ApiResponse> {
-        let is_killed = || caller.controller_process().is_some_and(Process::is_killed);
+        let is_killed = || caller.controller_process().is_some_and(ControllerProcess::is_killed);
         // One lock covers the check, the write and the kill, so that no second write gets in between.
         let mut api = self.api.lock();
         if is_killed() {

@@ -32,7 +32,7 @@ impl Cluster {
     where
         K: Clone + Debug + DeserializeOwned + Serialize,
     {
-        let mut changed = self.server.api.lock().subscribe_revisions();
+        let mut changed = self.server.api.lock().subscribe_to_resource_version();
         let mut last = None;
         let waiting = async {
             loop {
@@ -64,7 +64,7 @@ impl Cluster {
         description: &str,
         mut condition: impl AsyncFnMut() -> bool,
     ) -> Result<(), ClusterError> {
-        let mut changed = self.server.api.lock().subscribe_revisions();
+        let mut changed = self.server.api.lock().subscribe_to_resource_version();
         let waiting = async {
             while !condition().await {
                 let _ = timeout(POLL_INTERVAL, changed.changed()).await;

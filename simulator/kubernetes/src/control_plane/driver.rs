@@ -36,7 +36,7 @@ pub async fn run_control_plane(
     trace: Trace,
 ) {
     let ControlPlaneTaskSignals { wake, mut standstill } = signals;
-    let mut changed = api.lock().subscribe_revisions();
+    let mut changed = api.lock().subscribe_to_resource_version();
     loop {
         // If the sender is dropped, the pause ends.
         let _ = standstill.wait_for(|frozen| !*frozen).await;
@@ -78,7 +78,7 @@ pub fn container_log_callback(
 ) -> LogSource {
     Box::new(move |request: &LogRequest| {
         let runs =
-            plane.lock().container_instances(&request.namespace, &request.pod, &request.container);
+            plane.lock().recent_container_ids(&request.namespace, &request.pod, &request.container);
         let run = if request.previous { runs.previous } else { runs.latest };
         let Some(run) = run else {
             let what = if request.previous { "previous terminated container" } else { "container" };
@@ -86,7 +86,7 @@ pub fn container_log_callback(
             let why = format!("{what} {container:?} in pod {pod:?} not found");
             return Err(ApiError::bad_request(why));
         };
-        let kept = plane.lock().saved_log(run);
+        let kept = plane.lock().saved_log_of_removed_container(run);
         Ok(kept.unwrap_or_else(|| runtime.lock().logs(run)))
     })
 }

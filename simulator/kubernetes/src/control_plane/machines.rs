@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::{
     ControlPlane,
-    nodes::{self, Machine},
+    nodes::{self, NodeMachine},
     topology,
 };
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
         ApiServer, DeleteOptions,
         resource::{NODES, PERSISTENT_VOLUMES},
     },
-    controllers::{client::TraceEntry, object::Meta},
+    controllers::{client::ControlPlaneTraceEntry, object::Meta},
     runtime::ContainerRuntime,
 };
 
@@ -49,7 +49,7 @@ impl ControlPlane {
                 format!("machine removed permanently, but deleting its Node object failed: {error}")
             }
         };
-        self.notes.push(TraceEntry { who: node.to_owned(), what });
+        self.notes.push(ControlPlaneTraceEntry { who: node.to_owned(), what });
     }
 
     /// Adds a worker node to replace the node named by `removed`. The new node is in the same zone.
@@ -57,11 +57,16 @@ impl ControlPlane {
         let zone = self.machines.iter().find(|it| it.name == removed);
         let zone = zone.and_then(|it| it.zone.clone());
         let workers = self.machines.iter().filter(|it| !it.control_plane);
-        let machine = Machine { zone, ..Machine::worker(workers.count() + 1) };
+        let machine = NodeMachine { zone, ..NodeMachine::new_worker(workers.count() + 1) };
         self.add_machine(api, now, machine);
     }
 
-    pub(super) fn add_machine(&mut self, api: &mut ApiServer, now: Timestamp, machine: Machine) {
+    pub(super) fn add_machine(
+        &mut self,
+        api: &mut ApiServer,
+        now: Timestamp,
+        machine: NodeMachine,
+    ) {
         let workers = self.options.workers;
         nodes::register_node(api, &mut self.notes, now, &machine, workers);
         self.kubelets.add_node(&machine.name, &machine.ip);

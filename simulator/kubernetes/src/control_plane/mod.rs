@@ -20,7 +20,7 @@ use std::{
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
-pub use self::nodes::WorkerOptions;
+pub use self::nodes::WorkerNodeOptions;
 use super::{
     api::{ApiServer, ObjectChange},
     controllers::{
@@ -29,7 +29,7 @@ use super::{
         deployment::DeploymentController,
         disruption::DisruptionController,
         endpoints::EndpointsController,
-        events::{EventFieldStyle, EventRecorder},
+        events::{EventRecorder, EventTimeAndCountFormat},
         garbage::GarbageCollector,
         job::{JobController, JobTtlController, OrphanedJobPodController},
         namespaces::NamespaceController,
@@ -52,7 +52,7 @@ use super::{
     runtime::{ContainerId, ContainerRuntime},
 };
 pub use crate::compat::control_plane::*;
-use crate::controllers::client::{ControllerClient, TraceEntry};
+use crate::controllers::client::{ControlPlaneTraceEntry, ControllerClient};
 pub use driver::{
     ControlPlaneTaskSignals, SharedContainerRuntime, container_log_callback, run_control_plane,
 };
@@ -74,7 +74,7 @@ pub struct ControlPlaneOptions {
     /// The volume topology, and whether there is a control plane node.
     pub places: ClusterTopology,
     /// The taints and clock skew of the worker nodes.
-    pub workers: WorkerOptions,
+    pub workers: WorkerNodeOptions,
     /// The function that the simulated cert-manager calls to sign a certificate.
     pub sign: SignCertificateFn,
 }
@@ -86,7 +86,7 @@ impl Default for ControlPlaneOptions {
             nodes: 3,
             timings: Timings::default(),
             places: ClusterTopology::default(),
-            workers: WorkerOptions::default(),
+            workers: WorkerNodeOptions::default(),
             sign: |_, _, _| {
                 Err("not modelled: the simulated cert-manager has no function to sign \
                      certificates with. Set `ControlPlaneOptions::sign`"
@@ -118,8 +118,8 @@ pub struct ControlPlane {
     firewall: Arc<Mutex<Firewall>>,
     binder_deletes: Arc<Mutex<Vec<String>>>,
     /// Every machine that has ever joined the cluster, in the order of joining.
-    machines: Vec<nodes::Machine>,
-    notes: Vec<TraceEntry>,
+    machines: Vec<nodes::NodeMachine>,
+    notes: Vec<ControlPlaneTraceEntry>,
 }
 
 impl ControlPlane {
@@ -181,7 +181,7 @@ impl ControlPlane {
     }
 
     /// Removes and returns the trace entries recorded since the last call, in order.
-    pub fn take_trace_entries(&mut self) -> Vec<TraceEntry> {
+    pub fn take_trace_entries(&mut self) -> Vec<ControlPlaneTraceEntry> {
         std::mem::take(&mut self.notes)
     }
 
@@ -205,7 +205,7 @@ impl ControlPlane {
 
     /// Returns the last two runs of a pod's container, which `kubectl logs` and `kubectl logs --previous` read.
     #[must_use]
-    pub fn container_instances(
+    pub fn recent_container_ids(
         &self,
         namespace: &str,
         pod: &str,
@@ -215,7 +215,10 @@ impl ControlPlane {
     }
 
     /// Returns the kubelet's saved copy of a removed container's log.
-    pub(super) fn saved_log(&self, container: ContainerId) -> Option<Vec<String>> {
+    pub(super) fn saved_log_of_removed_container(
+        &self,
+        container: ContainerId,
+    ) -> Option<Vec<String>> {
         self.kubelets.saved_log(container)
     }
 
@@ -228,7 +231,10 @@ impl ControlPlane {
         node: &str,
         power: NodePowerState,
     ) {
-        self.notes.push(TraceEntry { who: node.to_owned(), what: format!("power {power:?}") });
+        self.notes.push(ControlPlaneTraceEntry {
+            who: node.to_owned(),
+            what: format!("power {power:?}"),
+        });
         self.kubelets.set_power(api, runtime, &mut self.notes, now, node, power);
         *self.silent.lock() = self.kubelets.last_heartbeats_of_down_nodes();
         let node = ObjectKey::new("", node);
@@ -331,7 +337,7 @@ fn build_control_loops(
     let manager = "kube-controller-manager";
     let timings = &options.timings;
     let entry = |controller: Box<dyn Controller>, delay: DelayRange| ControlLoop {
-        recorder: EventRecorder::new(controller.name(), "", EventFieldStyle::Counted),
+        recorder: EventRecorder::new(controller.name(), "", EventTimeAndCountFormat::Counted),
         controller,
         queue: WorkQueue::default(),
         manager,
@@ -364,14 +370,18 @@ fn build_control_loops(
     loops.push(ControlLoop {
         controller: Box::new(Scheduler::default()),
         queue: WorkQueue::default(),
-        recorder: EventRecorder::new("default-scheduler", instance, EventFieldStyle::Series),
+        recorder: EventRecorder::new(
+            "default-scheduler",
+            instance,
+            EventTimeAndCountFormat::Series,
+        ),
         manager: "kube-scheduler",
         delay: timings.scheduler,
     });
     loops
 }
 
-fn livelock_message(trace_entries: &[TraceEntry], now: Timestamp) -> String {
+fn livelock_message(trace_entries: &[ControlPlaneTraceEntry], now: Timestamp) -> String {
     let last: Vec<String> = trace_entries
         .iter()
         .rev()

@@ -12,7 +12,8 @@ use crate::{
         resource::{LEASES, NODES, STORAGE_CLASSES},
     },
     controllers::{
-        client::TraceEntry, node_lifecycle::HEALTHY_NODE_CONDITIONS, object::timestamp_to_json,
+        client::ControlPlaneTraceEntry, node_lifecycle::HEALTHY_NODE_CONDITIONS,
+        object::timestamp_to_json,
     },
 };
 
@@ -23,25 +24,26 @@ const CONTROL_PLANE_ROLE_LABEL: &str = "node-role.kubernetes.io/control-plane";
 
 /// Settings of all worker nodes, including those that join later.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct WorkerOptions {
+pub struct WorkerNodeOptions {
     /// Whether worker nodes have the taint `dedicated=etcd:NoSchedule`.
     pub tainted: bool,
     /// The maximum offset of a worker node's clock. The offset shows in the timestamps in pod statuses.
     pub clock_skew: SignedDuration,
 }
 
-impl WorkerOptions {
+impl WorkerNodeOptions {
     /// Returns the clock offset of the `index`-th machine to join the cluster, counting from 0. Successive machines
     /// cycle through `clock_skew` multiplied by 1, -1, 0, 0.5 and -0.5.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
-        const DOUBLED_SKEW_FACTORS: [i32; 5] = [2, -2, 0, 1, -1];
-        self.clock_skew * DOUBLED_SKEW_FACTORS[index % DOUBLED_SKEW_FACTORS.len()] / 2
+        const CLOCK_SKEW_FACTORS_IN_HALVES: [i32; 5] = [2, -2, 0, 1, -1];
+        self.clock_skew * CLOCK_SKEW_FACTORS_IN_HALVES[index % CLOCK_SKEW_FACTORS_IN_HALVES.len()]
+            / 2
     }
 }
 
 /// The simulated host behind a Node.
 #[derive(Clone, Debug)]
-pub(super) struct Machine {
+pub(super) struct NodeMachine {
     pub(super) name: String,
     pub(super) ip: String,
     pub(super) zone: Option<String>,
@@ -49,9 +51,9 @@ pub(super) struct Machine {
     pub(super) control_plane: bool,
 }
 
-impl Machine {
+impl NodeMachine {
     /// Returns the worker `node-{number}`, without a zone. Numbers start at 1.
-    pub(super) fn worker(number: usize) -> Self {
+    pub(super) fn new_worker(number: usize) -> Self {
         Self {
             name: format!("node-{number}"),
             ip: format!("172.18.0.{}", number + 1),
@@ -62,13 +64,13 @@ impl Machine {
 }
 
 /// Returns the machines of a new cluster: `worker_count` workers and an optional control plane node.
-pub(super) fn initial_machines(worker_count: usize, topology: ClusterTopology) -> Vec<Machine> {
+pub(super) fn initial_machines(worker_count: usize, topology: ClusterTopology) -> Vec<NodeMachine> {
     let zone = |index: usize| ZONES[index % ZONES.len()].to_owned();
-    let workers = (0..worker_count).map(|index| Machine {
+    let workers = (0..worker_count).map(|index| NodeMachine {
         zone: (topology.volumes == VolumeTopology::Zone).then(|| zone(index)),
-        ..Machine::worker(index + 1)
+        ..NodeMachine::new_worker(index + 1)
     });
-    let control_plane = topology.control_plane.then(|| Machine {
+    let control_plane = topology.control_plane.then(|| NodeMachine {
         name: "control-plane".to_owned(),
         ip: "172.18.0.254".to_owned(),
         zone: None,
@@ -96,10 +98,10 @@ pub(super) fn create_default_storage_class(
 /// Creates a machine's Node, with a ready status, and its Lease.
 pub(super) fn register_node(
     api: &mut ApiServer,
-    trace_entries: &mut Vec<TraceEntry>,
+    trace_entries: &mut Vec<ControlPlaneTraceEntry>,
     now: Timestamp,
-    machine: &Machine,
-    workers: WorkerOptions,
+    machine: &NodeMachine,
+    workers: WorkerNodeOptions,
 ) {
     let created = api.create(now, "kubelet", &NODES, node_object(machine, workers));
     if let Ok(created) = &created {
@@ -109,7 +111,8 @@ pub(super) fn register_node(
         ignore_already_exists(api.create(now, "kubelet", &LEASES, node_lease(&machine.name, now)));
     }
     ignore_already_exists(created);
-    trace_entries.push(TraceEntry { who: machine.name.clone(), what: "joined".to_owned() });
+    trace_entries
+        .push(ControlPlaneTraceEntry { who: machine.name.clone(), what: "joined".to_owned() });
 }
 
 /// Ignores `AlreadyExists`, so that a pre-populated API server keeps its objects. Panics on other errors.
@@ -121,7 +124,7 @@ fn ignore_already_exists<T>(result: Result<T, crate::api::ApiError>) {
     }
 }
 
-fn node_object(machine: &Machine, workers: WorkerOptions) -> Value {
+fn node_object(machine: &NodeMachine, workers: WorkerNodeOptions) -> Value {
     let name = &machine.name;
     let mut node = json!({
         "metadata": {"name": name, "labels": {

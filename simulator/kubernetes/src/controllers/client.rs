@@ -17,7 +17,7 @@ use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource};
 
 /// A trace entry that records an action of a control plane component.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TraceEntry {
+pub struct ControlPlaneTraceEntry {
     /// The component that acted, such as `statefulset-controller` or `kubelet/node-1`.
     pub who: String,
     /// A description of the action.
@@ -31,7 +31,7 @@ pub struct TraceEntry {
 pub struct ControllerClient<'a> {
     api: &'a mut ApiServer,
     recorder: &'a mut EventRecorder,
-    notes: &'a mut Vec<TraceEntry>,
+    notes: &'a mut Vec<ControlPlaneTraceEntry>,
     now: Timestamp,
     manager: &'static str,
     who: String,
@@ -43,7 +43,7 @@ impl<'a> ControllerClient<'a> {
     pub fn new(
         api: &'a mut ApiServer,
         recorder: &'a mut EventRecorder,
-        trace_entries: &'a mut Vec<TraceEntry>,
+        trace_entries: &'a mut Vec<ControlPlaneTraceEntry>,
         now: Timestamp,
         manager: &'static str,
         component_name: impl Into<String>,
@@ -196,7 +196,8 @@ impl<'a> ControllerClient<'a> {
     }
 
     pub fn trace(&mut self, message: impl Display) {
-        self.notes.push(TraceEntry { who: self.who.clone(), what: message.to_string() });
+        self.notes
+            .push(ControlPlaneTraceEntry { who: self.who.clone(), what: message.to_string() });
     }
 
     fn trace_result<T>(

@@ -57,8 +57,8 @@ impl Controller for DisruptionController {
             cluster.record_event(&budget, "NoPods", "No matching pods found");
         }
         let now = cluster.now();
-        let expected = budget_pod_counts(cluster.api(), &budget, &pods);
-        let (disrupted, again) = unexpired_disrupted_pods(&budget, &pods, now);
+        let expected = expected_and_desired_healthy_pods(cluster.api(), &budget, &pods);
+        let (disrupted, again) = disrupted_pods_and_next_expiry(&budget, &pods, now);
         let ready = pods.iter().filter(|pod| pods::is_ready(pod) && !pod.is_terminating());
         let healthy = ready.filter(|pod| !disrupted.contains_key(pod.name())).count();
         let healthy = i64::try_from(healthy).unwrap_or(i64::MAX);
@@ -81,7 +81,7 @@ fn budget_selects_pod(budget: &Value, pod: &Value) -> bool {
 }
 
 /// Computes the pair (`expectedPods`, `desiredHealthy`) for the status of a PodDisruptionBudget.
-fn budget_pod_counts(
+fn expected_and_desired_healthy_pods(
     api: &ApiServer,
     budget: &Value,
     pods: &[Arc<Value>],
@@ -137,7 +137,7 @@ fn find_workload(api: &ApiServer, namespace: &str, owner: &Owner) -> Result<Arc<
 
 /// Returns the entries to keep in a PodDisruptionBudget's `disruptedPods`, and the time at which the first one expires.
 /// An entry is dropped once it has expired, or its pod is terminating or gone.
-fn unexpired_disrupted_pods(
+fn disrupted_pods_and_next_expiry(
     budget: &Value,
     pods: &[Arc<Value>],
     now: Timestamp,

@@ -19,7 +19,7 @@ const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 /// The format in which a Kubernetes Event stores its time and repeat count. Kubernetes has two such formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EventFieldStyle {
+pub enum EventTimeAndCountFormat {
     /// Uses `source`, `count`, `firstTimestamp` and `lastTimestamp`, as controllers and kubelets do.
     Counted,
     /// Uses the Event fields `eventTime` and `series`, as the scheduler does.
@@ -30,7 +30,7 @@ pub enum EventFieldStyle {
 pub struct EventRecorder {
     component: String,
     host: String,
-    style: EventFieldStyle,
+    style: EventTimeAndCountFormat,
     known: BTreeMap<String, RecordedEvent>,
     budgets: BTreeMap<String, TokenBucket>,
     written: u64,
@@ -52,7 +52,7 @@ struct TokenBucket {
 impl EventRecorder {
     /// Creates a recorder for `component`. `host` is the name of the node that the component runs on, and may be empty.
     #[must_use]
-    pub fn new(component: &str, host: &str, style: EventFieldStyle) -> Self {
+    pub fn new(component: &str, host: &str, style: EventTimeAndCountFormat) -> Self {
         Self {
             component: component.to_owned(),
             host: host.to_owned(),
@@ -90,7 +90,7 @@ impl EventRecorder {
         }
         self.prune_expired(now);
         let key = [involved_object.uid(), field_path, event_type, reason, message].join("\n");
-        if self.increment_event_count(api, now, involved_object, &key) {
+        if self.try_increment_event_count(api, now, involved_object, &key) {
             return;
         }
         let event =
@@ -123,7 +123,7 @@ impl EventRecorder {
         });
     }
 
-    fn increment_event_count(
+    fn try_increment_event_count(
         &mut self,
         api: &mut ApiServer,
         now: Timestamp,
@@ -138,11 +138,11 @@ impl EventRecorder {
         known.last = now;
         let mut event = (*event).clone();
         match self.style {
-            EventFieldStyle::Counted => {
+            EventTimeAndCountFormat::Counted => {
                 event["count"] = known.count.into();
                 event["lastTimestamp"] = timestamp_to_json(now);
             }
-            EventFieldStyle::Series => {
+            EventTimeAndCountFormat::Series => {
                 let at = format_micro_time(now);
                 event["series"] = json!({"count": known.count, "lastObservedTime": at});
             }
@@ -181,7 +181,7 @@ impl EventRecorder {
             "reportingComponent": self.component, "reportingInstance": self.host,
         });
         match self.style {
-            EventFieldStyle::Counted => {
+            EventTimeAndCountFormat::Counted => {
                 event["source"] = json!({"component": self.component});
                 if !self.host.is_empty() {
                     event["source"]["host"] = self.host.clone().into();
@@ -191,7 +191,7 @@ impl EventRecorder {
                 event["lastTimestamp"] = timestamp_to_json(now);
                 event["eventTime"] = Value::Null;
             }
-            EventFieldStyle::Series => {
+            EventTimeAndCountFormat::Series => {
                 event["eventTime"] = format_micro_time(now);
                 event["action"] =
                     Value::from(if reason == "Scheduled" { "Binding" } else { "Scheduling" });
@@ -232,7 +232,7 @@ mod tests {
             "spec": {"containers": [{"name": "etcd", "image": "etcd:v3.5.21"}]},
         });
         let pod = (*api.create(at(0), "test", &PODS, pod).unwrap()).clone();
-        (api, pod, EventRecorder::new("kubelet", "node-1", EventFieldStyle::Counted))
+        (api, pod, EventRecorder::new("kubelet", "node-1", EventTimeAndCountFormat::Counted))
     }
 
     fn event_counts(api: &ApiServer) -> Vec<(String, u64)> {

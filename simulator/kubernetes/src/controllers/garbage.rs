@@ -35,7 +35,7 @@ impl Controller for GarbageCollector {
 
     fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
-        let this = queue_key_with_resource_id(change.resource_id(), object);
+        let this = queue_key_for_object(change.resource_id(), object);
         let owners = object.owners();
         self.update_dependents_index(change, &this, &owners);
         if change.deleted {
@@ -195,7 +195,7 @@ fn remove_finalizer_and_update(
 
 /// Returns the garbage collector's queue key for `object`. The key includes the resource type, `resource_id`, because
 /// objects of different kinds can have the same namespace and name.
-fn queue_key_with_resource_id(resource_id: &str, object: &Value) -> ObjectKey {
+fn queue_key_for_object(resource_id: &str, object: &Value) -> ObjectKey {
     ObjectKey::new(object.namespace(), &format!("{resource_id} {}", object.name()))
 }
 
@@ -233,5 +233,5 @@ fn owner_key_if_foreground_deleting(
     let found = resolve_owner(api, dependent, owner).ok()??;
     let waits = found.is_terminating() && found.has_finalizer(FOREGROUND_FINALIZER);
     let resource = api.resource_of_kind(&owner.api_version, &owner.kind)?;
-    waits.then(|| queue_key_with_resource_id(&resource.id, &found))
+    waits.then(|| queue_key_for_object(&resource.id, &found))
 }

@@ -89,7 +89,7 @@ impl Controller for NodeLifecycleController {
         };
         self.gone.remove(&key.name);
         let silent = self.silent.lock().get(&key.name).copied();
-        let deadline = silent.map(|since| self.time_to_mark_unreachable(since));
+        let deadline = silent.map(|since| self.unreachable_deadline(since));
         let mut again = Requeue::No;
         match deadline {
             Some(at) if at > cluster.now() => again = Requeue::At(at),
@@ -104,7 +104,7 @@ impl Controller for NodeLifecycleController {
 impl NodeLifecycleController {
     /// Returns the time at which to mark a node as unreachable after its heartbeats have stopped. This is the first
     /// periodic node check at or after `last_heartbeat` plus the grace period.
-    fn time_to_mark_unreachable(&self, last_heartbeat: Timestamp) -> Timestamp {
+    fn unreachable_deadline(&self, last_heartbeat: Timestamp) -> Timestamp {
         let deadline = last_heartbeat + self.grace;
         let period = self.period.as_nanos().max(1);
         let wait = (-deadline.as_nanosecond()).rem_euclid(period);

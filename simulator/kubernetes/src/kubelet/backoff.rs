@@ -25,7 +25,7 @@ impl Backoff {
     /// Checks whether a retry must still wait after the failure at `failed_at`. If so, returns the full length of the
     /// back-off (not the time remaining). Returns `None` if the retry may start.
     #[must_use]
-    pub fn delay_if_backing_off(
+    pub fn full_delay_if_backing_off(
         &self,
         failed_at: Timestamp,
         now: Timestamp,
@@ -61,11 +61,11 @@ mod tests {
         let mut now = timestamp_at(0);
         let mut pauses = Vec::new();
         for _ in 0..8 {
-            let pause = backoff.delay_if_backing_off(now, now).unwrap_or(SignedDuration::ZERO);
+            let pause = backoff.full_delay_if_backing_off(now, now).unwrap_or(SignedDuration::ZERO);
             pauses.push(pause.as_secs());
             let failed = now;
             now += pause;
-            assert_eq!(backoff.delay_if_backing_off(failed, now), None);
+            assert_eq!(backoff.full_delay_if_backing_off(failed, now), None);
             backoff.record_retry(failed, now);
         }
         assert_eq!(pauses, [0, 10, 20, 40, 80, 160, 300, 300]);
@@ -75,10 +75,10 @@ mod tests {
     fn backoff_resets_after_ten_minutes_without_failure() {
         let mut backoff = Backoff::default();
         backoff.record_retry(timestamp_at(0), timestamp_at(0));
-        assert!(backoff.delay_if_backing_off(timestamp_at(600), timestamp_at(600)).is_some());
-        assert!(backoff.delay_if_backing_off(timestamp_at(601), timestamp_at(601)).is_none());
+        assert!(backoff.full_delay_if_backing_off(timestamp_at(600), timestamp_at(600)).is_some());
+        assert!(backoff.full_delay_if_backing_off(timestamp_at(601), timestamp_at(601)).is_none());
         backoff.record_retry(timestamp_at(601), timestamp_at(601));
-        let delay = backoff.delay_if_backing_off(timestamp_at(602), timestamp_at(602));
+        let delay = backoff.full_delay_if_backing_off(timestamp_at(602), timestamp_at(602));
         assert_eq!(delay, Some(INITIAL_BACKOFF_DELAY));
     }
 }

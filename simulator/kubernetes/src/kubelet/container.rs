@@ -8,8 +8,10 @@ use serde_json::Value;
 
 use super::{
     backoff::Backoff,
-    container_status::{ContainerExit, ReportedContainerStatus, ReportedState, TerminationCause},
-    probe::{Probe, ProbeKind, ProbeSettings, ProbedContainerState, UnsupportedSpec},
+    container_status::{
+        ContainerExit, ReportedContainerState, ReportedContainerStatus, TerminationCause,
+    },
+    probe::{Probe, ProbeKind, ProbeSettings, ProbedContainerState, UnsupportedPodSpecError},
 };
 use crate::{controllers::object::Meta, runtime::ContainerId};
 
@@ -52,7 +54,7 @@ pub(super) struct ContainerWorker {
 }
 
 impl ContainerWorker {
-    pub(super) fn new(container: &Value, now: Timestamp) -> Result<Self, UnsupportedSpec> {
+    pub(super) fn new(container: &Value, now: Timestamp) -> Result<Self, UnsupportedPodSpecError> {
         let mut probes = Vec::new();
         for purpose in [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness] {
             let settings = ProbeSettings::from_container(container, purpose)?;
@@ -62,7 +64,7 @@ impl ContainerWorker {
     }
 
     /// Creates a worker for a container that can never run because its probe is unusable.
-    pub(super) fn new_unstartable(container: &Value, why: &UnsupportedSpec) -> Self {
+    pub(super) fn new_unstartable(container: &Value, why: &UnsupportedPodSpecError) -> Self {
         let reason = "CreateContainerConfigError".to_owned();
         let blocked = Some(WaitingReason { reason, message: why.to_string() });
         Self { blocked, ..Self::without_probes(container) }
@@ -144,18 +146,20 @@ impl ContainerWorker {
     pub(super) fn update_reported_state(&mut self, now: Timestamp) {
         use ActualContainerState::{Exited, Fresh, Running};
         let state = match (&self.state, &self.blocked) {
-            (Running { id, since }, _) => ReportedState::Running { id: *id, since: *since },
-            (Exited(ended), None) => ReportedState::Terminated(ended.clone()),
+            (Running { id, since }, _) => {
+                ReportedContainerState::Running { id: *id, since: *since }
+            }
+            (Exited(ended), None) => ReportedContainerState::Terminated(ended.clone()),
             (Fresh, None) => container_creating_status().state,
             (_, Some(WaitingReason { reason, message })) => {
-                ReportedState::Waiting { reason: reason.clone(), message: message.clone() }
+                ReportedContainerState::Waiting { reason: reason.clone(), message: message.clone() }
             }
         };
         let last = match (&self.state, &state) {
-            (Exited(ended), ReportedState::Waiting { .. }) => Some(ended.clone()),
+            (Exited(ended), ReportedContainerState::Waiting { .. }) => Some(ended.clone()),
             _ => self.last.clone(),
         };
-        if self.reported.state != state && matches!(state, ReportedState::Running { .. }) {
+        if self.reported.state != state && matches!(state, ReportedContainerState::Running { .. }) {
             for probe in &mut self.probes {
                 probe.skip_missed_attempts(now);
             }
@@ -170,26 +174,28 @@ impl ContainerWorker {
     pub(super) fn reported_status(&self) -> ReportedContainerStatus {
         let mut view = self.reported.clone();
         let running = match view.state {
-            ReportedState::Running { id, .. } => self.running_container_id().filter(|it| *it == id),
+            ReportedContainerState::Running { id, .. } => {
+                self.running_container_id().filter(|it| *it == id)
+            }
             _ => None,
         };
-        view.started = running.is_some_and(|id| self.is_started(id));
+        view.started = running.is_some_and(|id| self.has_passed_startup_probe(id));
         view.ready = view.started
             && running.is_some_and(|id| self.has_passed_probe(ProbeKind::Readiness, id));
         view
     }
 
     /// Returns the container's exit if the kubelet has observed it and not restarted the container yet.
-    pub(super) fn observed_exit(&self) -> Option<&ContainerExit> {
+    pub(super) fn exit_observed_by_kubelet(&self) -> Option<&ContainerExit> {
         let ActualContainerState::Exited(ended) = &self.state else { return None };
         match &self.reported.state {
-            ReportedState::Terminated(seen) if ended == seen => Some(ended),
-            ReportedState::Waiting { .. } => Some(ended),
+            ReportedContainerState::Terminated(seen) if ended == seen => Some(ended),
+            ReportedContainerState::Waiting { .. } => Some(ended),
             _ => None,
         }
     }
 
-    pub(super) fn is_started(&self, id: ContainerId) -> bool {
+    pub(super) fn has_passed_startup_probe(&self, id: ContainerId) -> bool {
         self.has_passed_probe(ProbeKind::Startup, id)
     }
 
@@ -204,8 +210,10 @@ impl ContainerWorker {
         &self,
         terminating: bool,
     ) -> Option<ProbedContainerState> {
-        let ReportedState::Running { id, since } = self.reported.state else { return None };
-        let started = self.is_started(id);
+        let ReportedContainerState::Running { id, since } = self.reported.state else {
+            return None;
+        };
+        let started = self.has_passed_startup_probe(id);
         let target =
             ProbedContainerState { container: id, running_since: since, started, terminating };
         (self.running_container_id() == Some(id)).then_some(target)
@@ -223,14 +231,16 @@ impl ContainerWorker {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
-        let seen = matches!(self.reported.state, ReportedState::Running { id, .. } if self.running_container_id() == Some(id));
+        let seen = matches!(self.reported.state, ReportedContainerState::Running { id, .. } if self.running_container_id() == Some(id));
         let probes = self.probes.iter().filter(|_| seen).filter_map(Probe::next_attempt_time);
         probes.chain(self.start_at).chain(self.terminate_at).chain(self.kill_at).min()
     }
 }
 
 fn container_creating_status() -> ReportedContainerStatus {
-    let state =
-        ReportedState::Waiting { reason: "ContainerCreating".to_owned(), message: String::new() };
+    let state = ReportedContainerState::Waiting {
+        reason: "ContainerCreating".to_owned(),
+        message: String::new(),
+    };
     ReportedContainerStatus { state, last: None, restarts: 0, ready: false, started: false }
 }

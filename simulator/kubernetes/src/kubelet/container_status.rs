@@ -35,7 +35,7 @@ pub struct ContainerExit {
 
 /// The state of a container as reported in the pod status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ReportedState {
+pub enum ReportedContainerState {
     /// The container is waiting to be started or restarted.
     Waiting {
         /// The reason code, such as `ContainerCreating` or `CrashLoopBackOff`.
@@ -52,7 +52,7 @@ pub enum ReportedState {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReportedContainerStatus {
-    pub state: ReportedState,
+    pub state: ReportedContainerState,
     /// The previous termination, reported as `lastState`.
     pub last: Option<ContainerExit>,
     pub restarts: u32,
@@ -69,7 +69,7 @@ pub(super) fn container_status(container: &Value, view: &ReportedContainerStatus
         "restartCount": view.restarts, "started": view.started, "state": {}, "lastState": {},
     });
     let id = match &view.state {
-        ReportedState::Waiting { reason, message } => {
+        ReportedContainerState::Waiting { reason, message } => {
             let mut waiting = json!({"reason": reason});
             if !message.is_empty() {
                 waiting["message"] = message.clone().into();
@@ -77,11 +77,11 @@ pub(super) fn container_status(container: &Value, view: &ReportedContainerStatus
             status["state"] = json!({"waiting": waiting});
             view.last.as_ref().map(|ended| ended.id)
         }
-        ReportedState::Running { id, since } => {
+        ReportedContainerState::Running { id, since } => {
             status["state"] = json!({"running": {"startedAt": timestamp_to_json(*since)}});
             Some(*id)
         }
-        ReportedState::Terminated(ended) => {
+        ReportedContainerState::Terminated(ended) => {
             status["state"] = terminated_state(ended);
             Some(ended.id)
         }
@@ -139,7 +139,7 @@ mod tests {
         let at = |second| Timestamp::from_second(second).unwrap();
         let reason = "CrashLoopBackOff".to_owned();
         let crashing = ReportedContainerStatus {
-            state: ReportedState::Waiting { reason, message: String::new() },
+            state: ReportedContainerState::Waiting { reason, message: String::new() },
             last: Some(ContainerExit {
                 id: ContainerId(1),
                 code: 1,

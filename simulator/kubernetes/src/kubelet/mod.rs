@@ -31,13 +31,13 @@ use serde_json::Value;
 use self::{
     container::ContainerWorker,
     container_status::TerminationCause,
-    pod::{PodStage, PodWorker},
-    pod_context::{NodeInfo, PodContext},
+    pod::{PodLifecycleStage, PodWorker},
+    pod_context::{NodeInfo, PodSyncContext},
 };
 use super::{
     api::{ApiServer, ObjectChange, resource::PODS},
     controllers::{
-        events::{EventFieldStyle, EventRecorder},
+        events::{EventRecorder, EventTimeAndCountFormat},
         object::Meta,
         pods,
         queue::DelayQueue,
@@ -46,7 +46,7 @@ use super::{
     runtime::{ContainerId, ContainerRuntime, RuntimeEvent, Signal},
 };
 pub use crate::compat::kubelet::*;
-use crate::controllers::client::{ControllerClient, TraceEntry};
+use crate::controllers::client::{ControlPlaneTraceEntry, ControllerClient};
 
 /// The operating state of a node and its kubelet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,7 +129,7 @@ impl Kubelets {
             power: NodePowerState::On,
             rebooted: false,
             silent_since: None,
-            recorder: EventRecorder::new("kubelet", name, EventFieldStyle::Counted),
+            recorder: EventRecorder::new("kubelet", name, EventTimeAndCountFormat::Counted),
             pods: BTreeMap::new(),
             missed: Vec::new(),
         };
@@ -187,7 +187,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        trace_entries: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<ControlPlaneTraceEntry>,
         now: Timestamp,
     ) -> bool {
         let mut busy = false;
@@ -198,7 +198,7 @@ impl Kubelets {
         while let Some(location) = self.syncs.pop(now) {
             busy = true;
             self.with_pod_worker(api, runtime, trace_entries, now, &location, |worker, context| {
-                worker.step(context);
+                worker.run_due_work(context);
             });
         }
         busy
@@ -235,7 +235,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        trace_entries: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<ControlPlaneTraceEntry>,
         now: Timestamp,
         node: &str,
         power: NodePowerState,
@@ -245,7 +245,7 @@ impl Kubelets {
         kubelet.rebooted |= power == NodePowerState::Off;
         let rebooted = power.is_kubelet_running() && std::mem::take(&mut kubelet.rebooted);
         if !power.is_kubelet_running() {
-            let since = last_heartbeat(now, kubelet.node.phase, self.timings.heartbeat);
+            let since = last_heartbeat_time(now, kubelet.node.phase, self.timings.heartbeat);
             kubelet.silent_since.get_or_insert(since);
         } else {
             kubelet.silent_since = None;
@@ -301,7 +301,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        trace_entries: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<ControlPlaneTraceEntry>,
         now: Timestamp,
         observation: RuntimeEvent,
     ) {
@@ -334,10 +334,10 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        trace_entries: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<ControlPlaneTraceEntry>,
         now: Timestamp,
         location: &PodWorkerKey,
-        work: impl FnOnce(&mut PodWorker, &mut PodContext),
+        work: impl FnOnce(&mut PodWorker, &mut PodSyncContext),
     ) {
         let Some(kubelet) = self.nodes.get_mut(&location.node) else { return };
         if !kubelet.power.is_kubelet_running() {
@@ -346,7 +346,7 @@ impl Kubelets {
         let who = format!("kubelet/{}", location.node);
         let mut cluster =
             ControllerClient::new(api, &mut kubelet.recorder, trace_entries, now, "kubelet", who);
-        let mut context = PodContext {
+        let mut context = PodSyncContext {
             cluster: &mut cluster,
             runtime,
             timings: &self.timings,
@@ -367,7 +367,8 @@ impl Kubelets {
         {
             self.running.insert(container, location.clone());
         }
-        if worker.stage == PodStage::Gone || (worker.stage == PodStage::Finished && worker.removed)
+        if worker.stage == PodLifecycleStage::Gone
+            || (worker.stage == PodLifecycleStage::Finished && worker.removed)
         {
             kubelet.pods.remove(uid);
             self.running.retain(|_, known| known != location);
@@ -391,7 +392,7 @@ fn worker_has_seen_change(worker: &PodWorker, change: &ObjectChange) -> bool {
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }
 
-fn last_heartbeat(
+fn last_heartbeat_time(
     now: Timestamp,
     timer_offset: SignedDuration,
     period: SignedDuration,

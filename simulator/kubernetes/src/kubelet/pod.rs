@@ -11,8 +11,8 @@ use super::{
     container::ContainerWorker,
     container_status::{ReportedContainerStatus, TerminationCause},
     environment::PodAddresses,
-    pod_context::PodContext,
-    probe::UnsupportedSpec,
+    pod_context::PodSyncContext,
+    probe::UnsupportedPodSpecError,
     programless::simplify_pod_for_stub_runtime,
     status::{self, PodView},
     volumes,
@@ -28,7 +28,7 @@ use crate::{
 pub(super) const SYNC_RETRY_DELAY: DelayRange = DelayRange::millis(10_000, 15_000);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PodStage {
+pub(super) enum PodLifecycleStage {
     /// The pod's volumes are not mounted yet.
     Mounting { failures: u32 },
     /// The pod's sandbox has not been created yet.
@@ -48,7 +48,7 @@ pub(super) enum PodStage {
 #[derive(Debug)]
 pub(super) struct PodWorker {
     pub(super) pod: Arc<Value>,
-    pub(super) stage: PodStage,
+    pub(super) stage: PodLifecycleStage,
     pub(super) stage_at: Option<Timestamp>,
     /// The workers of all containers, init containers first.
     pub(super) containers: Vec<ContainerWorker>,
@@ -67,11 +67,11 @@ pub(super) struct PodWorker {
 }
 
 impl PodWorker {
-    pub(super) fn new(pod: Arc<Value>, context: &mut PodContext) -> Self {
+    pub(super) fn new(pod: Arc<Value>, context: &mut PodSyncContext) -> Self {
         let now = context.now();
         let stage_at = context.time_after_random_delay(context.timings.mount);
         let mut worker = Self {
-            stage: PodStage::Mounting { failures: 0 },
+            stage: PodLifecycleStage::Mounting { failures: 0 },
             stage_at: Some(stage_at),
             containers: new_container_workers(
                 &simplify_pod_for_stub_runtime(&pod, context.runtime),
@@ -94,16 +94,16 @@ impl PodWorker {
             worker.relist_at = Some(context.next_relist_time());
         }
         if pods::is_finished(&worker.pod) {
-            worker.stage = PodStage::Finished;
+            worker.stage = PodLifecycleStage::Finished;
             worker.stage_at = None;
         }
         worker
     }
 
     /// Runs all of the pod's work that is due, and returns the time at which more work is due.
-    pub(super) fn step(&mut self, context: &mut PodContext) -> Option<Timestamp> {
+    pub(super) fn run_due_work(&mut self, context: &mut PodSyncContext) -> Option<Timestamp> {
         let now = context.now();
-        while self.stage != PodStage::Gone {
+        while self.stage != PodLifecycleStage::Gone {
             let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
             if due(self.stage_at) {
                 self.stage_at = None;
@@ -127,7 +127,7 @@ impl PodWorker {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
-        if self.stage == PodStage::Gone {
+        if self.stage == PodLifecycleStage::Gone {
             return None;
         }
         let containers = self.containers.iter().filter_map(ContainerWorker::next_deadline);
@@ -157,39 +157,47 @@ impl PodWorker {
         }
     }
 
-    fn advance_pod_stage(&mut self, context: &mut PodContext) {
+    fn advance_pod_stage(&mut self, context: &mut PodSyncContext) {
         match self.stage {
-            PodStage::Mounting { failures } => self.mount_volumes(context, failures),
-            PodStage::Networking => self.create_sandbox(context),
-            PodStage::Leaving => self.finalize_deletion(context),
-            PodStage::Running | PodStage::Stopping | PodStage::Finished | PodStage::Gone => {}
+            PodLifecycleStage::Mounting { failures } => self.mount_volumes(context, failures),
+            PodLifecycleStage::Networking => self.create_sandbox(context),
+            PodLifecycleStage::Leaving => self.remove_sandbox_and_delete_pod(context),
+            PodLifecycleStage::Running
+            | PodLifecycleStage::Stopping
+            | PodLifecycleStage::Finished
+            | PodLifecycleStage::Gone => {}
         }
     }
 
-    fn mount_volumes(&mut self, context: &mut PodContext, previous_failures: u32) {
+    fn mount_volumes(&mut self, context: &mut PodSyncContext, previous_failures: u32) {
         let pod = simplify_pod_for_stub_runtime(&self.pod, context.runtime);
-        match volumes::resolve_volumes(context.cluster.api(), &pod, &self.addresses(context)) {
+        match volumes::resolve_volumes(context.cluster.api(), &pod, &self.pod_and_host_ips(context))
+        {
             Ok(volumes) => {
                 self.volumes = volumes;
-                self.stage = PodStage::Networking;
+                self.stage = PodLifecycleStage::Networking;
                 self.stage_at = Some(context.time_after_random_delay(context.timings.sandbox));
             }
             Err(why) => {
                 context.cluster.record_warning(&self.pod, "FailedMount", &why.to_string());
                 if why.is_not_modelled() {
-                    self.report_not_modelled(&why, context);
+                    self.record_not_modelled_warning(&why, context);
                 }
-                self.stage = PodStage::Mounting { failures: previous_failures + 1 };
+                self.stage = PodLifecycleStage::Mounting { failures: previous_failures + 1 };
                 self.stage_at = Some(context.now() + mount_retry_delay(previous_failures));
             }
         }
     }
 
-    pub(super) fn report_not_modelled(&self, message: &dyn Display, context: &mut PodContext) {
+    pub(super) fn record_not_modelled_warning(
+        &self,
+        message: &dyn Display,
+        context: &mut PodSyncContext,
+    ) {
         context.cluster.record_warning(&self.pod, NOT_MODELLED_REASON, &message.to_string());
     }
 
-    fn create_sandbox(&mut self, context: &mut PodContext) {
+    fn create_sandbox(&mut self, context: &mut PodSyncContext) {
         let sandbox = Sandbox {
             namespace: self.pod.namespace().to_owned(),
             name: self.pod.name().to_owned(),
@@ -202,7 +210,7 @@ impl PodWorker {
             Ok(ip) => {
                 self.ip = Some(ip);
                 self.sandbox = true;
-                self.stage = PodStage::Running;
+                self.stage = PodLifecycleStage::Running;
                 let Sandbox { namespace, name, .. } = &sandbox;
                 context.cluster.trace(format_args!(
                     "created the sandbox of pod {namespace}/{name} with IP {ip}"
@@ -219,7 +227,7 @@ impl PodWorker {
     }
 
     /// Schedules the next init container to start. If all init containers are done, schedules the regular containers.
-    pub(super) fn schedule_container_starts(&mut self, context: &mut PodContext) {
+    pub(super) fn schedule_container_starts(&mut self, context: &mut PodSyncContext) {
         let (mut at, runnable) = (context.now(), self.runnable_containers());
         for container in &mut self.containers[runnable] {
             at += context.draw.sample_delay(context.timings.container_start);
@@ -228,29 +236,29 @@ impl PodWorker {
     }
 
     /// Reconciles the pod's containers, mounted files and status with the pod object.
-    fn sync(&mut self, context: &mut PodContext) {
+    fn sync(&mut self, context: &mut PodSyncContext) {
         self.reload_pod_object(context);
         if self.is_terminating() {
             self.stop_containers(context);
         }
-        if self.stage == PodStage::Running {
+        if self.stage == PodLifecycleStage::Running {
             if !context.old_files {
                 self.refresh_mounted_files(context);
             }
             self.reconcile_containers(context);
         }
-        if self.stage == PodStage::Gone {
+        if self.stage == PodLifecycleStage::Gone {
             return;
         }
         self.write_status(context);
         let is_blocked = self.has_container_unable_to_start();
         let again = if is_blocked { SYNC_RETRY_DELAY } else { context.timings.sync };
-        if self.stage != PodStage::Finished {
+        if self.stage != PodLifecycleStage::Finished {
             self.sync_at = Some(context.time_after_random_delay(again));
         }
     }
 
-    pub(super) fn reload_pod_object(&mut self, context: &PodContext) {
+    pub(super) fn reload_pod_object(&mut self, context: &PodSyncContext) {
         match context.cluster.get(&PODS, self.pod.namespace(), self.pod.name()) {
             Some(pod) if pod.uid() == self.pod.uid() => self.pod = pod,
             _ => self.removed = true,
@@ -269,7 +277,7 @@ impl PodWorker {
     /// previous one succeeds; then all others run (Kubernetes documentation, "Init Containers").
     pub(super) fn runnable_containers(&self) -> Range<usize> {
         let mut inits = self.containers[..self.inits].iter();
-        match inits.position(|it| it.observed_exit().is_none_or(|end| end.code != 0)) {
+        match inits.position(|it| it.exit_observed_by_kubelet().is_none_or(|end| end.code != 0)) {
             Some(next) => next..next + 1,
             None => self.inits..self.containers.len(),
         }
@@ -284,9 +292,9 @@ impl PodWorker {
     }
 
     /// Updates the files of mounted ConfigMaps and Secrets to their current contents.
-    fn refresh_mounted_files(&mut self, context: &mut PodContext) {
+    fn refresh_mounted_files(&mut self, context: &mut PodSyncContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
-        let (api, addresses) = (context.cluster.api(), self.addresses(context));
+        let (api, addresses) = (context.cluster.api(), self.pod_and_host_ips(context));
         let pod = simplify_pod_for_stub_runtime(&self.pod, context.runtime);
         let Ok(fresh) = volumes::resolve_volumes(api, &pod, &addresses) else { return };
         if fresh == self.volumes {
@@ -307,7 +315,7 @@ impl PodWorker {
         }
     }
 
-    pub(super) fn write_status(&mut self, context: &mut PodContext) {
+    pub(super) fn write_status(&mut self, context: &mut PodSyncContext) {
         if self.removed {
             return;
         }
@@ -319,7 +327,10 @@ impl PodWorker {
             sandbox: self.sandbox,
             host_ip: context.node.ip.clone(),
             start: self.since,
-            terminal: matches!(self.stage, PodStage::Leaving | PodStage::Finished | PodStage::Gone),
+            terminal: matches!(
+                self.stage,
+                PodLifecycleStage::Leaving | PodLifecycleStage::Finished | PodLifecycleStage::Gone
+            ),
         };
         let offset = context.node.clock_offset;
         view.shift_times(offset);
@@ -340,7 +351,7 @@ impl PodWorker {
     }
 
     /// Handles a node reboot: marks all containers as lost and schedules a new sandbox.
-    pub(super) fn handle_reboot(&mut self, context: &mut PodContext) {
+    pub(super) fn handle_reboot(&mut self, context: &mut PodSyncContext) {
         let now = context.now();
         for container in &mut self.containers {
             container.record_exit(255, TerminationCause::Lost, String::new(), now);
@@ -348,18 +359,20 @@ impl PodWorker {
         }
         self.update_reported_states(now);
         self.sync_at = Some(now);
-        if self.remove_sandbox(context) && !self.is_terminating() && self.stage == PodStage::Running
+        if self.remove_sandbox_if_present(context)
+            && !self.is_terminating()
+            && self.stage == PodLifecycleStage::Running
         {
             let message = "Pod sandbox changed, it will be killed and re-created.";
             context.cluster.record_event(&self.pod, "SandboxChanged", message);
-            self.stage = PodStage::Networking;
+            self.stage = PodLifecycleStage::Networking;
             self.stage_at = Some(context.time_after_random_delay(context.timings.sandbox));
         }
         self.schedule_teardown_if_stopped(context);
     }
 
     /// Saves the container logs and removes the sandbox. Returns whether the pod had a sandbox.
-    pub(super) fn remove_sandbox(&mut self, context: &mut PodContext) -> bool {
+    pub(super) fn remove_sandbox_if_present(&mut self, context: &mut PodSyncContext) -> bool {
         let had_sandbox = std::mem::take(&mut self.sandbox);
         if had_sandbox {
             let workers = self.containers.iter();
@@ -376,7 +389,7 @@ impl PodWorker {
         self.containers.iter().position(|container| container.running_container_id() == Some(id))
     }
 
-    pub(super) fn addresses(&self, context: &PodContext) -> PodAddresses {
+    pub(super) fn pod_and_host_ips(&self, context: &PodSyncContext) -> PodAddresses {
         let pod_ip = self.ip.map(|ip| ip.to_string()).unwrap_or_default();
         PodAddresses { pod_ip, host_ip: context.node.ip.clone() }
     }
@@ -393,20 +406,21 @@ fn new_container_workers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
     workers.collect()
 }
 
-fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedSpec> {
+fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedPodSpecError> {
     let spec = &pod["spec"];
     if !pod.items("/spec/ephemeralContainers").is_empty() {
-        return Some(UnsupportedSpec::NotModelled("ephemeralContainers"));
+        return Some(UnsupportedPodSpecError::NotModelled("ephemeralContainers"));
     }
     let mut inits = pod.items("/spec/initContainers").iter();
     if inits.any(|container| !container["restartPolicy"].is_null()) {
-        return Some(UnsupportedSpec::NotModelled("sidecar containers"));
+        return Some(UnsupportedPodSpecError::NotModelled("sidecar containers"));
     }
     if spec["hostNetwork"] == true {
-        return Some(UnsupportedSpec::NotModelled("hostNetwork"));
+        return Some(UnsupportedPodSpecError::NotModelled("hostNetwork"));
     }
-    let has_hooks = pod.items("/spec/containers").iter().any(super::shutdown::has_unmodelled_hook);
-    has_hooks.then_some(UnsupportedSpec::NotModelled("lifecycle hooks"))
+    let has_hooks =
+        pod.items("/spec/containers").iter().any(super::shutdown::has_unsimulated_lifecycle_hook);
+    has_hooks.then_some(UnsupportedPodSpecError::NotModelled("lifecycle hooks"))
 }
 
 fn hostname(pod: &Value) -> &str {

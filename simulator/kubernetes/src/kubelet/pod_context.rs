@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The API client, container runtime and node settings that the kubelet uses while it syncs one pod.
-pub(super) struct PodContext<'a, 'b> {
+pub(super) struct PodSyncContext<'a, 'b> {
     pub(super) cluster: &'a mut ControllerClient<'b>,
     pub(super) runtime: &'a mut dyn ContainerRuntime,
     pub(super) timings: &'a Timings,
@@ -34,7 +34,7 @@ pub(super) struct NodeInfo {
     pub(super) clock_offset: SignedDuration,
 }
 
-impl PodContext<'_, '_> {
+impl PodSyncContext<'_, '_> {
     pub(super) fn now(&self) -> Timestamp {
         self.cluster.now()
     }

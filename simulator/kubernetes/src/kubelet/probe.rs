@@ -64,7 +64,7 @@ pub struct ProbeSettings {
 
 /// An error for a pod spec or probe spec that the simulated kubelet cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnsupportedSpec {
+pub enum UnsupportedPodSpecError {
     /// The pod uses a feature that the simulator does not model. The string describes the feature.
     #[error("not modelled: {0}")]
     NotModelled(&'static str),
@@ -92,13 +92,13 @@ impl ProbeSettings {
     pub fn from_container(
         container: &Value,
         probe_kind: ProbeKind,
-    ) -> Result<Option<Self>, UnsupportedSpec> {
+    ) -> Result<Option<Self>, UnsupportedPodSpecError> {
         let field = probe_kind.spec_field();
         let spec = &container[field];
         if spec.is_null() {
             return Ok(None);
         }
-        let (port, path) = probe_port_and_path(spec, field)?;
+        let (port, path) = parse_probe_port_and_path(spec, field)?;
         let number = |name: &str, default: i64| spec[name].as_i64().unwrap_or(default);
         let count =
             |name: &str, default: i64| u32::try_from(number(name, default)).unwrap_or(1).max(1);
@@ -117,13 +117,13 @@ impl ProbeSettings {
     }
 }
 
-fn probe_port_and_path<'a>(
+fn parse_probe_port_and_path<'a>(
     spec: &'a Value,
     field: &'static str,
-) -> Result<(Value, &'a str), UnsupportedSpec> {
+) -> Result<(Value, &'a str), UnsupportedPodSpecError> {
     let (get, socket) = (&spec["httpGet"], &spec["tcpSocket"]);
     if get["scheme"] == "HTTPS" {
-        return Err(UnsupportedSpec::Https(field));
+        return Err(UnsupportedPodSpecError::Https(field));
     }
     if get.is_object() {
         let path = get["path"].as_str().filter(|path| !path.is_empty());
@@ -132,8 +132,8 @@ fn probe_port_and_path<'a>(
     if socket.is_object() {
         return Ok((socket["port"].clone(), ""));
     }
-    let port =
-        etcdctl_health_port(&spec["exec"]["command"]).ok_or(UnsupportedSpec::NotHttp(field))?;
+    let port = etcdctl_health_port(&spec["exec"]["command"])
+        .ok_or(UnsupportedPodSpecError::NotHttp(field))?;
     Ok((port.into(), "/health?etcdctl"))
 }
 
@@ -160,14 +160,14 @@ fn resolve_port(
     container: &Value,
     port: &Value,
     probe: &'static str,
-) -> Result<u16, UnsupportedSpec> {
+) -> Result<u16, UnsupportedPodSpecError> {
     let named = || {
         let ports = container["ports"].as_array()?;
         ports.iter().find(|entry| entry["name"] == *port)?["containerPort"].as_u64()
     };
     let number = port.as_u64().or_else(|| port.as_str()?.parse().ok()).or_else(named);
     let name = port.as_str().unwrap_or_default();
-    let missing = || UnsupportedSpec::NoPort { probe, port: name.to_owned() };
+    let missing = || UnsupportedPodSpecError::NoPort { probe, port: name.to_owned() };
     number.and_then(|number| u16::try_from(number).ok()).ok_or_else(missing)
 }
 
@@ -213,7 +213,7 @@ impl Probe {
         }
     }
 
-    /// Returns when to call [`Probe::start_attempt`] next, or `None` while an attempt is in flight.
+    /// Returns when to call [`Probe::try_start_attempt`] next, or `None` while an attempt is in flight.
     #[must_use]
     pub fn next_attempt_time(&self) -> Option<Timestamp> {
         self.in_flight.is_none().then_some(self.next)
@@ -234,7 +234,7 @@ impl Probe {
 
     /// Tries to start a probe attempt, and returns whether it started. The attempt must be due and the probe must be
     /// active. For example, a readiness probe is inactive until the startup probe has passed.
-    pub fn start_attempt(
+    pub fn try_start_attempt(
         &mut self,
         target: ProbedContainerState,
         attempt_id: u64,
@@ -264,7 +264,11 @@ impl Probe {
 
     /// Records the result of a probe attempt. Returns `Some(true)` if the probe has just started passing, `Some(false)`
     /// if it has just started failing, and otherwise `None`.
-    pub fn finish_attempt(&mut self, attempt_id: u64, success: bool) -> Option<bool> {
+    pub fn record_result_and_get_changed_verdict(
+        &mut self,
+        attempt_id: u64,
+        success: bool,
+    ) -> Option<bool> {
         if self.in_flight != Some(attempt_id) {
             return None;
         }
@@ -371,13 +375,13 @@ mod tests {
     #[test]
     fn attempts_keep_their_period_and_never_overlap() {
         let mut probe = probe(ProbeKind::Readiness, http_get_spec(json!({"periodSeconds": 2})));
-        assert!(probe.start_attempt(target(1, 0), 7, timestamp_at(0)));
+        assert!(probe.try_start_attempt(target(1, 0), 7, timestamp_at(0)));
         assert_eq!(probe.next_attempt_time(), None);
-        assert!(!probe.start_attempt(target(1, 0), 8, timestamp_at(2)));
-        assert_eq!(probe.finish_attempt(7, true), Some(true));
+        assert!(!probe.try_start_attempt(target(1, 0), 8, timestamp_at(2)));
+        assert_eq!(probe.record_result_and_get_changed_verdict(7, true), Some(true));
         assert_eq!(probe.next_attempt_time(), Some(timestamp_at(2)));
-        assert!(probe.start_attempt(target(1, 0), 9, timestamp_at(5)));
-        probe.finish_attempt(9, true);
+        assert!(probe.try_start_attempt(target(1, 0), 9, timestamp_at(5)));
+        probe.record_result_and_get_changed_verdict(9, true);
         assert_eq!(probe.next_attempt_time(), Some(timestamp_at(6)));
     }
 
@@ -388,8 +392,8 @@ mod tests {
         let mut verdicts = Vec::new();
         // A new container starts as not ready, so initial failures do not change the verdict.
         for (second, success) in (0..).zip([true, true, false, false, true, false, false, false]) {
-            assert!(probe.start_attempt(target(1, 0), 1, timestamp_at(second)));
-            verdicts.push(probe.finish_attempt(1, success));
+            assert!(probe.try_start_attempt(target(1, 0), 1, timestamp_at(second)));
+            verdicts.push(probe.record_result_and_get_changed_verdict(1, success));
         }
         let expected = [None, Some(true), None, None, None, None, None, Some(false)];
         assert_eq!(verdicts, expected);
@@ -399,8 +403,8 @@ mod tests {
     fn the_initial_delay_counts_from_the_start_of_the_container() {
         let spec = http_get_spec(json!({"initialDelaySeconds": 5, "periodSeconds": 1}));
         let mut probe = probe(ProbeKind::Liveness, spec);
-        assert!(!probe.start_attempt(target(1, 3), 1, timestamp_at(7)));
-        assert!(probe.start_attempt(target(1, 3), 1, timestamp_at(8)));
+        assert!(!probe.try_start_attempt(target(1, 3), 1, timestamp_at(7)));
+        assert!(probe.try_start_attempt(target(1, 3), 1, timestamp_at(8)));
     }
 
     #[test]
@@ -408,22 +412,22 @@ mod tests {
         let mut startup = probe(ProbeKind::Startup, http_get_spec(json!({"periodSeconds": 1})));
         let mut readiness = probe(ProbeKind::Readiness, http_get_spec(json!({"periodSeconds": 1})));
         let starting = ProbedContainerState { started: false, ..target(1, 0) };
-        assert!(!readiness.start_attempt(starting, 1, timestamp_at(0)));
-        assert!(startup.start_attempt(starting, 2, timestamp_at(0)));
-        assert_eq!(startup.finish_attempt(2, true), Some(true));
+        assert!(!readiness.try_start_attempt(starting, 1, timestamp_at(0)));
+        assert!(startup.try_start_attempt(starting, 2, timestamp_at(0)));
+        assert_eq!(startup.record_result_and_get_changed_verdict(2, true), Some(true));
         // Once passed, the startup probe does not run again for this container.
-        assert!(!startup.start_attempt(target(1, 0), 3, timestamp_at(1)));
-        assert!(readiness.start_attempt(target(1, 0), 4, timestamp_at(1)));
+        assert!(!startup.try_start_attempt(target(1, 0), 3, timestamp_at(1)));
+        assert!(readiness.try_start_attempt(target(1, 0), 4, timestamp_at(1)));
     }
 
     #[test]
     fn a_failed_liveness_probe_pauses_until_the_container_restarts() {
         let spec = http_get_spec(json!({"failureThreshold": 1, "periodSeconds": 1}));
         let mut probe = probe(ProbeKind::Liveness, spec);
-        assert!(probe.start_attempt(target(1, 0), 1, timestamp_at(0)));
-        assert_eq!(probe.finish_attempt(1, false), Some(false));
-        assert!(!probe.start_attempt(target(1, 0), 2, timestamp_at(1)));
-        assert!(probe.start_attempt(target(2, 2), 3, timestamp_at(2)));
+        assert!(probe.try_start_attempt(target(1, 0), 1, timestamp_at(0)));
+        assert_eq!(probe.record_result_and_get_changed_verdict(1, false), Some(false));
+        assert!(!probe.try_start_attempt(target(1, 0), 2, timestamp_at(1)));
+        assert!(probe.try_start_attempt(target(2, 2), 3, timestamp_at(2)));
     }
 
     #[test]
@@ -431,7 +435,7 @@ mod tests {
         let ending = ProbedContainerState { terminating: true, ..target(1, 0) };
         let mut liveness = probe(ProbeKind::Liveness, http_get_spec(json!({})));
         let mut readiness = probe(ProbeKind::Readiness, http_get_spec(json!({})));
-        assert!(!liveness.start_attempt(ending, 1, timestamp_at(0)));
-        assert!(readiness.start_attempt(ending, 2, timestamp_at(0)));
+        assert!(!liveness.try_start_attempt(ending, 1, timestamp_at(0)));
+        assert!(readiness.try_start_attempt(ending, 2, timestamp_at(0)));
     }
 }

@@ -13,7 +13,7 @@ use crate::runtime::ContainerRuntime;
 const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
 
 /// Volume types that the kubelet replaces with an empty directory if the container runtime is a stub that runs nothing.
-const STUBBED_VOLUME_TYPES: [&str; 3] = ["emptyDir", "hostPath", "csi"];
+const VOLUME_TYPES_STUBBED_AS_EMPTY_DIR: [&str; 3] = ["emptyDir", "hostPath", "csi"];
 
 /// Returns `pod` unchanged, unless `runtime` is a stub that executes no programs. For a stub, returns a copy in which
 /// the features that the simulated kubelet lacks are replaced or removed.
@@ -26,16 +26,16 @@ pub(super) fn simplify_pod_for_stub_runtime(
     }
     let mut pod = (**pod).clone();
     pod["spec"]["hostNetwork"] = false.into();
-    for container in spec_array_items_mut(&mut pod, "initContainers") {
+    for container in items_of_pod_spec_field_mut(&mut pod, "initContainers") {
         // A native sidecar runs as an ordinary init container, which has no probes.
         container["restartPolicy"] = Value::Null;
         for kind in PROBE_KINDS {
             container[kind.spec_field()] = Value::Null;
         }
     }
-    spec_array_items_mut(&mut pod, "containers").for_each(simplify_probes_and_hooks);
-    for volume in spec_array_items_mut(&mut pod, "volumes") {
-        if STUBBED_VOLUME_TYPES.iter().any(|source| volume[source].is_object()) {
+    items_of_pod_spec_field_mut(&mut pod, "containers").for_each(drop_hooks_and_simplify_probes);
+    for volume in items_of_pod_spec_field_mut(&mut pod, "volumes") {
+        if VOLUME_TYPES_STUBBED_AS_EMPTY_DIR.iter().any(|source| volume[source].is_object()) {
             // Unlike an `emptyDir`, a projected volume supports `subPath`.
             *volume = json!({"name": volume["name"], "projected": {}});
         }
@@ -43,7 +43,7 @@ pub(super) fn simplify_pod_for_stub_runtime(
     Arc::new(pod)
 }
 
-fn spec_array_items_mut<'a>(
+fn items_of_pod_spec_field_mut<'a>(
     pod: &'a mut Value,
     field: &str,
 ) -> impl Iterator<Item = &'a mut Value> + use<'a> {
@@ -52,7 +52,7 @@ fn spec_array_items_mut<'a>(
 
 /// Removes a container's lifecycle hooks and replaces its unsupported probes. HTTPS probes become HTTP probes. Exec and
 /// gRPC probes become TCP probes.
-fn simplify_probes_and_hooks(container: &mut Value) {
+fn drop_hooks_and_simplify_probes(container: &mut Value) {
     container["lifecycle"] = Value::Null;
     for kind in PROBE_KINDS {
         let Some(probe) = container.get_mut(kind.spec_field()) else { continue };

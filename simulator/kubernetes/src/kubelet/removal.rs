@@ -4,7 +4,9 @@
 use jiff::Timestamp;
 
 use super::{Kubelets, NodePowerState, PodWorkerKey};
-use crate::{api::ApiServer, controllers::client::TraceEntry, runtime::ContainerRuntime};
+use crate::{
+    api::ApiServer, controllers::client::ControlPlaneTraceEntry, runtime::ContainerRuntime,
+};
 
 impl Kubelets {
     /// Removes a node's kubelet and everything that ran on the node.
@@ -12,7 +14,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        trace_entries: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<ControlPlaneTraceEntry>,
         now: Timestamp,
         node: &str,
     ) {

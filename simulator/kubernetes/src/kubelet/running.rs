@@ -10,8 +10,8 @@ use super::{
     container::{ActualContainerState, WaitingReason},
     container_status::TerminationCause,
     environment,
-    pod::{PodStage, PodWorker, SYNC_RETRY_DELAY},
-    pod_context::PodContext,
+    pod::{PodLifecycleStage, PodWorker, SYNC_RETRY_DELAY},
+    pod_context::PodSyncContext,
     probe::ProbeKind,
     shutdown::terminate_container,
     termination, volumes,
@@ -23,7 +23,7 @@ use crate::{
 
 impl PodWorker {
     /// Performs one container start, kill or probe that is due. Returns `false` if nothing was due.
-    pub(super) fn step_containers(&mut self, context: &mut PodContext) -> bool {
+    pub(super) fn step_containers(&mut self, context: &mut PodSyncContext) -> bool {
         let now = context.now();
         for index in 0..self.containers.len() {
             let container = &mut self.containers[index];
@@ -45,7 +45,7 @@ impl PodWorker {
                 }
                 return true;
             }
-            if self.run_due_probe(index, context) {
+            if self.try_start_due_probe(index, context) {
                 return true;
             }
         }
@@ -53,7 +53,7 @@ impl PodWorker {
     }
 
     /// Applies the restart policy to exited containers and retries those that failed to start.
-    pub(super) fn reconcile_containers(&mut self, context: &mut PodContext) {
+    pub(super) fn reconcile_containers(&mut self, context: &mut PodSyncContext) {
         let policy = self.pod["spec"]["restartPolicy"].as_str().unwrap_or("Always").to_owned();
         let (mut ended, runnable) = (0, self.runnable_containers());
         for index in runnable.clone() {
@@ -64,7 +64,7 @@ impl PodWorker {
                 self.retry_container_start(index, context);
                 continue;
             }
-            let Some(end) = container.observed_exit() else {
+            let Some(end) = container.exit_observed_by_kubelet() else {
                 // The preceding init container has just succeeded.
                 if container.state == ActualContainerState::Fresh && container.start_at.is_none() {
                     let at = context.time_after_random_delay(context.timings.container_start);
@@ -92,13 +92,13 @@ impl PodWorker {
         &mut self,
         index: usize,
         failed_at: Timestamp,
-        context: &mut PodContext,
+        context: &mut PodSyncContext,
     ) {
         let now = context.now();
         let (namespace, name, uid) = (self.pod.namespace(), self.pod.name(), self.pod.uid());
         let full = format!("{name}_{namespace}({uid})");
         let container = &mut self.containers[index];
-        let Some(pause) = container.crash.delay_if_backing_off(failed_at, now) else {
+        let Some(pause) = container.crash.full_delay_if_backing_off(failed_at, now) else {
             container.crash.record_retry(failed_at, now);
             container.start_at =
                 Some(context.time_after_random_delay(context.timings.container_start));
@@ -119,7 +119,7 @@ impl PodWorker {
     }
 
     /// Retries a container that failed to start, subject to the image pull back-off.
-    fn retry_container_start(&mut self, index: usize, context: &mut PodContext) {
+    fn retry_container_start(&mut self, index: usize, context: &mut PodSyncContext) {
         let now = context.now();
         let image = self.container_spec(index).text("/image").to_owned();
         let container = &mut self.containers[index];
@@ -133,7 +133,7 @@ impl PodWorker {
             container.start_at = Some(now);
             return;
         }
-        if container.pull.delay_if_backing_off(*failed, now).is_none() {
+        if container.pull.full_delay_if_backing_off(*failed, now).is_none() {
             container.start_at = Some(now);
             return;
         }
@@ -145,8 +145,8 @@ impl PodWorker {
         container.blocked = Some(WaitingReason { reason: "ImagePullBackOff".to_owned(), message });
     }
 
-    fn start_container(&mut self, index: usize, context: &mut PodContext) {
-        if self.stage != PodStage::Running || self.is_terminating() {
+    fn start_container(&mut self, index: usize, context: &mut PodSyncContext) {
+        if self.stage != PodLifecycleStage::Running || self.is_terminating() {
             return;
         }
         let now = context.now();
@@ -180,11 +180,15 @@ impl PodWorker {
         }
     }
 
-    fn build_container(&self, spec: &Value, context: &mut PodContext) -> Result<Container, String> {
+    fn build_container(
+        &self,
+        spec: &Value,
+        context: &mut PodSyncContext,
+    ) -> Result<Container, String> {
         let api = context.cluster.api();
-        let env = environment::resolve_env(api, &self.pod, spec, &self.addresses(context));
+        let env = environment::resolve_env(api, &self.pod, spec, &self.pod_and_host_ips(context));
         if let Err(why @ environment::ContainerConfigError::NotModelled(_)) = &env {
-            self.report_not_modelled(why, context);
+            self.record_not_modelled_warning(why, context);
         }
         let env = env.map_err(|why| why.to_string())?;
         Ok(Container {
@@ -192,7 +196,7 @@ impl PodWorker {
             image: spec.text("/image").to_owned(),
             command: environment::expand_arguments(spec, "command", &env),
             args: environment::expand_arguments(spec, "args", &env),
-            mounts: volumes::container_mounts_with_env(spec, &self.volumes, &env)?,
+            mounts: volumes::resolve_container_mounts_with_env(spec, &self.volumes, &env)?,
             env,
         })
     }
@@ -202,7 +206,7 @@ impl PodWorker {
         index: usize,
         image: &str,
         failed: StartFailed,
-        context: &mut PodContext,
+        context: &mut PodSyncContext,
     ) {
         if failed.reason != "ErrImagePull" {
             let StartFailed { reason, message } = failed;
@@ -229,7 +233,7 @@ impl PodWorker {
         index: usize,
         reason: &str,
         message: String,
-        context: &mut PodContext,
+        context: &mut PodSyncContext,
     ) {
         let container = &mut self.containers[index];
         let text = format!("Error: {message}");
@@ -241,13 +245,13 @@ impl PodWorker {
     }
 
     /// Schedules a pod sync that will try again to start the container at `index`.
-    fn schedule_container_start_retry(&mut self, index: usize, context: &mut PodContext) {
+    fn schedule_container_start_retry(&mut self, index: usize, context: &mut PodSyncContext) {
         let at = context.time_after_random_delay(SYNC_RETRY_DELAY);
         self.containers[index].retry_at = Some(at);
         self.schedule_sync(at);
     }
 
-    fn run_due_probe(&mut self, index: usize, context: &mut PodContext) -> bool {
+    fn try_start_due_probe(&mut self, index: usize, context: &mut PodSyncContext) -> bool {
         let now = context.now();
         let terminating = self.is_terminating();
         let container = &mut self.containers[index];
@@ -256,7 +260,7 @@ impl PodWorker {
             if probe.next_attempt_time().is_none_or(|at| at > now) {
                 continue;
             }
-            if probe.start_attempt(target, *context.token, now) {
+            if probe.try_start_attempt(target, *context.token, now) {
                 context.runtime.probe(target.container, &probe.settings.http, *context.token);
                 *context.token += 1;
             }
@@ -271,7 +275,7 @@ impl PodWorker {
         code: i32,
         cause: TerminationCause,
         exited_at: Timestamp,
-        context: &mut PodContext,
+        context: &mut PodSyncContext,
     ) {
         let Some(index) = self.container_index(id) else { return };
         let key = (self.pod.namespace(), self.pod.name());
@@ -300,16 +304,16 @@ impl PodWorker {
         id: ContainerId,
         attempt_id: u64,
         result: &Result<u16, String>,
-        context: &mut PodContext,
+        context: &mut PodSyncContext,
     ) {
         let Some(index) = self.container_index(id) else { return };
-        let addresses = self.addresses(context);
+        let addresses = self.pod_and_host_ips(context);
         let container = &mut self.containers[index];
         let waiting = container.probes.iter_mut().find(|probe| probe.is_waiting_for(attempt_id));
         let Some(probe) = waiting else { return };
         let purpose = probe.purpose;
         let success = matches!(result, Ok(200..400));
-        let verdict = probe.finish_attempt(attempt_id, success);
+        let verdict = probe.record_result_and_get_changed_verdict(attempt_id, success);
         if !success {
             let http = &probe.settings.http;
             let url = format!("http://{}:{}{}", addresses.pod_ip, http.port, http.path);
@@ -337,7 +341,7 @@ impl PodWorker {
         id: ContainerId,
         probe_kind: ProbeKind,
         probe_grace_seconds: Option<i64>,
-        context: &mut PodContext,
+        context: &mut PodSyncContext,
     ) {
         if self.is_terminating() {
             return;

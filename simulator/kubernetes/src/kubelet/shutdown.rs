@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{
     container::ContainerWorker,
-    pod::{PodStage, PodWorker},
-    pod_context::PodContext,
+    pod::{PodLifecycleStage, PodWorker},
+    pod_context::PodSyncContext,
 };
 use crate::{
     api::{DeleteOptions, resource::PODS},
@@ -20,8 +20,8 @@ const MIN_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(2);
 
 impl PodWorker {
     /// Sends SIGTERM to every running container, or starts the teardown if none runs.
-    pub(super) fn stop_containers(&mut self, context: &mut PodContext) {
-        if matches!(self.stage, PodStage::Leaving | PodStage::Gone) {
+    pub(super) fn stop_containers(&mut self, context: &mut PodSyncContext) {
+        if matches!(self.stage, PodLifecycleStage::Leaving | PodLifecycleStage::Gone) {
             return;
         }
         let until = context.now() + self.grace_period();
@@ -36,19 +36,19 @@ impl PodWorker {
                 }
             }
         }
-        self.stage = PodStage::Stopping;
+        self.stage = PodLifecycleStage::Stopping;
         self.stage_at = None;
         self.schedule_teardown_if_stopped(context);
     }
 
-    pub(super) fn schedule_teardown_if_stopped(&mut self, context: &mut PodContext) {
+    pub(super) fn schedule_teardown_if_stopped(&mut self, context: &mut PodSyncContext) {
         let running =
             self.containers.iter().any(|container| container.running_container_id().is_some());
-        if self.stage != PodStage::Stopping || running {
+        if self.stage != PodLifecycleStage::Stopping || running {
             return;
         }
         self.update_reported_states(context.now());
-        self.stage = PodStage::Leaving;
+        self.stage = PodLifecycleStage::Leaving;
         self.stage_at = Some(context.time_after_random_delay(context.timings.teardown));
     }
 
@@ -59,9 +59,9 @@ impl PodWorker {
         SignedDuration::from_secs(given.or(own).unwrap_or(30)).max(MIN_GRACE_PERIOD)
     }
 
-    pub(super) fn finalize_deletion(&mut self, context: &mut PodContext) {
-        self.remove_sandbox(context);
-        self.stage = PodStage::Gone;
+    pub(super) fn remove_sandbox_and_delete_pod(&mut self, context: &mut PodSyncContext) {
+        self.remove_sandbox_if_present(context);
+        self.stage = PodLifecycleStage::Gone;
         self.reload_pod_object(context);
         if self.removed {
             return;
@@ -78,16 +78,16 @@ impl PodWorker {
     }
 
     /// Marks the pod as finished and removes its sandbox, after all containers exited on their own.
-    pub(super) fn mark_finished(&mut self, context: &mut PodContext) {
-        self.stage = PodStage::Finished;
-        self.remove_sandbox(context);
+    pub(super) fn mark_finished(&mut self, context: &mut PodSyncContext) {
+        self.stage = PodLifecycleStage::Finished;
+        self.remove_sandbox_if_present(context);
     }
 }
 
 /// Begins to stop a container: records a `Killing` event, sends SIGTERM after the `preStop` hook, and schedules SIGKILL
 /// for the time `kill_deadline`.
 pub(super) fn terminate_container(
-    context: &mut PodContext,
+    context: &mut PodSyncContext,
     pod: &Value,
     (container, id): (&mut ContainerWorker, ContainerId),
     event_message: &str,
@@ -117,7 +117,7 @@ fn pre_stop_sleep_duration(pod: &Value, container: &str) -> Option<SignedDuratio
 }
 
 /// Whether the container has a lifecycle hook that the simulator does not model. Only `preStop.sleep` is modelled.
-pub(super) fn has_unmodelled_hook(container: &Value) -> bool {
+pub(super) fn has_unsimulated_lifecycle_hook(container: &Value) -> bool {
     let mut hooks = container["lifecycle"].as_object().into_iter().flatten();
     hooks.any(|(name, hook)| name != "preStop" || hook["sleep"].is_null())
 }

@@ -6,7 +6,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::container_status::{ReportedContainerStatus, ReportedState, container_status};
+use super::container_status::{ReportedContainerState, ReportedContainerStatus, container_status};
 pub use crate::compat::kubelet_status::*;
 use crate::controllers::object::{Meta, set_condition, timestamp_to_json};
 
@@ -32,12 +32,12 @@ impl PodView {
         self.start += offset;
         for container in self.inits.iter_mut().chain(&mut self.containers) {
             let current = match &mut container.state {
-                ReportedState::Waiting { .. } => None,
-                ReportedState::Running { since, .. } => {
+                ReportedContainerState::Waiting { .. } => None,
+                ReportedContainerState::Running { since, .. } => {
                     *since += offset;
                     None
                 }
-                ReportedState::Terminated(ended) => Some(ended),
+                ReportedContainerState::Terminated(ended) => Some(ended),
             };
             for ended in current.into_iter().chain(&mut container.last) {
                 ended.started += offset;
@@ -62,7 +62,7 @@ pub fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
         "containerStatuses": container_statuses(pod.items("/spec/containers"), &view.containers),
     });
     if !view.inits.is_empty() {
-        status["initContainerStatuses"] = init_container_statuses(pod, view);
+        status["initContainerStatuses"] = build_init_container_statuses(pod, view);
         if !is_pod_initialized(view) {
             for container in status["containerStatuses"].as_array_mut().into_iter().flatten() {
                 container["state"] = json!({"waiting": {"reason": "PodInitializing"}});
@@ -85,7 +85,7 @@ pub fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
 }
 
 fn has_succeeded(container: &ReportedContainerStatus) -> bool {
-    matches!(&container.state, ReportedState::Terminated(ended) if ended.code == 0)
+    matches!(&container.state, ReportedContainerState::Terminated(ended) if ended.code == 0)
 }
 
 fn is_pod_initialized(view: &PodView) -> bool {
@@ -93,7 +93,7 @@ fn is_pod_initialized(view: &PodView) -> bool {
 }
 
 /// Builds `initContainerStatuses`. `ready` is true once the init container has succeeded. `started` is always false.
-fn init_container_statuses(pod: &Value, view: &PodView) -> Value {
+fn build_init_container_statuses(pod: &Value, view: &PodView) -> Value {
     let mut statuses = container_statuses(pod.items("/spec/initContainers"), &view.inits);
     for (status, container) in statuses.iter_mut().zip(&view.inits) {
         status["ready"] = has_succeeded(container).into();
@@ -107,20 +107,20 @@ fn init_container_statuses(pod: &Value, view: &PodView) -> Value {
 
 fn pod_phase(pod: &Value, view: &PodView) -> &'static str {
     if !is_pod_initialized(view) {
-        let failed = |it: &ReportedContainerStatus| matches!(&it.state, ReportedState::Terminated(end) if end.code != 0);
+        let failed = |it: &ReportedContainerStatus| matches!(&it.state, ReportedContainerState::Terminated(end) if end.code != 0);
         let is_final = pod["spec"]["restartPolicy"] == "Never";
         return if is_final && view.inits.iter().any(failed) { "Failed" } else { "Pending" };
     }
     let (mut waiting, mut running, mut stopped, mut succeeded) = (0, 0, 0, 0);
     for container in &view.containers {
         match (&container.state, &container.last) {
-            (ReportedState::Running { .. }, _) => running += 1,
-            (ReportedState::Terminated(ended), _) => {
+            (ReportedContainerState::Running { .. }, _) => running += 1,
+            (ReportedContainerState::Terminated(ended), _) => {
                 stopped += 1;
                 succeeded += usize::from(ended.code == 0);
             }
-            (ReportedState::Waiting { .. }, Some(_)) => stopped += 1,
-            (ReportedState::Waiting { .. }, None) => waiting += 1,
+            (ReportedContainerState::Waiting { .. }, Some(_)) => stopped += 1,
+            (ReportedContainerState::Waiting { .. }, None) => waiting += 1,
         }
     }
     let all_succeeded = stopped == succeeded;
@@ -165,7 +165,7 @@ fn pod_conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> V
         let message = format!("containers with incomplete status: [{}]", pending.join(" "));
         put("Initialized", false, "ContainersNotInitialized", &message);
     }
-    let (ready, reason, message) = readiness_condition(pod, view, phase);
+    let (ready, reason, message) = ready_status_reason_and_message(pod, view, phase);
     let unmet = unmet_readiness_gates_message(pod);
     if ready && !unmet.is_empty() {
         put("Ready", false, "ReadinessGatesNotReady", &unmet);
@@ -177,7 +177,11 @@ fn pod_conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> V
     conditions
 }
 
-fn readiness_condition(pod: &Value, view: &PodView, phase: &str) -> (bool, &'static str, String) {
+fn ready_status_reason_and_message(
+    pod: &Value,
+    view: &PodView,
+    phase: &str,
+) -> (bool, &'static str, String) {
     match phase {
         "Succeeded" => return (false, "PodCompleted", String::new()),
         "Failed" => return (false, "PodFailed", String::new()),
@@ -276,8 +280,8 @@ mod tests {
         }
     }
 
-    fn view(state: ReportedState, last: Option<ContainerExit>) -> PodView {
-        let ready = matches!(state, ReportedState::Running { .. });
+    fn view(state: ReportedContainerState, last: Option<ContainerExit>) -> PodView {
+        let ready = matches!(state, ReportedContainerState::Running { .. });
         PodView {
             inits: Vec::new(),
             containers: vec![ReportedContainerStatus {
@@ -295,8 +299,8 @@ mod tests {
         }
     }
 
-    fn waiting(reason: &str) -> ReportedState {
-        ReportedState::Waiting { reason: reason.to_owned(), message: String::new() }
+    fn waiting(reason: &str) -> ReportedContainerState {
+        ReportedContainerState::Waiting { reason: reason.to_owned(), message: String::new() }
     }
 
     fn phase_of(policy: &str, view: &PodView) -> String {
@@ -305,7 +309,8 @@ mod tests {
 
     #[test]
     fn the_phase_follows_containers_and_restart_policy() {
-        let running = ReportedState::Running { id: ContainerId(1), since: timestamp_at(1) };
+        let running =
+            ReportedContainerState::Running { id: ContainerId(1), since: timestamp_at(1) };
         assert_eq!(phase_of("Always", &view(waiting("ContainerCreating"), None)), "Pending");
         assert_eq!(phase_of("Always", &view(running, None)), "Running");
         let crashing = view(waiting("CrashLoopBackOff"), Some(exit_with_code(1)));
@@ -318,7 +323,7 @@ mod tests {
             ("Never", 0, "Succeeded"),
             ("Never", 1, "Failed"),
         ] {
-            let view = view(ReportedState::Terminated(exit_with_code(code)), None);
+            let view = view(ReportedContainerState::Terminated(exit_with_code(code)), None);
             assert_eq!(phase_of(policy, &view), phase, "{policy} {code}");
         }
     }
@@ -326,7 +331,7 @@ mod tests {
     #[test]
     fn exit_codes_determine_the_phase_of_a_stopped_pod() {
         for (code, phase) in [(0, "Succeeded"), (137, "Failed")] {
-            let mut view = view(ReportedState::Terminated(exit_with_code(code)), None);
+            let mut view = view(ReportedContainerState::Terminated(exit_with_code(code)), None);
             view.terminal = true;
             assert_eq!(phase_of("Always", &view), phase);
         }
@@ -334,20 +339,20 @@ mod tests {
 
     #[test]
     fn a_pod_waits_for_its_init_containers_and_fails_with_them() {
-        let with = |policy: &str, state: ReportedState| {
+        let with = |policy: &str, state: ReportedContainerState| {
             let mut pod = pod(policy);
             pod["spec"]["initContainers"] = json!([{"name": "fetch", "image": "x"}]);
             let mut view = view(waiting("ContainerCreating"), None);
             view.inits = vec![ReportedContainerStatus { state, ..view.containers[0].clone() }];
             pod_status(&pod, &view, timestamp_at(9))
         };
-        let failed = with("Never", ReportedState::Terminated(exit_with_code(1)));
+        let failed = with("Never", ReportedContainerState::Terminated(exit_with_code(1)));
         assert_eq!(failed["phase"], "Failed");
-        let pending = with("Always", ReportedState::Terminated(exit_with_code(1)));
+        let pending = with("Always", ReportedContainerState::Terminated(exit_with_code(1)));
         assert_eq!(pending["phase"], "Pending");
         let reason = &pending["containerStatuses"][0]["state"]["waiting"]["reason"];
         assert_eq!(reason, "PodInitializing");
-        let done = with("Never", ReportedState::Terminated(exit_with_code(0)));
+        let done = with("Never", ReportedContainerState::Terminated(exit_with_code(0)));
         assert_eq!(done["initContainerStatuses"][0]["ready"], true);
     }
 
@@ -355,7 +360,8 @@ mod tests {
     fn a_terminal_phase_never_changes() {
         let mut pod = pod("Always");
         pod["status"] = json!({"phase": "Failed", "reason": "Evicted", "message": "full"});
-        let running = ReportedState::Running { id: ContainerId(1), since: timestamp_at(1) };
+        let running =
+            ReportedContainerState::Running { id: ContainerId(1), since: timestamp_at(1) };
         let status = pod_status(&pod, &view(running, None), timestamp_at(9));
         assert_eq!(status["phase"], "Failed");
         assert_eq!(status["reason"], "Evicted");
@@ -382,7 +388,8 @@ mod tests {
         let mut pod = pod("Always");
         pod["spec"]["readinessGates"] = json!([{"conditionType": "example.com/gate"}]);
         let ready = |pod: &Value| {
-            let running = ReportedState::Running { id: ContainerId(1), since: timestamp_at(1) };
+            let running =
+                ReportedContainerState::Running { id: ContainerId(1), since: timestamp_at(1) };
             let status = pod_status(pod, &view(running, None), timestamp_at(9));
             let all = status.items("/conditions");
             all.iter().find(|it| it["type"] == "Ready").unwrap().clone()

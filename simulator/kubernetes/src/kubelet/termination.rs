@@ -10,7 +10,7 @@ use serde_json::Value;
 const MAX_LOG_FALLBACK_BYTES: usize = 2048;
 const MAX_TERMINATION_LOG_BYTES: usize = 4096;
 /// The maximum combined size of a pod's termination messages, in bytes.
-const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
+const MAX_TERMINATION_MESSAGE_BYTES_PER_POD: usize = 12 * 1024;
 const MAX_LOG_FALLBACK_LINES: usize = 80;
 
 /// Returns a container's termination message, which may be empty. `termination_log` is the content of
@@ -31,14 +31,14 @@ pub(super) fn termination_message(
         let lines = log();
         let tail = &lines[lines.len().saturating_sub(MAX_LOG_FALLBACK_LINES)..];
         let text = tail.iter().flat_map(|line| [line.as_str(), "\n"]).collect();
-        last_bytes(text, MAX_LOG_FALLBACK_BYTES)
+        keep_last_bytes(text, MAX_LOG_FALLBACK_BYTES)
     } else {
-        last_bytes(termination_log, MAX_TERMINATION_LOG_BYTES)
+        keep_last_bytes(termination_log, MAX_TERMINATION_LOG_BYTES)
     };
-    first_bytes(message, MAX_POD_MESSAGE_BYTES / container_count.max(1))
+    first_bytes(message, MAX_TERMINATION_MESSAGE_BYTES_PER_POD / container_count.max(1))
 }
 
-fn last_bytes(mut text: String, limit: usize) -> String {
+fn keep_last_bytes(mut text: String, limit: usize) -> String {
     let mut from = text.len().saturating_sub(limit);
     while !text.is_char_boundary(from) {
         from += 1;

@@ -74,11 +74,11 @@ pub fn container_mounts(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
 ) -> Result<BTreeMap<String, Volume>, String> {
-    container_mounts_with_env(container, volumes, &BTreeMap::new())
+    resolve_container_mounts_with_env(container, volumes, &BTreeMap::new())
 }
 
 /// Returns the contents of a container's volume mounts by mount path, expanding `subPathExpr` with `variables`.
-pub(super) fn container_mounts_with_env(
+pub(super) fn resolve_container_mounts_with_env(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
     variables: &BTreeMap<String, String>,
@@ -159,7 +159,7 @@ fn resolve_volume(
         return Ok(Volume::Scratch);
     }
     if let Some(source) = source("persistentVolumeClaim") {
-        return persistent_volume(api, pod, source.text("/claimName"))
+        return volume_bound_to_claim(api, pod, source.text("/claimName"))
             .map_err(MountFailureCause::Unavailable);
     }
     let kinds = volume.as_object().into_iter().flatten();
@@ -247,7 +247,7 @@ fn downward_api_files(
     Ok(files)
 }
 
-fn persistent_volume(api: &ApiServer, pod: &Value, claim: &str) -> Result<Volume, String> {
+fn volume_bound_to_claim(api: &ApiServer, pod: &Value, claim: &str) -> Result<Volume, String> {
     let found = api.get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), claim);
     let found = found.ok_or_else(|| format!("persistentvolumeclaims \"{claim}\" not found"))?;
     let volume = found.text("/spec/volumeName");
@@ -339,7 +339,11 @@ mod tests {
         let volumes = BTreeMap::from([("data".to_owned(), persistent("pv"))]);
         let of_pod = |pod: &str| {
             let variables = BTreeMap::from([("POD".to_owned(), pod.to_owned())]);
-            container_mounts_with_env(&json!({"volumeMounts": [mount]}), &volumes, &variables)
+            resolve_container_mounts_with_env(
+                &json!({"volumeMounts": [mount]}),
+                &volumes,
+                &variables,
+            )
         };
         assert_eq!(of_pod("demo-1").unwrap()["/data"], persistent("pv/demo-1"));
         assert!(of_pod("../other").is_err());

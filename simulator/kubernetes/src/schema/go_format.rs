@@ -3,17 +3,19 @@
 use serde_json::Value;
 
 /// Formats a JSON value like Go's `%v`, for example `map[a:1 b:[x y]]`.
-pub(super) fn go_format(value: &Value) -> String {
+pub(super) fn format_like_go(value: &Value) -> String {
     match value {
         Value::Null => "<nil>".to_owned(),
         Value::String(text) => text.clone(),
         Value::Array(items) => {
-            let items: Vec<String> = items.iter().map(go_format).collect();
+            let items: Vec<String> = items.iter().map(format_like_go).collect();
             format!("[{}]", items.join(" "))
         }
         Value::Object(fields) => {
-            let fields: Vec<String> =
-                fields.iter().map(|(name, value)| format!("{name}:{}", go_format(value))).collect();
+            let fields: Vec<String> = fields
+                .iter()
+                .map(|(name, value)| format!("{name}:{}", format_like_go(value)))
+                .collect();
             format!("map[{}]", fields.join(" "))
         }
         other => other.to_string(),
@@ -29,6 +31,6 @@ mod tests {
     #[test]
     fn maps_and_lists_print_as_in_go() {
         let value = json!({"b": [1, "x"], "a": {"c": null}});
-        assert_eq!(go_format(&value), "map[a:map[c:<nil>] b:[1 x]]");
+        assert_eq!(format_like_go(&value), "map[a:map[c:<nil>] b:[1 x]]");
     }
 }

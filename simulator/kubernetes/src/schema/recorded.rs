@@ -12,11 +12,11 @@ use super::{
 };
 
 const RECORDED_CRD_SCENARIOS: &str = include_str!("recorded/custom_resources.json");
-const RECORDED_BUILTIN_SCENARIOS: &str = include_str!("recorded/built_ins.json");
+const RECORDED_CASES_FOR_BUILT_IN_KINDS: &str = include_str!("recorded/built_ins.json");
 const RECORDED_VALIDATION_CASES: &str = include_str!("recorded/validation.json");
 const REJECTED_SCHEMAS: &str = include_str!("recorded/refused_schemas.json");
 
-fn scenario_type_schema(scenario: &Value) -> TypeSchema {
+fn schema_for_recorded_scenario(scenario: &Value) -> TypeSchema {
     match &scenario["schema"] {
         Value::Null => {
             let text = |name: &str| scenario[name].as_str().unwrap();
@@ -98,7 +98,7 @@ fn assert_json_equal(found: &Value, expected: &Value, step_label: &str) {
 }
 
 fn replay_recorded_scenario(scenario: &Value) {
-    let schema = scenario_type_schema(scenario);
+    let schema = schema_for_recorded_scenario(scenario);
     let open_api = scenario.get("schema").filter(|schema| !schema.is_null());
     let structure = open_api.map(|schema| StructuralSchema::from_crd(schema).unwrap());
     let api_version = scenario["apiVersion"].as_str().unwrap();
@@ -115,7 +115,8 @@ fn replay_recorded_scenario(scenario: &Value) {
             let result = apply(before.as_ref(), &step["body"], &manager, force, &schema);
             match (result, expected) {
                 (Ok(found), Some(expected)) => {
-                    let settled = replace_managed_fields(before.as_ref(), &found, expected);
+                    let settled =
+                        expected_with_simulated_managed_fields(before.as_ref(), &found, expected);
                     assert_same_managed_fields(&settled, expected, &step_label);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
@@ -156,7 +157,11 @@ fn replay_recorded_scenario(scenario: &Value) {
 
 /// Returns a copy of `expected` whose `managedFields` are taken from `found`. All arguments are versions of one object:
 /// `before` precedes the request, `found` is the simulator's result, and `expected` is the real server's result.
-fn replace_managed_fields(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
+fn expected_with_simulated_managed_fields(
+    before: Option<&Value>,
+    found: &Value,
+    expected: &Value,
+) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {
@@ -184,7 +189,7 @@ fn assert_managed_fields_after_update(
         new["metadata"]["managedFields"] = json!([{}]);
     }
     if before.is_none() {
-        drop_admission_fields(&mut new);
+        drop_fields_added_by_admission(&mut new);
     }
     let found = track_update(before, &new, manager, schema);
     assert_same_managed_fields(&found, after, step_label);
@@ -192,7 +197,7 @@ fn assert_managed_fields_after_update(
 
 /// Removes the fields that a real API server adds to a new object through admission plugins and IP allocation. The
 /// server adds them after computing `managedFields`, so no manager owns them.
-fn drop_admission_fields(object: &mut Value) {
+fn drop_fields_added_by_admission(object: &mut Value) {
     let (parent, added): (&str, &[&str]) = match object["kind"].as_str().unwrap() {
         "PersistentVolumeClaim" => ("metadata", &["finalizers"]),
         "Pod" => {
@@ -254,7 +259,7 @@ fn owners_of_custom_resources_are_those_of_a_real_server() {
 
 #[test]
 fn owners_and_patches_of_built_in_kinds_are_those_of_a_real_server() {
-    let scenarios: Vec<Value> = serde_json::from_str(RECORDED_BUILTIN_SCENARIOS).unwrap();
+    let scenarios: Vec<Value> = serde_json::from_str(RECORDED_CASES_FOR_BUILT_IN_KINDS).unwrap();
     scenarios.iter().for_each(replay_recorded_scenario);
 }
 
@@ -262,7 +267,7 @@ fn format_cause(cause: &Value) -> String {
     format!("{}: {}", cause["field"].as_str().unwrap(), cause["message"].as_str().unwrap())
 }
 
-fn validation_case_object(case: &Value) -> Value {
+fn object_for_validation_case(case: &Value) -> Value {
     let mut object = json!({
         "apiVersion": "schema-lab.example.com/v1", "kind": "Check", "metadata": {"name": "x"},
     });
@@ -280,10 +285,10 @@ fn validation_defaults_and_pruning_are_those_of_a_real_server() {
     let recorded: Value = serde_json::from_str(RECORDED_VALIDATION_CASES).unwrap();
     let schema = StructuralSchema::from_crd(&recorded["schema"]).unwrap();
     for case in recorded["cases"].as_array().unwrap() {
-        let mut new = validation_case_object(case);
+        let mut new = object_for_validation_case(case);
         let unknown = schema.prune(&mut new);
         schema.apply_defaults(&mut new);
-        let old = case.get("old").map(|spec| validation_case_object(&json!({"spec": spec})));
+        let old = case.get("old").map(|spec| object_for_validation_case(&json!({"spec": spec})));
         let mut found: Vec<String> =
             schema.validate(&new, old.as_ref()).iter().map(ToString::to_string).collect();
         let causes = case["causes"].as_array().into_iter().flatten();

@@ -65,7 +65,7 @@ impl LoopbackNet {
                         127.0.0.1 by default, which is not enough";
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
-        Ok(Self::new(host_addresses(range), Some(claim), trace))
+        Ok(Self::new(host_address_pool(range), Some(claim), trace))
     }
 
     /// Creates a network whose hosts get their IPs from `addresses`. The caller must ensure that nothing else uses
@@ -171,7 +171,7 @@ impl Net for LoopbackNet {
         }
         if mode == KillMode::Node {
             self.shared.faults.send_if_modified(|faults| faults.lost.insert(host));
-            self.shared.links.stop_reads_from(host);
+            self.shared.links.stall_reads_from_peer(host);
         }
         self.shared.hosts.abort_tasks_of_killed_host(host);
         self.shared.links.close_host_sockets(host);
@@ -255,7 +255,7 @@ impl NetworkFaults {
 
 /// Returns the pool of host IPs: 10,000 consecutive addresses from `127.<second_octet>.0.10`. That is more than any
 /// simulation on one machine needs.
-fn host_addresses(second_octet: u8) -> impl Iterator<Item = Ipv4Addr> {
+fn host_address_pool(second_octet: u8) -> impl Iterator<Item = Ipv4Addr> {
     let first = u32::from(Ipv4Addr::new(127, second_octet, 0, 10));
     (0..10_000).map(move |index| Ipv4Addr::from(first + index))
 }

@@ -27,16 +27,16 @@ use crate::{
 };
 
 #[derive(Default)]
-pub(super) struct SocketRegistry(Mutex<RegistryState>);
+pub(super) struct SocketRegistry(Mutex<SocketRegistryState>);
 
 #[derive(Default)]
-struct RegistryState {
+struct SocketRegistryState {
     next: u64,
-    sockets: BTreeMap<u64, Weak<dyn Socket>>,
+    sockets: BTreeMap<u64, Weak<dyn FaultableSocket>>,
 }
 
 impl SocketRegistry {
-    fn add(&self, socket: Weak<dyn Socket>) {
+    fn add(&self, socket: Weak<dyn FaultableSocket>) {
         let mut registry = self.0.lock();
         let number = registry.next;
         registry.next += 1;
@@ -46,7 +46,7 @@ impl SocketRegistry {
         }
     }
 
-    fn list_open_sockets(&self) -> Vec<Arc<dyn Socket>> {
+    fn list_open_sockets(&self) -> Vec<Arc<dyn FaultableSocket>> {
         self.0.lock().sockets.values().filter_map(Weak::upgrade).collect()
     }
 
@@ -57,9 +57,9 @@ impl SocketRegistry {
 
     /// Makes reads hang on all existing connections to `peer`, to simulate that its machine went down. These
     /// connections never receive data again.
-    pub(super) fn stop_reads_from(&self, peer: HostId) {
+    pub(super) fn stall_reads_from_peer(&self, peer: HostId) {
         let sockets = self.list_open_sockets();
-        sockets.iter().filter(|it| it.peer() == Some(peer)).for_each(|it| it.stop_reads());
+        sockets.iter().filter(|it| it.peer_host() == Some(peer)).for_each(|it| it.stop_reads());
     }
 
     pub(super) fn wake_all(&self) {
@@ -67,9 +67,9 @@ impl SocketRegistry {
     }
 }
 
-trait Socket: Send + Sync {
+trait FaultableSocket: Send + Sync {
     fn host(&self) -> HostId;
-    fn peer(&self) -> Option<HostId>;
+    fn peer_host(&self) -> Option<HostId>;
     fn abort(&self);
     fn stop_reads(&self);
     fn wake(&self);
@@ -158,12 +158,12 @@ impl<T: AbruptClose + 'static> TrackedSocket<T> {
     }
 }
 
-impl<T: AbruptClose> Socket for TrackedSocket<T> {
+impl<T: AbruptClose> FaultableSocket for TrackedSocket<T> {
     fn host(&self) -> HostId {
         self.boot.host
     }
 
-    fn peer(&self) -> Option<HostId> {
+    fn peer_host(&self) -> Option<HostId> {
         self.peer
     }
 

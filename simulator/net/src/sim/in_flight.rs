@@ -26,9 +26,11 @@ struct TcpSendProgress {
 }
 
 #[derive(Default)]
-pub(super) struct InFlightTracker(HashMap<ConnectionAddrs, TcpSendProgress, ahash::RandomState>);
+pub(super) struct UnacknowledgedBytesTracker(
+    HashMap<ConnectionAddrs, TcpSendProgress, ahash::RandomState>,
+);
 
-impl InFlightTracker {
+impl UnacknowledgedBytesTracker {
     pub(super) fn on_send(&mut self, packet: &Packet) {
         let Transport::Tcp(segment) = &packet.payload else { return };
         if segment.payload.is_empty() {
@@ -44,7 +46,7 @@ impl InFlightTracker {
     ///
     /// This is true for every packet except an ACK without data. For such an ACK, it is true only if the host's send
     /// window was full, because the host may then have data waiting.
-    pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
+    pub(super) fn record_arrival_and_check_if_may_send(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return true };
         let (peer, local) = source_and_destination(packet, segment);
         let waited = segment.flags.ack

@@ -37,7 +37,7 @@ impl Default for Latency {
     }
 }
 
-pub(super) struct Links {
+pub(super) struct NetworkLinks {
     latency: Latency,
     random: SmallRng,
     in_flight: BTreeMap<(Instant, u64), Packet>,
@@ -51,7 +51,7 @@ pub(super) struct Links {
     lost: BTreeSet<IpAddr>,
 }
 
-impl Links {
+impl NetworkLinks {
     pub(super) fn new(latency: Latency, random: SmallRng) -> Self {
         Self {
             latency,
@@ -126,7 +126,7 @@ impl Links {
         self.in_flight.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Starts a one-way partition: packets from `from` to `to` are queued until [`Links::heal`]. Packets that are
+    /// Starts a one-way partition: packets from `from` to `to` are queued until [`NetworkLinks::heal`]. Packets that are
     /// already in flight are queued too, so that all packets stay in order.
     pub(super) fn partition(&mut self, from: IpAddr, to: IpAddr) {
         let held = self.cut.entry((from, to)).or_default();
@@ -155,7 +155,7 @@ impl Links {
         }
     }
 
-    /// Drops all packets to and from `ip` until [`Links::mark_host_up`].
+    /// Drops all packets to and from `ip` until [`NetworkLinks::mark_host_up`].
     pub(super) fn mark_host_down(&mut self, ip: IpAddr) {
         self.silent.insert(ip);
         self.lost.insert(ip);
@@ -205,8 +205,8 @@ mod tests {
     const A: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
     const B: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
 
-    fn links(latency: Latency) -> Links {
-        Links::new(latency, SmallRng::seed_from_u64(1))
+    fn links(latency: Latency) -> NetworkLinks {
+        NetworkLinks::new(latency, SmallRng::seed_from_u64(1))
     }
 
     fn latency_millis(least: u64, most: u64) -> Latency {
@@ -219,7 +219,7 @@ mod tests {
     }
 
     /// Returns the numbers of the packets that arrive by `at`, in order.
-    fn arrivals(links: &mut Links, at: Instant) -> Vec<u16> {
+    fn arrivals(links: &mut NetworkLinks, at: Instant) -> Vec<u16> {
         let number = |packet: Packet| match packet.payload {
             Transport::Udp(datagram) => datagram.src_port,
             Transport::Tcp(_) => unreachable!("these tests send datagrams"),

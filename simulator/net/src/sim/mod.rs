@@ -31,9 +31,9 @@ use tokio::{runtime::Builder, time::Instant};
 pub use links::Latency;
 
 use self::{
-    links::Links,
+    links::NetworkLinks,
     pump::{PacketForwardingTask, PacketForwardingWaker},
-    switch::{KernelId, Switch},
+    switch::{HostTcpStackId, NetworkSwitch},
 };
 use super::{
     BoxFuture, ConnectionFilter, GIGABIT_BYTES_PER_SEC, HostId, KillMode, Listener, Net, Stream,
@@ -68,7 +68,7 @@ struct SimNetState {
     tracker: TaskTracker,
     /// The simulated network switch, which carries packets between hosts. `None` while the network is not installed
     /// (see [`SimNet::install`]).
-    switch: Mutex<Option<Switch>>,
+    switch: Mutex<Option<NetworkSwitch>>,
     wake: PacketForwardingWaker,
     trace: Mutex<Option<Trace>>,
     bandwidth: AtomicU64,
@@ -124,7 +124,7 @@ impl SimNet {
             .on_task_spawn(move |task| spawned.on_spawn(task.id()))
             .on_before_task_poll(move |task| {
                 on_poll();
-                enter.before_poll(task.id());
+                enter.record_poll_start(task.id());
             })
             .on_after_task_poll(move |_| leave.after_poll())
             .on_task_terminate(move |task| ended.on_task_terminated(task.id()));
@@ -136,8 +136,9 @@ impl SimNet {
     /// # Panics
     /// If another simulated network is installed on this thread.
     pub fn install(&self, random: SmallRng, trace: Trace) {
-        let links = Links::new(self.options.latency, random);
-        *self.shared.switch.lock() = Some(Switch::install(host_address_pool(self.options), links));
+        let links = NetworkLinks::new(self.options.latency, random);
+        *self.shared.switch.lock() =
+            Some(NetworkSwitch::install_on_current_thread(host_address_pool(self.options), links));
         *self.shared.trace.lock() = Some(trace);
         tokio::spawn(PacketForwardingTask::new(Arc::clone(&self.shared)));
     }
@@ -175,14 +176,14 @@ impl SimNet {
 
     /// Returns how many times tasks have been polled in total, as a measure of the simulation's CPU cost.
     #[must_use]
-    pub fn poll_count(&self) -> u64 {
+    pub fn total_task_poll_count(&self) -> u64 {
         self.shared.tracker.poll_count()
     }
 
     /// Returns the host's TCP connections as (local address, peer address).
     #[must_use]
     pub fn connections(&self, host: HostId) -> Vec<(SocketAddr, SocketAddr)> {
-        switch::connections(self.shared.hosts.ip(host))
+        switch::tcp_connections_of_host(self.shared.hosts.ip(host))
     }
 
     /// Whether the host `from` can get a response from the host `to`. Packets must pass in both directions, and `to`
@@ -215,10 +216,10 @@ impl SimNet {
         format!("{} -> {}", self.shared.hosts.name(from), self.shared.hosts.name(to))
     }
 
-    /// Returns the IDs needed to open a socket on `host`. The [`KernelId`] selects the host's simulated TCP stack. The
+    /// Returns the IDs needed to open a socket on `host`. The [`HostTcpStackId`] selects the host's simulated TCP stack. The
     /// [`HostBootId`] lets the socket detect that the host has since been killed.
-    fn socket_owner_ids(&self, host: HostId) -> (KernelId, HostBootId) {
-        let boot = match self.shared.tracker.current_boot() {
+    fn kernel_and_boot_ids(&self, host: HostId) -> (HostTcpStackId, HostBootId) {
+        let boot = match self.shared.tracker.host_boot_of_current_task() {
             Some(boot) if boot.host == host => boot,
             _ => self.shared.hosts.current_boot_id(host),
         };
@@ -257,12 +258,12 @@ impl Net for SimNet {
     }
 
     fn bind(&self, host: HostId, port: u16) -> BoxFuture<io::Result<Box<dyn Listener>>> {
-        let (kernel, boot) = self.socket_owner_ids(host);
+        let (kernel, boot) = self.kernel_and_boot_ids(host);
         Box::pin(socket::bind(Arc::clone(&self.shared), kernel, boot, port))
     }
 
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>> {
-        let (kernel, boot) = self.socket_owner_ids(from);
+        let (kernel, boot) = self.kernel_and_boot_ids(from);
         // Use the host's own address for loopback connections, so that killing the host finds both ends.
         let ip = if to.ip().is_loopback() { self.ip(from) } else { to.ip() };
         let to = SocketAddr::new(ip, to.port());
@@ -340,7 +341,7 @@ impl Net for SimNet {
 }
 
 impl SimNetState {
-    fn is_installed(&self) -> bool {
+    fn has_network_switch(&self) -> bool {
         self.switch.lock().is_some()
     }
 
@@ -352,7 +353,7 @@ impl SimNetState {
         self.with_switch(|switch| switch.on_socket_closed(connection));
     }
 
-    fn with_switch<R>(&self, action: impl FnOnce(&mut Switch) -> R) -> R {
+    fn with_switch<R>(&self, action: impl FnOnce(&mut NetworkSwitch) -> R) -> R {
         let mut switch = self.switch.lock();
         action(switch.as_mut().expect("the network is used only between install and uninstall"))
     }

@@ -52,7 +52,7 @@ impl PacketForwardingTask {
     ///
     /// Returns `None` if work remains; the caller must then yield and call again. Yielding lets the tasks that just
     /// received packets write their replies, so that the next call sends those replies together with the ACKs.
-    fn deliver_and_send_packets(&mut self) -> Option<NextWakeup> {
+    fn deliver_and_send_packets(&mut self) -> Option<NextPacketForwardingWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {
             let delivered = switch.deliver_due_packets(now);
@@ -66,15 +66,15 @@ impl PacketForwardingTask {
             }
             match switch.links.next_arrival() {
                 Some(at) if at <= now => None,
-                Some(at) => Some(NextWakeup::At(at)),
-                None => Some(NextWakeup::Never),
+                Some(at) => Some(NextPacketForwardingWakeup::At(at)),
+                None => Some(NextPacketForwardingWakeup::Never),
             }
         })
     }
 }
 
 /// The next scheduled wake-up of the packet forwarding task. Socket activity can wake the task earlier.
-enum NextWakeup {
+enum NextPacketForwardingWakeup {
     At(Instant),
     Never,
 }
@@ -86,8 +86,8 @@ impl Future for PacketForwardingTask {
         *self.shared.wake.pump.lock() = Some(context.waker().clone());
         match self.deliver_and_send_packets() {
             None => context.waker().wake_by_ref(),
-            Some(NextWakeup::Never) => {}
-            Some(NextWakeup::At(at)) => {
+            Some(NextPacketForwardingWakeup::Never) => {}
+            Some(NextPacketForwardingWakeup::At(at)) => {
                 if self.arrival.deadline() != at || self.arrival.is_elapsed() {
                     self.arrival.as_mut().reset(at);
                 }

@@ -16,7 +16,7 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 
-use super::{SimNetState, switch::KernelId};
+use super::{SimNetState, switch::HostTcpStackId};
 use crate::{
     AcceptFuture, Listener, Stream,
     hosts::{HostBootId, HostRunState},
@@ -26,7 +26,7 @@ use crate::{
 /// stream or pending connection attempt.
 pub(super) struct KernelSocket<S> {
     shared: Arc<SimNetState>,
-    kernel: KernelId,
+    kernel: HostTcpStackId,
     boot: HostBootId,
     /// The wrapped socket. It is `None` only during `Drop`.
     inner: Option<S>,
@@ -35,7 +35,7 @@ pub(super) struct KernelSocket<S> {
 impl<S> KernelSocket<S> {
     pub(super) fn new(
         shared: Arc<SimNetState>,
-        kernel: KernelId,
+        kernel: HostTcpStackId,
         boot: HostBootId,
         inner: S,
     ) -> Self {
@@ -49,7 +49,7 @@ impl<S> KernelSocket<S> {
 
     /// Checks that the socket's host is running. Returns `Pending` while the host is paused, and a `ConnectionReset`
     /// error after the host is killed.
-    fn poll_host_running(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_until_host_is_running(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
         match self.shared.hosts.run_state(self.boot, context) {
             HostRunState::Open => Poll::Ready(Ok(())),
             HostRunState::Paused => Poll::Pending,
@@ -61,7 +61,7 @@ impl<S> KernelSocket<S> {
 impl<S> Drop for KernelSocket<S> {
     fn drop(&mut self) {
         let Some(inner) = self.inner.take() else { return };
-        if self.shared.is_installed() {
+        if self.shared.has_network_switch() {
             turmoil_net::set_current(self.kernel);
             drop(inner);
             self.shared.wake_packet_forwarding();
@@ -89,7 +89,7 @@ type DialFuture = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
 pub(super) async fn dial(
     shared: Arc<SimNetState>,
-    kernel: KernelId,
+    kernel: HostTcpStackId,
     boot: HostBootId,
     to: SocketAddr,
 ) -> io::Result<Stream> {
@@ -108,7 +108,7 @@ pub(super) async fn dial(
 /// Listens on `0.0.0.0:port` in a host's simulated TCP stack, `kernel`. The listener fails once the host is killed.
 pub(super) async fn bind(
     shared: Arc<SimNetState>,
-    kernel: KernelId,
+    kernel: HostTcpStackId,
     boot: HostBootId,
     port: u16,
 ) -> io::Result<Box<dyn Listener>> {
@@ -128,7 +128,7 @@ impl Listener for SimListener {
         let socket = &mut self.0;
         Box::pin(async move {
             let (stream, peer) = poll_fn(|context| {
-                ready!(socket.poll_host_running(context))?;
+                ready!(socket.poll_until_host_is_running(context))?;
                 socket.select_kernel_and_get_socket().poll_accept(context)
             })
             .await?;
@@ -147,7 +147,7 @@ impl AsyncRead for SimStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.0.poll_host_running(context))?;
+        ready!(self.0.poll_until_host_is_running(context))?;
         let before = buffer.filled().len();
         let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_read(context, buffer);
         // Only a read this large can make the kernel announce a larger window.
@@ -164,7 +164,7 @@ impl AsyncWrite for SimStream {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.0.poll_host_running(context))?;
+        ready!(self.0.poll_until_host_is_running(context))?;
         let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_write(context, buffer);
         self.0.shared.wake_packet_forwarding();
         result
@@ -175,7 +175,7 @@ impl AsyncWrite for SimStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.0.poll_host_running(context))?;
+        ready!(self.0.poll_until_host_is_running(context))?;
         let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_shutdown(context);
         self.0.shared.wake_packet_forwarding();
         result
@@ -184,7 +184,7 @@ impl AsyncWrite for SimStream {
 
 impl Drop for SimStream {
     fn drop(&mut self) {
-        if !self.0.shared.is_installed() {
+        if !self.0.shared.has_network_switch() {
             return;
         }
         let socket = self.0.select_kernel_and_get_socket();

@@ -11,21 +11,21 @@ use tokio::time::Instant;
 use turmoil_net::{EnterGuard, KernelConfig, NetstatEntry, NetstatState, Packet, Proto};
 
 use super::{
-    in_flight::InFlightTracker,
-    links::Links,
+    in_flight::UnacknowledgedBytesTracker,
+    links::NetworkLinks,
     tcp_workarounds::{ConnectionAddrs, PacketArrivalAction, TcpWorkarounds, tcp_rst_packet},
 };
 use crate::KillMode;
 
 /// Identifies a kernel, which is turmoil-net's term for the simulated TCP stack of one host.
-pub(super) type KernelId = turmoil_net::HostId;
+pub(super) type HostTcpStackId = turmoil_net::HostId;
 
-pub(super) struct Switch {
+pub(super) struct NetworkSwitch {
     guard: EnterGuard,
-    kernels: BTreeMap<Ipv4Addr, KernelId>,
-    pub(super) links: Links,
+    kernels: BTreeMap<Ipv4Addr, HostTcpStackId>,
+    pub(super) links: NetworkLinks,
     workarounds: TcpWorkarounds,
-    flow: InFlightTracker,
+    flow: UnacknowledgedBytesTracker,
     outgoing: Vec<Packet>,
 }
 
@@ -42,10 +42,13 @@ fn kernel_config() -> KernelConfig {
         .mtu(65_535)
 }
 
-impl Switch {
+impl NetworkSwitch {
     /// Creates the network switch, with one simulated TCP stack per IP address, and activates it on this thread. A
     /// thread can have only one active switch.
-    pub(super) fn install(addresses: impl IntoIterator<Item = Ipv4Addr>, links: Links) -> Self {
+    pub(super) fn install_on_current_thread(
+        addresses: impl IntoIterator<Item = Ipv4Addr>,
+        links: NetworkLinks,
+    ) -> Self {
         let mut net = turmoil_net::Net::with_config(kernel_config());
         let kernels = addresses.into_iter().map(|ip| (ip, net.add_host(IpAddr::V4(ip)))).collect();
         Self {
@@ -53,12 +56,12 @@ impl Switch {
             kernels,
             links,
             workarounds: TcpWorkarounds::default(),
-            flow: InFlightTracker::default(),
+            flow: UnacknowledgedBytesTracker::default(),
             outgoing: Vec::new(),
         }
     }
 
-    pub(super) fn kernel_id_for_ip(&self, ip: Ipv4Addr) -> KernelId {
+    pub(super) fn kernel_id_for_ip(&self, ip: Ipv4Addr) -> HostTcpStackId {
         *self.kernels.get(&ip).expect("every host address has a kernel")
     }
 
@@ -67,7 +70,7 @@ impl Switch {
     pub(super) fn deliver_due_packets(&mut self, now: Instant) -> bool {
         let mut may_respond = false;
         while let Some(packet) = self.links.pop_arrived_packet(now) {
-            may_respond |= self.flow.on_arrival(&packet);
+            may_respond |= self.flow.record_arrival_and_check_if_may_send(&packet);
             self.deliver(now, packet);
         }
         may_respond
@@ -110,8 +113,8 @@ impl Switch {
     }
 
     pub(super) fn on_socket_closed(&mut self, connection: ConnectionAddrs) {
-        if self.workarounds.on_close(connection) {
-            let live = self.kernels.keys().flat_map(|ip| connections(*ip)).collect();
+        if self.workarounds.record_close_and_check_prune_due(connection) {
+            let live = self.kernels.keys().flat_map(|ip| tcp_connections_of_host(*ip)).collect();
             self.workarounds.forget_dead_connections(&live);
             self.flow.forget_dead_connections(&live);
         }
@@ -137,7 +140,7 @@ impl Switch {
                 self.links.send(now, tcp_rst_packet(entry.local, peer));
             }
         }
-        self.workarounds.clear_host(IpAddr::V4(ip));
+        self.workarounds.forget_connections_of_host(IpAddr::V4(ip));
         self.flow.forget_host_connections(IpAddr::V4(ip));
         // Let the kernel release the connections that were already closed.
         self.flush_packets(now);
@@ -145,7 +148,7 @@ impl Switch {
 }
 
 /// Returns the TCP connections of the simulated host at `ip`, oldest first.
-pub(super) fn connections(ip: Ipv4Addr) -> Vec<ConnectionAddrs> {
+pub(super) fn tcp_connections_of_host(ip: Ipv4Addr) -> Vec<ConnectionAddrs> {
     tcp_sockets(ip).filter_map(|entry| Some((entry.local, entry.peer?))).collect()
 }
 

@@ -36,7 +36,7 @@ impl Hasher for TaskIdHasher {
 }
 
 #[derive(Default)]
-struct TrackerState {
+struct TaskTrackerState {
     current: Option<HostBootId>,
     tasks: HashMap<Id, HostBootId, BuildHasherDefault<TaskIdHasher>>,
     polls: u64,
@@ -44,11 +44,11 @@ struct TrackerState {
 
 /// Maps the tasks of one runtime to their hosts. Clones share the same state.
 #[derive(Clone, Default)]
-pub(super) struct TaskTracker(Arc<Mutex<TrackerState>>);
+pub(super) struct TaskTracker(Arc<Mutex<TaskTrackerState>>);
 
 impl TaskTracker {
     /// Returns the boot (one run of a host) that the current task belongs to, or `None` for a task without a host.
-    pub(super) fn current_boot(&self) -> Option<HostBootId> {
+    pub(super) fn host_boot_of_current_task(&self) -> Option<HostBootId> {
         self.0.lock().current
     }
 
@@ -83,7 +83,7 @@ impl TaskTracker {
         }
     }
 
-    pub(super) fn before_poll(&self, task: Id) {
+    pub(super) fn record_poll_start(&self, task: Id) {
         let mut state = self.0.lock();
         state.current = state.tasks.get(&task).copied();
         state.polls += 1;

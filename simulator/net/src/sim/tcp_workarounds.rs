@@ -86,7 +86,7 @@ impl TcpWorkarounds {
 
     /// Records that a process closed its socket. Returns `true` if so many closed sockets have accumulated that the
     /// caller should prune them with [`TcpWorkarounds::forget_dead_connections`].
-    pub(super) fn on_close(&mut self, connection: ConnectionAddrs) -> bool {
+    pub(super) fn record_close_and_check_prune_due(&mut self, connection: ConnectionAddrs) -> bool {
         self.closed.insert(connection);
         self.closed.len() > self.prune_at
     }
@@ -102,7 +102,7 @@ impl TcpWorkarounds {
         self.handshakes.contains_key(connection)
     }
 
-    pub(super) fn clear_host(&mut self, ip: IpAddr) {
+    pub(super) fn forget_connections_of_host(&mut self, ip: IpAddr) {
         self.closed.retain(|(local, _)| local.ip() != ip);
         self.handshakes.retain(|(local, _), _| local.ip() != ip);
     }
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn data_for_a_closed_socket_resets_both_ends_once() {
         let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
-        workarounds.on_close((local, peer));
+        workarounds.record_close_and_check_prune_due((local, peer));
         let action = workarounds.on_arrival(&data_packet(peer, local));
         assert_eq!(action, PacketArrivalAction::ResetBoth((local, peer)));
         assert_eq!(workarounds.on_arrival(&data_packet(peer, local)), PacketArrivalAction::Deliver);
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn a_new_connection_between_the_same_ports_is_not_taken_for_the_closed_one() {
         let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
-        workarounds.on_close((local, peer));
+        workarounds.record_close_and_check_prune_due((local, peer));
         workarounds.on_arrival(&syn_packet(peer, local, false));
         assert_eq!(workarounds.on_arrival(&data_packet(peer, local)), PacketArrivalAction::Deliver);
     }
@@ -198,7 +198,9 @@ mod tests {
     fn stale_connections_are_pruned() {
         let ((local, _), mut workarounds) = (test_connection(), TcpWorkarounds::default());
         for port in 1..2_000 {
-            if workarounds.on_close((local, SocketAddr::new(local.ip(), port))) {
+            if workarounds
+                .record_close_and_check_prune_due((local, SocketAddr::new(local.ip(), port)))
+            {
                 workarounds.forget_dead_connections(&BTreeSet::new());
             }
         }

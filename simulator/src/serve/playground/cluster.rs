@@ -21,7 +21,7 @@ pub(super) const BACKUP_BUCKET_NAME: &str = "backups";
 /// The Secret with the bucket's access keys, in the namespace `default`.
 pub(super) const S3_CREDENTIALS_SECRET_NAME: &str = "playground-s3";
 
-const SEED: u64 = 1;
+const SIMULATION_SEED: u64 = 1;
 /// The stack size of the thread that runs the simulated cluster. The default is too small, because futures are large in
 /// debug builds.
 const CLUSTER_THREAD_STACK_BYTES: usize = 8 << 20;
@@ -42,7 +42,7 @@ impl ClusterThread {
         let (stop, stopped) = oneshot::channel();
         let (report_end, ended) = oneshot::channel();
         let run = move || {
-            let result = run_in_real_time(SEED, async |simulation| {
+            let result = run_in_real_time(SIMULATION_SEED, async |simulation| {
                 tokio::select! {
                     _ = stopped => Ok(()),
                     result = run_cluster(&simulation, listen, report_ready) => result,

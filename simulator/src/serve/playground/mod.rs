@@ -34,7 +34,7 @@ pub struct PlaygroundOptions {
 ///
 /// # Errors
 /// If the cluster cannot start, or crashes.
-pub async fn playground(
+pub async fn run_playground_until_stopped(
     options: &PlaygroundOptions,
     out: &mut (dyn Write + Send),
     stop: impl Future<Output = ()>,

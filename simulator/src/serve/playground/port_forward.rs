@@ -43,7 +43,7 @@ pub(super) fn accept_port_forward(
     pod: &str,
     request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, ApiError> {
-    let accept_key = negotiate_websocket(request.headers())?;
+    let accept_key = negotiate_websocket_accept_key(request.headers())?;
     let port = parse_port(request.uri().query().unwrap_or_default())?;
     let connection = connect_to_pod(sim, namespace, pod, port)?;
     tokio::spawn(async move {
@@ -68,7 +68,7 @@ pub(super) fn accept_port_forward(
 ///
 /// Fails if the client does not offer [`WEBSOCKET_SUBPROTOCOL`]. `kubectl port-forward` fails here, because it uses
 /// SPDY instead.
-fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
+fn negotiate_websocket_accept_key(headers: &HeaderMap) -> Result<String, ApiError> {
     let offers = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
     let mut offers = offers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(','));
     match headers.get(header::SEC_WEBSOCKET_KEY) {

@@ -42,7 +42,7 @@ pub fn user_of_role(role: &str) -> Option<&str> {
 }
 
 #[must_use]
-pub fn role_name(user: &str) -> String {
+pub fn role_name_for_user(user: &str) -> String {
     [MANAGED_ROLE_PREFIX, user].concat()
 }
 
@@ -108,7 +108,7 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
 /// Whether the operator must read the roles of `user` from etcd. True for root, the shared client user, users in
 /// `desired`, and users that the operator created earlier.
 #[must_use]
-pub fn needs_role_lookup(
+pub fn should_fetch_user_roles(
     user: &str,
     desired: &BTreeMap<String, Permissions>,
     current: &AuthState,
@@ -159,13 +159,13 @@ pub fn plan_auth_changes(
 }
 
 #[must_use]
-pub fn is_auth_enabled_by_operator(current: &AuthState) -> bool {
+pub fn was_auth_enabled_by_operator(current: &AuthState) -> bool {
     current.enabled && current.roles.contains_key(SHARED_CLIENT_USER_NAME)
 }
 
 impl AuthChanges {
     fn ensure_user(&mut self, user: &str, permissions: &Permissions, current: &AuthState) {
-        let (role, has) = (role_name(user), current.roles.get(user));
+        let (role, has) = (role_name_for_user(user), current.roles.get(user));
         // After a crash, the role may exist without having been granted to its user.
         let is_ours =
             |roles: &BTreeSet<String>| roles.contains(&role) || roles.is_empty() && has.is_some();
@@ -204,7 +204,7 @@ impl AuthChanges {
     ///
     /// The role is deleted last, because the operator recognizes its own users by their roles.
     fn remove_user(&mut self, user: &str, current: &AuthState) {
-        let role = role_name(user);
+        let role = role_name_for_user(user);
         let roles = current.users.get(user);
         if roles.is_some_and(|roles| roles.iter().all(|it| *it == role)) {
             self.changes.push(AccessChange::DeleteUser(user.to_owned()));

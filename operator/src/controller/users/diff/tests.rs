@@ -78,7 +78,7 @@ fn apply_all_changes(mut etcd: AuthState, desired: &BTreeMap<String, Permissions
 fn shared_certificate_keeps_full_access_when_auth_is_enabled() {
     let desired = permissions_by_user(&[("billing", "/billing/", Access::ReadWrite)]);
     let etcd = apply_all_changes(AuthState::default(), &desired);
-    assert!(etcd.enabled && is_auth_enabled_by_operator(&etcd));
+    assert!(etcd.enabled && was_auth_enabled_by_operator(&etcd));
     let everything = [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
     assert_eq!(etcd.roles.get(SHARED_CLIENT_USER_NAME), Some(&everything));
     assert_eq!(etcd.roles.get("billing"), desired.get("billing"));

@@ -14,8 +14,8 @@ use self::reader::data_dir_read_error;
 use crate::{
     observe::views,
     resources::backup::{
-        agent_pod::{AGENT_CONTAINER, COPY_CONTAINER, ETCDUTL_PATH, RESTORE_CONTAINER},
-        image_check::IMAGE_CHECK_CONTAINER,
+        agent_pod::{AGENT_CONTAINER, DATA_DIR_COPY_CONTAINER, ETCDUTL_PATH, RESTORE_CONTAINER},
+        image_check::IMAGE_CHECK_CONTAINER_NAME,
     },
 };
 
@@ -39,17 +39,17 @@ pub struct AgentPod {
 }
 
 /// How long a pod may take to start its first container before it counts as stuck.
-const FIRST_CONTAINER_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+const FIRST_CONTAINER_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 impl AgentPod {
     /// Marks the pod as stuck if no container has started in time. This covers causes that the pod's status does not
     /// show: the kubelet reports a volume that it cannot attach or mount only in events.
-    pub(crate) fn detect_stalled_start(&mut self, pod: &Pod, now: Timestamp) {
+    pub(crate) fn mark_stuck_if_not_started_in_time(&mut self, pod: &Pod, now: Timestamp) {
         let mut states =
             pod.status.iter().flat_map(container_statuses).filter_map(|it| it.state.as_ref());
         let has_started = states.any(|it| it.running.is_some() || it.terminated.is_some());
         let is_late =
-            self.created.is_some_and(|it| now.duration_since(it) >= FIRST_CONTAINER_TIMEOUT);
+            self.created.is_some_and(|it| now.duration_since(it) >= FIRST_CONTAINER_START_TIMEOUT);
         if let AgentState::Running { trouble: trouble @ None } = &mut self.state
             && is_late
             && !has_started
@@ -95,9 +95,9 @@ pub fn agent_pod_view(pod: &Pod) -> AgentPod {
 fn agent_state(status: &PodStatus) -> AgentState {
     let phase = status.phase.as_deref();
     let main = status.container_statuses.iter().flatten();
-    let mut main = main.filter(|it| is_operator_container(it)).filter_map(terminated_state);
+    let mut main = main.filter(|it| is_operator_defined_container(it)).filter_map(terminated_state);
     let is_done = main.any(|it| it.exit_code == 0);
-    let mut own = container_statuses(status).filter(|it| is_operator_container(it));
+    let mut own = container_statuses(status).filter(|it| is_operator_defined_container(it));
     let has_failed = own.any(|it| terminated_state(it).is_some_and(|it| it.exit_code != 0));
     let from_outside = phase == Some("Failed") && status.reason.is_some();
     if phase == Some("Succeeded") || is_done && !from_outside {
@@ -105,7 +105,7 @@ fn agent_state(status: &PodStatus) -> AgentState {
     } else if phase == Some("Failed") || has_failed {
         AgentState::Failed { message: pod_failure_message(status), finished: finish_time(status) }
     } else {
-        AgentState::Running { trouble: stuck_pod_reason(status) }
+        AgentState::Running { trouble: why_pod_is_stuck(status) }
     }
 }
 
@@ -115,8 +115,8 @@ fn container_statuses(status: &PodStatus) -> impl DoubleEndedIterator<Item = &Co
     first.chain(status.container_statuses.iter().flatten())
 }
 
-fn is_operator_container(container: &ContainerStatus) -> bool {
-    [COPY_CONTAINER, AGENT_CONTAINER, RESTORE_CONTAINER, IMAGE_CHECK_CONTAINER]
+fn is_operator_defined_container(container: &ContainerStatus) -> bool {
+    [DATA_DIR_COPY_CONTAINER, AGENT_CONTAINER, RESTORE_CONTAINER, IMAGE_CHECK_CONTAINER_NAME]
         .contains(&container.name.as_str())
 }
 
@@ -146,7 +146,7 @@ fn pod_failure_message(status: &PodStatus) -> String {
         format!("{reason}: {message}")
     });
     let (own, others): (Vec<_>, Vec<_>) =
-        container_statuses(status).partition(|it| is_operator_container(it));
+        container_statuses(status).partition(|it| is_operator_defined_container(it));
     let mut by_itself = own.into_iter().chain(others).filter_map(container_failure_message);
     by_kubernetes
         .or_else(|| by_itself.next())
@@ -163,7 +163,7 @@ fn container_failure_message(container: &ContainerStatus) -> Option<String> {
             ended.exit_code,
             ended.reason.as_deref().unwrap_or("no reason given")
         ),
-        message => with_etcdutl_hint(message.to_owned()),
+        message => add_hint_if_etcdutl_is_missing(message.to_owned()),
     })
 }
 
@@ -174,7 +174,7 @@ pub(crate) fn is_missing_etcdutl_error(message: &str) -> bool {
         && ["no such file", "not found"].iter().any(|it| message.contains(it))
 }
 
-fn with_etcdutl_hint(message: String) -> String {
+fn add_hint_if_etcdutl_is_missing(message: String) -> String {
     if is_missing_etcdutl_error(&message) {
         return format!(
             "{NO_ETCDUTL_MESSAGE}. Set spec.image to an image that includes etcdutl, such as the \
@@ -185,26 +185,27 @@ fn with_etcdutl_hint(message: String) -> String {
 }
 
 fn finish_time(status: &PodStatus) -> Option<Timestamp> {
-    let own = container_statuses(status).filter(|it| is_operator_container(it));
+    let own = container_statuses(status).filter(|it| is_operator_defined_container(it));
     let times = own.filter_map(|it| Some(terminated_state(it)?.finished_at.as_ref()?.0));
     times.max()
 }
 
 /// Returns why a backup or restore pod is stuck, for example because it is unschedulable or a container cannot start.
 /// Returns `None` if the pod is starting or running normally.
-fn stuck_pod_reason(status: &PodStatus) -> Option<String> {
+fn why_pod_is_stuck(status: &PodStatus) -> Option<String> {
     if let Some(why) = data_dir_read_error(status) {
         return Some(why);
     }
     let runs = |it: &ContainerStatus| it.state.as_ref().is_some_and(|it| it.running.is_some());
-    if container_statuses(status).any(|it| is_operator_container(it) && runs(it)) {
+    if container_statuses(status).any(|it| is_operator_defined_container(it) && runs(it)) {
         return None;
     }
-    let waiting =
-        container_statuses(status).filter_map(|it| views::waiting_message(it.state.as_ref()?));
+    let waiting = container_statuses(status)
+        .filter_map(|it| views::describe_why_container_waits(it.state.as_ref()?));
     let normal = ["ContainerCreating", "PodInitializing"];
     let mut waiting = waiting.filter(|it| !normal.contains(&it.as_str()));
-    views::unschedulable_message(status).or_else(|| waiting.next().map(with_etcdutl_hint))
+    views::unschedulable_message(status)
+        .or_else(|| waiting.next().map(add_hint_if_etcdutl_is_missing))
 }
 
 #[cfg(test)]
@@ -226,13 +227,13 @@ mod tests {
             let pod = json!({"metadata": {"creationTimestamp": created}, "status": status});
             let pod = serde_json::from_value(pod).expect("a pod");
             let mut view = agent_pod_view(&pod);
-            view.detect_stalled_start(&pod, created + age);
+            view.mark_stuck_if_not_started_in_time(&pod, created + age);
             matches!(view.state, AgentState::Running { trouble: Some(_) })
         };
         let waiting = json!({"waiting": {"reason": "PodInitializing"}});
-        assert!(is_stuck(waiting.clone(), FIRST_CONTAINER_TIMEOUT));
-        assert!(!is_stuck(waiting, FIRST_CONTAINER_TIMEOUT / 2));
-        assert!(!is_stuck(json!({"running": {}}), FIRST_CONTAINER_TIMEOUT));
+        assert!(is_stuck(waiting.clone(), FIRST_CONTAINER_START_TIMEOUT));
+        assert!(!is_stuck(waiting, FIRST_CONTAINER_START_TIMEOUT / 2));
+        assert!(!is_stuck(json!({"running": {}}), FIRST_CONTAINER_START_TIMEOUT));
     }
 
     fn container(name: &str, state: Value) -> Value {

@@ -24,7 +24,7 @@ pub(super) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
 /// The condition type of a readiness gate for helper pods, such as backup pods. Nothing ever sets this condition, so
 /// these pods never become ready and Services do not send them client traffic.
-const NEVER_SET_READINESS_GATE: &str = "etcd.etcd.io/member";
+const NEVER_PASSING_READINESS_GATE: &str = "etcd.etcd.io/member";
 
 /// The prefix of the labels by which the operator finds its pods.
 const OPERATOR_LABEL_PREFIX: &str = "etcd.etcd.io/";
@@ -32,7 +32,7 @@ const OPERATOR_LABEL_PREFIX: &str = "etcd.etcd.io/";
 const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 
 pub(in crate::resources) fn never_passing_readiness_gates() -> Value {
-    json!([{"conditionType": NEVER_SET_READINESS_GATE}])
+    json!([{"conditionType": NEVER_PASSING_READINESS_GATE}])
 }
 
 /// Returns the user's labels from `template` plus `operator_labels`, which win if both have the same key.
@@ -47,7 +47,7 @@ pub(super) fn merged_labels(template: &PodTemplate, operator_labels: Labels) -> 
 /// - Keeps the user's pod labels that a service mesh or admission policy may require.
 /// - Drops labels such as `app`. The user's PodDisruptionBudget could count the pod as unready, and block drains.
 /// - Drops labels that the members' anti-affinity selects, so that the pod can share a node with a member.
-pub(super) fn labels_distinct_from_members(
+pub(super) fn agent_labels_distinct_from_members(
     template: &PodTemplate,
     agent_labels: Labels,
     member_labels: &Labels,
@@ -55,7 +55,7 @@ pub(super) fn labels_distinct_from_members(
     let mut beside = template.metadata.labels.clone();
     beside.retain(|key, _| is_third_party_tool_label(key));
     beside.extend(agent_labels.clone());
-    let selected = scheduling_selector_counter(template, member_labels);
+    let selected = make_matching_selector_counter(template, member_labels);
     let all = merged_labels(template, agent_labels);
     for (key, value) in all.iter().filter(|(key, _)| !key.starts_with(OPERATOR_LABEL_PREFIX)) {
         let mut other = beside.clone();
@@ -72,14 +72,18 @@ pub(super) fn labels_distinct_from_members(
 
 /// Returns a function that takes a pod's labels and counts the label selectors that match them. The selectors are those
 /// of the members' affinity rules and topology spread constraints in `template`.
-fn scheduling_selector_counter(
+fn make_matching_selector_counter(
     template: &PodTemplate,
     member_labels: &Labels,
 ) -> impl Fn(&Labels) -> usize + use<> {
     let (member_labels, mut selectors) =
         (merged_labels(template, member_labels.clone()), Vec::new());
-    collect_selectors(&json!(template.affinity), &member_labels, &mut selectors);
-    collect_selectors(&json!(template.topology_spread_constraints), &member_labels, &mut selectors);
+    collect_label_selectors(&json!(template.affinity), &member_labels, &mut selectors);
+    collect_label_selectors(
+        &json!(template.topology_spread_constraints),
+        &member_labels,
+        &mut selectors,
+    );
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
@@ -88,21 +92,21 @@ fn scheduling_selector_counter(
 ///
 /// Returns `None` if more of the members' scheduling rules would match the pod with the reduced labels, as happens when
 /// an anti-affinity rule selects pods that lack a label. Such a rule could keep the pod off the members' nodes.
-pub(super) fn labels_avoiding_member_services(
+pub(super) fn labels_not_selected_by_member_services(
     template: &PodTemplate,
     agent_labels: Labels,
     member_labels: &Labels,
 ) -> Option<Labels> {
-    let beside = labels_distinct_from_members(template, agent_labels.clone(), member_labels);
+    let beside = agent_labels_distinct_from_members(template, agent_labels.clone(), member_labels);
     let mut apart = beside.clone();
     apart.retain(|key, _| {
-        key != INSTANCE_LABEL && (agent_labels.contains_key(key) || is_mesh_label(key))
+        key != INSTANCE_LABEL && (agent_labels.contains_key(key) || is_istio_label(key))
     });
-    let selected = scheduling_selector_counter(template, member_labels);
+    let selected = make_matching_selector_counter(template, member_labels);
     (selected(&apart) <= selected(&beside)).then_some(apart)
 }
 
-pub(crate) fn is_mesh_label(key: &str) -> bool {
+pub(crate) fn is_istio_label(key: &str) -> bool {
     key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
 }
 
@@ -115,7 +119,11 @@ fn is_third_party_tool_label(key: &str) -> bool {
 
 /// Recursively collects the label selectors in `spec_fragment` into `found`. Expands `matchLabelKeys` and
 /// `mismatchLabelKeys` as Kubernetes would for a pod that has `member_labels`.
-fn collect_selectors(spec_fragment: &Value, member_labels: &Labels, found: &mut Vec<Selector>) {
+fn collect_label_selectors(
+    spec_fragment: &Value,
+    member_labels: &Labels,
+    found: &mut Vec<Selector>,
+) {
     let selector = spec_fragment.get("labelSelector").cloned();
     let selector = selector.and_then(|it| serde_json::from_value::<LabelSelector>(it).ok());
     if let Some(mut selector) = selector.and_then(|it| Selector::try_from(it).ok()) {
@@ -132,17 +140,17 @@ fn collect_selectors(spec_fragment: &Value, member_labels: &Labels, found: &mut 
     }
     match spec_fragment {
         Value::Object(fields) => {
-            fields.values().for_each(|it| collect_selectors(it, member_labels, found))
+            fields.values().for_each(|it| collect_label_selectors(it, member_labels, found))
         }
         Value::Array(items) => {
-            items.iter().for_each(|it| collect_selectors(it, member_labels, found))
+            items.iter().for_each(|it| collect_label_selectors(it, member_labels, found))
         }
         _ => {}
     }
 }
 
 /// The domains of annotations that apply only to members: metrics scraping and volume backup hooks.
-const MEMBER_ONLY_ANNOTATION_DOMAINS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
+const ANNOTATION_DOMAINS_ONLY_FOR_MEMBERS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
 
 /// Returns the annotations from the user's pod template that agent pods inherit. Leaves out those that apply only to
 /// members, such as metrics scraping, volume backup hooks and settings for the etcd container.
@@ -155,7 +163,7 @@ pub(super) fn inherited_annotations(
             let before = domain.strip_suffix(tool);
             before.is_some_and(|it| it.is_empty() || it.ends_with('.'))
         };
-        MEMBER_ONLY_ANNOTATION_DOMAINS.iter().any(|it| is_of(it))
+        ANNOTATION_DOMAINS_ONLY_FOR_MEMBERS.iter().any(|it| is_of(it))
             || domain.starts_with("container.") && name == ETCD_CONTAINER
     };
     template.metadata.annotations.iter().filter(move |(key, _)| !of_members(key))
@@ -164,7 +172,7 @@ pub(super) fn inherited_annotations(
 /// Returns the restore pod's affinity, which is a copy of the members' affinity. The two must agree, because the
 /// member's volume is provisioned where the restore pod runs. Terms that require running near other members are
 /// dropped, because no member exists yet.
-pub(super) fn restore_pod_affinity(
+pub(super) fn affinity_for_restore_pod(
     template: &PodTemplate,
     agent_labels: &Labels,
     member_labels: &Labels,
@@ -210,7 +218,7 @@ pub(super) fn agent_resources(member_resources: &ResourceRequirements) -> Value 
 
 /// Returns `pod` without the operator's default CPU and memory requests, so that the namespace's defaults apply.
 /// Returns `None` if `pod` has no default requests, because `member_resources` sets both CPU and memory.
-pub(crate) fn without_default_requests(
+pub(crate) fn pod_without_default_resource_requests(
     pod: &Value,
     member_resources: &ResourceRequirements,
 ) -> Option<Value> {
@@ -234,7 +242,7 @@ pub(crate) fn without_default_requests(
 /// Adds nothing if `member_resources` does not mention ephemeral storage, because a new request could exceed a
 /// namespace limit, or be rejected by a node that does not track ephemeral storage.
 #[must_use]
-pub fn with_snapshot_storage(
+pub fn resources_with_room_for_snapshot(
     member_resources: &ResourceRequirements,
     snapshot_size: Option<i64>,
 ) -> ResourceRequirements {

@@ -7,7 +7,7 @@ use crate::{
     api::{EtcdBackup, EtcdCluster},
     cluster::desired::{Desired, RestoreSource},
     resources::backup::agent_pod::{
-        BackupPodInputs, backup_pod, cluster_of_backup, restore_pod, with_pull_policy,
+        BackupPodInputs, backup_pod, restore_pod, source_cluster_of_backup_pod, with_pull_policy,
     },
     validate::validate,
 };
@@ -41,7 +41,7 @@ fn render_backup_pod(desired: &Desired, size: Option<i64>) -> Value {
         member: 0,
         store: &serde_json::from_value(s3_store()).expect("a store"),
         template: &desired.pod_template,
-        resources: &with_snapshot_storage(&desired.resources, size),
+        resources: &resources_with_room_for_snapshot(&desired.resources, size),
         tls: None,
         more: Vec::new(),
     };
@@ -161,12 +161,12 @@ fn member_anti_affinity_does_not_select_backup_pod() {
         for key in [instance, manager, "app.kubernetes.io/name", "example.com/tier"] {
             assert_eq!(labels.contains_key(key), key != label, "{key}: {term}");
         }
-        assert_eq!(cluster_of_backup(&pod).map(String::as_str), Some("demo"));
+        assert_eq!(source_cluster_of_backup_pod(&pod).map(String::as_str), Some("demo"));
         assert_eq!(labels["etcd.etcd.io/backup"], "b");
     }
     let earlier = json!({"metadata": {"labels": {instance: "demo"}}});
     let earlier: Pod = serde_json::from_value(earlier).expect("a pod");
-    assert!(cluster_of_backup(&earlier).is_some(), "a pod of an earlier release");
+    assert!(source_cluster_of_backup_pod(&earlier).is_some(), "a pod of an earlier release");
 }
 
 /// A LimitRange checks requests and limits against its minimums, and against each other.

@@ -7,12 +7,15 @@ use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    generator::ScenarioGenerator, saved_failures::SavedFailures, worker::campaign_worker_args,
+    generator::SeededScenarioFactory, saved_failures::SavedFailures, worker::campaign_worker_args,
 };
 use crate::{
     cli::{
         FuzzArgs,
-        commands::{CommandError, bad_input, non_conflicting_path, operation_error, save_report},
+        commands::{
+            CommandError, bad_input_error, failed_operation_error, path_that_avoids_overwriting,
+            save_report,
+        },
         output::{campaign as show, progress::ProgressSpinner},
     },
     fuzz::{
@@ -20,10 +23,10 @@ use crate::{
         coverage::PlannerCoverage,
         failure::{self, FuzzFailure, fault_count, instruction_count, with_failure_header},
         group::KnownFailureCause,
-        shard::{MergeSummary, ShardState, SuiteResult},
+        shard::{FuzzShardState, ScenarioSuiteResult, ShardMergeSummary},
         situations,
         stats::CampaignStats,
-        worker::{TaskResult, WorkerTask},
+        worker::{FuzzWorkerTask, WorkerTaskResult},
         worker_pool::WorkerPool,
     },
     scenario::{Scenario, parse},
@@ -33,7 +36,7 @@ use crate::{
 pub(super) struct FuzzCampaign<'a> {
     pub(super) options: &'a FuzzArgs,
     pub(super) role: FuzzCampaignMode,
-    generator: ScenarioGenerator,
+    generator: SeededScenarioFactory,
     pub(super) tally: CampaignStats,
     /// The new failures: those whose cause matches no scenario marked `known to fail`.
     pub(super) found: Vec<FuzzFailure>,
@@ -43,7 +46,7 @@ pub(super) struct FuzzCampaign<'a> {
     files: BTreeMap<u64, PathBuf>,
     pub(super) known: Vec<KnownFailureCause>,
     pub(super) saved_failures: SavedFailures,
-    pub(super) state: ShardState,
+    pub(super) state: FuzzShardState,
     pub(super) began: Duration,
     /// The wall-clock time spent on all seeds, once they have finished.
     pub(super) took: Option<Duration>,
@@ -56,16 +59,16 @@ pub(in crate::cli::commands) enum FuzzCampaignMode {
     /// `suite` holds the results of the scenario files that ran before fuzzing.
     Shard {
         folder: PathBuf,
-        suite: Option<SuiteResult>,
+        suite: Option<ScenarioSuiteResult>,
     },
-    Merge(MergeSummary),
+    Merge(ShardMergeSummary),
 }
 
 impl<'a> FuzzCampaign<'a> {
     /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
     pub(super) fn new(options: &'a FuzzArgs, role: FuzzCampaignMode) -> Result<Self, CommandError> {
-        let (began, generator) = (real_monotonic_time(), ScenarioGenerator::new(options)?);
-        let targets = situations::coverage_targets(&generator.kinds);
+        let (began, generator) = (real_monotonic_time(), SeededScenarioFactory::new(options)?);
+        let targets = situations::fault_combinations_to_cover(&generator.kinds);
         let campaign = Self {
             options,
             role,
@@ -76,7 +79,7 @@ impl<'a> FuzzCampaign<'a> {
             files: BTreeMap::new(),
             known: Vec::new(),
             saved_failures: SavedFailures::load(&options.out),
-            state: ShardState::Running,
+            state: FuzzShardState::Running,
             began,
             took: None,
             progress: ProgressSpinner::on_stderr(),
@@ -84,10 +87,10 @@ impl<'a> FuzzCampaign<'a> {
         };
         let folder = options.out.display();
         fs::create_dir_all(&options.out).map_err(|error| {
-            bad_input(format!("failed to create the output directory `{folder}`: {error}"))
+            bad_input_error(format!("failed to create the output directory `{folder}`: {error}"))
         })?;
-        campaign.write_junit_report().map_err(CommandError::into_bad_input)?;
-        campaign.save_shard_result().map_err(CommandError::into_bad_input)?;
+        campaign.write_junit_report().map_err(CommandError::reclassify_as_bad_input)?;
+        campaign.save_shard_result().map_err(CommandError::reclassify_as_bad_input)?;
         Ok(campaign)
     }
 
@@ -102,39 +105,46 @@ impl<'a> FuzzCampaign<'a> {
     /// The time limit applies only to `tasks`, so that no regression test is skipped.
     pub(super) fn run(
         &mut self,
-        earlier_results: Vec<TaskResult>,
-        tasks: impl Iterator<Item = WorkerTask> + Send,
+        earlier_results: Vec<WorkerTaskResult>,
+        tasks: impl Iterator<Item = FuzzWorkerTask> + Send,
     ) -> Result<(), CommandError> {
         self.began = real_monotonic_time();
         let mut continues = true;
         for result in earlier_results {
-            continues &= self.record_task_result(result)?;
+            continues &= self.record_result_and_decide_to_continue(result)?;
         }
         let saved = self.options.shard.select_shard_items(self.saved_failures.regression_tasks());
-        let mut ran = if continues { self.run_tasks(saved.into_iter(), None) } else { Ok(false) };
+        let mut ran = if continues {
+            self.run_tasks_until_stopped(saved.into_iter(), None)
+        } else {
+            Ok(false)
+        };
         if matches!(ran, Ok(true)) {
             self.began = real_monotonic_time();
-            ran = self.run_tasks(tasks, self.options.lasting.map(|it| self.began + it.duration()));
+            ran = self.run_tasks_until_stopped(
+                tasks,
+                self.options.lasting.map(|it| self.began + it.duration()),
+            );
         }
         self.took = Some(real_monotonic_time() - self.began);
         self.progress.clear();
         ran?;
         self.state = if stop_signal::received_stop_signal().is_some() {
-            ShardState::StoppedBySignal
+            FuzzShardState::StoppedBySignal
         } else if !self.options.keep_going && !self.found.is_empty() {
-            ShardState::StoppedAtFirstFailure
+            FuzzShardState::StoppedAtFirstFailure
         } else if self.options.lasting.is_some() && self.tally.runs == 0 {
-            ShardState::NothingTested
+            FuzzShardState::NothingTested
         } else {
-            ShardState::Finished
+            FuzzShardState::Finished
         };
         self.save_shard_result()
     }
 
     /// Runs `tasks`, at most until the monotonic time `until`. Returns whether the campaign should continue.
-    fn run_tasks(
+    fn run_tasks_until_stopped(
         &mut self,
-        tasks: impl Iterator<Item = WorkerTask> + Send,
+        tasks: impl Iterator<Item = FuzzWorkerTask> + Send,
         until: Option<Duration>,
     ) -> Result<bool, CommandError> {
         let pool = self.worker_pool();
@@ -147,7 +157,7 @@ impl<'a> FuzzCampaign<'a> {
         let tasks = tasks.filter(move |task| task.is_remembered || !kept.contains(&task.seed));
         let mut handled = Ok(true);
         let ran = pool.run(tasks, is_over, |result| {
-            handled = self.record_task_result(result);
+            handled = self.record_result_and_decide_to_continue(result);
             matches!(handled, Ok(true))
         });
         ran.map_err(worker_spawn_error)?;
@@ -155,7 +165,10 @@ impl<'a> FuzzCampaign<'a> {
     }
 
     /// Records one run's result and returns whether the campaign should continue.
-    fn record_task_result(&mut self, result: TaskResult) -> Result<bool, CommandError> {
+    fn record_result_and_decide_to_continue(
+        &mut self,
+        result: WorkerTaskResult,
+    ) -> Result<bool, CommandError> {
         let passed = result.attempt.passed();
         if passed && result.is_remembered {
             let file = failure::scenario_path(&self.options.out, result.attempt.seed);
@@ -177,12 +190,12 @@ impl<'a> FuzzCampaign<'a> {
             self.options.jobs,
         );
         self.show_progress(&line);
-        let reached = |times| self.tally.undercovered_targets(times).is_empty();
+        let reached = |times| self.tally.coverage_targets_with_too_few_hits(times).is_empty();
         let enough = self.options.until_reached.is_some_and(reached);
         Ok((!is_new_failure || self.options.keep_going) && !enough)
     }
 
-    fn save_failure(&mut self, result: TaskResult) -> Result<(), CommandError> {
+    fn save_failure(&mut self, result: WorkerTaskResult) -> Result<(), CommandError> {
         let seed = result.attempt.seed;
         if self.found.iter().any(|found| found.attempt.seed == seed) {
             return Ok(()); // The saved file already has a smaller scenario.
@@ -200,7 +213,7 @@ impl<'a> FuzzCampaign<'a> {
                 let generated = self.generator.generate_scenario(seed);
                 let text =
                     with_failure_header(&generated, &result.attempt, self.options.planted, false);
-                self.write_scenario(seed, text.to_string(), result.page.as_deref())?;
+                self.save_failing_scenario(seed, text.to_string(), result.page.as_deref())?;
                 generated
             }
         };
@@ -240,15 +253,17 @@ impl<'a> FuzzCampaign<'a> {
         Ok(())
     }
 
-    pub(super) fn write_scenario(
+    pub(super) fn save_failing_scenario(
         &mut self,
         seed: u64,
         scenario: String,
         page: Option<&str>,
     ) -> Result<(), CommandError> {
         let usual = failure::scenario_path(&self.options.out, seed);
-        let file =
-            self.files.entry(seed).or_insert_with(|| non_conflicting_path(&usual, &scenario));
+        let file = self
+            .files
+            .entry(seed)
+            .or_insert_with(|| path_that_avoids_overwriting(&usual, &scenario));
         save_report(file, &scenario)?;
         self.texts.insert(seed, scenario);
         page.map_or(Ok(()), |page| self.write_failure_html_report(seed, page))
@@ -272,9 +287,9 @@ impl<'a> FuzzCampaign<'a> {
         self.files.get(&seed).cloned().unwrap_or_else(usual)
     }
 
-    pub(super) fn saved_scenario(&self, seed: u64) -> Result<Scenario, CommandError> {
+    pub(super) fn parse_saved_scenario(&self, seed: u64) -> Result<Scenario, CommandError> {
         self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
-            operation_error(format!(
+            failed_operation_error(format!(
                 "read the saved scenario of seed {seed}. To save the scenario again, run `scenarios fuzz \
                  --seed {seed} --seeds 1`"
             ))
@@ -294,5 +309,5 @@ impl<'a> FuzzCampaign<'a> {
 }
 
 pub(super) fn worker_spawn_error(why: std::io::Error) -> CommandError {
-    operation_error(format!("start a worker process: {why}"))
+    failed_operation_error(format!("start a worker process: {why}"))
 }

@@ -7,7 +7,7 @@ use simulator::determinism::Seed;
 
 use super::filter_fault_kinds;
 use crate::{
-    cli::{FuzzArgs, GeneratorKind, commands::CommandError},
+    cli::{FuzzArgs, ScenarioGeneratorKind, commands::CommandError},
     fuzz::{generate, unscripted},
     scenario::Scenario,
 };
@@ -16,21 +16,23 @@ use crate::{
 const UNSCRIPTED_SCENARIO_FRACTION: f64 = 0.75;
 
 /// Generates fuzzing scenarios from seeds. Used by both the main process and its worker processes.
-pub(super) struct ScenarioGenerator {
-    kind: GeneratorKind,
+pub(super) struct SeededScenarioFactory {
+    kind: ScenarioGeneratorKind,
     /// The fault kinds that may be injected with any `--generator`.
     pub(super) kinds: Vec<Fault>,
     /// The fault kinds that may be injected with `--generator unscripted`. A superset of `kinds`.
     all_kinds: Vec<Fault>,
 }
 
-impl ScenarioGenerator {
+impl SeededScenarioFactory {
     pub(super) fn new(options: &FuzzArgs) -> Result<Self, CommandError> {
         // With unscripted scenarios, real operator bugs could be mistaken for the planted one.
-        let default = options.planted.map_or(GeneratorKind::Mixed, |_| GeneratorKind::Scripted);
+        let default = options
+            .planted
+            .map_or(ScenarioGeneratorKind::Mixed, |_| ScenarioGeneratorKind::Scripted);
         let kind = options.generator.unwrap_or(default);
         let mut known = Fault::one_of_each_kind();
-        known.retain(|it| it.definition().is_drawn || kind != GeneratorKind::Scripted);
+        known.retain(|it| it.definition().is_drawn || kind != ScenarioGeneratorKind::Scripted);
         let all_kinds = filter_fault_kinds(known, &options.only, &options.without)?;
         let kinds = all_kinds.iter().copied().filter(|it| it.definition().is_drawn).collect();
         Ok(Self { kind, kinds, all_kinds })
@@ -50,10 +52,10 @@ impl ScenarioGenerator {
     pub(super) fn generate_scenario(&self, seed: u64) -> Scenario {
         let is_unscripted = match self.kind {
             // Choose by a hash of the seed, so that every shard gets both kinds.
-            GeneratorKind::Mixed => {
+            ScenarioGeneratorKind::Mixed => {
                 Seed(seed).stream("generator").random_bool(UNSCRIPTED_SCENARIO_FRACTION)
             }
-            kind => kind == GeneratorKind::Unscripted,
+            kind => kind == ScenarioGeneratorKind::Unscripted,
         };
         match is_unscripted {
             true => unscripted::generate_unscripted_scenario(seed, &self.all_kinds),

@@ -9,7 +9,7 @@ use crate::{
     cli::commands::CommandError,
     fuzz::{
         FailureSymptom, FuzzRunResult, cause::FailureCause, group::KnownFailureCause,
-        worker::TaskResult,
+        worker::WorkerTaskResult,
     },
     report::Verdict,
     scenario::run_options::unexpected_pass_message,
@@ -20,7 +20,7 @@ impl FuzzCampaign<'_> {
     /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug.
     ///
     /// Returns the runs in which the expected failure did not occur, so that the caller can report them.
-    pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<TaskResult>, CommandError> {
+    pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<WorkerTaskResult>, CommandError> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();
         let collect = |result| {
@@ -39,7 +39,12 @@ impl FuzzCampaign<'_> {
             if Verdict::FAILED.contains(&verdict) {
                 eprintln!("{file} fails as expected: {note}");
                 let cause = result.attempt.cause;
-                self.add_known_cause(KnownFailureCause { cause, file, note, seeds: vec![] });
+                self.add_known_failure_cause(KnownFailureCause {
+                    cause,
+                    file,
+                    note,
+                    seeds: vec![],
+                });
                 continue;
             }
             eprintln!(
@@ -54,14 +59,14 @@ impl FuzzCampaign<'_> {
                     true => treat_unexpected_pass_as_failure(result.attempt, &file, &note),
                     false => result.attempt,
                 };
-                failures.push(TaskResult { attempt, ..result });
+                failures.push(WorkerTaskResult { attempt, ..result });
             }
         }
         Ok(failures)
     }
 
     /// Adds `new` to the known causes. If its cause is already listed, only adds its seeds to that entry.
-    pub(super) fn add_known_cause(&mut self, new: KnownFailureCause) {
+    pub(super) fn add_known_failure_cause(&mut self, new: KnownFailureCause) {
         match self.known.iter_mut().find(|known| known.cause == new.cause) {
             Some(known) => new.seeds.into_iter().for_each(|seed| known.add_seed(seed)),
             None => self.known.push(new),

@@ -8,38 +8,40 @@ use std::{path::Path, time::Duration};
 use super::{
     campaign::{FuzzCampaign, FuzzCampaignMode, worker_spawn_error},
     reports::current_build_id,
-    shards::ShardResults,
+    shards::CampaignShardResults,
 };
 use crate::{
     cli::{
-        Command, FuzzArgs, MergeArgs,
-        commands::{CommandError, bad_input, ci, save_report},
+        Command, FuzzArgs, MergeShardResultsArgs,
+        commands::{CommandError, bad_input_error, ci, save_report},
         output::{campaign as show, index, summary},
     },
     fuzz::{
         failure::{self, FuzzFailure},
         group::group_by_cause,
-        shard::{MergeSummary, ShardResult, SuiteResult},
-        worker::WorkerTask,
+        shard::{ScenarioSuiteResult, ShardMergeSummary, ShardResult},
+        worker::FuzzWorkerTask,
     },
     report::Verdict,
     stop_signal,
 };
 
-pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verdict, CommandError> {
-    let shards = ShardResults::read(&options.folders, &current_build_id()?);
+pub(in crate::cli::commands) fn merge_shards(
+    options: &MergeShardResultsArgs,
+) -> Result<Verdict, CommandError> {
+    let shards = CampaignShardResults::read(&options.folders, &current_build_id()?);
     let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
-    let Some(first) = shards.first_result() else {
+    let Some(first) = shards.first_shard_result() else {
         let problems = problems.join("\n  ");
-        return Err(bad_input(format!("there is no result to merge:\n  {problems}")));
+        return Err(bad_input_error(format!("there is no result to merge:\n  {problems}")));
     };
-    let (fuzz, count) = (fuzz_options_for_merge(options, first)?, first.shards);
+    let (fuzz, count) = (reconstruct_fuzz_args_from_shard(options, first)?, first.shards);
     let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();
-    let mut suite = SuiteResult::default();
+    let mut suite = ScenarioSuiteResult::default();
     results.iter_mut().filter_map(|result| result.suite.take()).for_each(|part| suite.add(part));
-    let merged = MergeSummary { joined: results.len(), shards: count, problems, suite };
+    let merged = ShardMergeSummary { joined: results.len(), shards: count, problems, suite };
     // If this fails, a signal ends the merge immediately. The shards' results remain on disk.
-    let _ = stop_signal::install_handlers();
+    let _ = stop_signal::install_stop_signal_handlers();
     let mut campaign = FuzzCampaign::new(&fuzz, FuzzCampaignMode::Merge(merged))?;
     // The shards report the files that no longer fail, so the merge needs only the causes.
     campaign.rerun_known_failures()?;
@@ -50,7 +52,7 @@ pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verd
     campaign.shrink_failures()?;
     write_reports(&campaign, &options.out)?;
     let page = summary::render_campaign_markdown(&campaign.to_campaign_result());
-    ci::publish_summary(&options.out, &page)?;
+    ci::publish_ci_job_summary(&options.out, &page)?;
     eprintln!(
         "the reports are in the directory `{}`. Start with summary.md or index.html",
         options.out.display()
@@ -59,13 +61,13 @@ pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verd
 }
 
 /// Rebuilds the `scenarios fuzz` options that `shard` ran with, taking the output and shrink options from `merge`.
-fn fuzz_options_for_merge(
-    merge: &MergeArgs,
+fn reconstruct_fuzz_args_from_shard(
+    merge: &MergeShardResultsArgs,
     shard: &ShardResult,
 ) -> Result<FuzzArgs, CommandError> {
     let args = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
     let Command::Fuzz(shared) = ci::parse_command(args.collect())? else {
-        return Err(bad_input(
+        return Err(bad_input_error(
             "a shard's result file was not written by `scenarios fuzz` or `scenarios ci`. Run the shards again",
         ));
     };
@@ -90,9 +92,9 @@ impl FuzzCampaign<'_> {
         self.took = Some(Duration::from_millis(longest));
         let mut failures = Vec::new();
         for result in results {
-            self.tally.add_shard(&result.tally);
+            self.tally.add_stats_from_shard(&result.tally);
             self.texts.extend(result.examples);
-            result.known.into_iter().for_each(|known| self.add_known_cause(known));
+            result.known.into_iter().for_each(|known| self.add_known_failure_cause(known));
             failures.extend(result.found);
         }
         failures.retain(|found| !self.record_if_known_failure(&found.attempt));
@@ -105,10 +107,10 @@ impl FuzzCampaign<'_> {
             group_by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         for example in examples {
             let seed = example.attempt.seed;
-            let scenario = self.saved_scenario(seed)?;
+            let scenario = self.parse_saved_scenario(seed)?;
             // An existing saved file keeps its name and its comments.
             if !example.is_saved || self.saved_failures.scenario_for_seed(seed) != Some(&scenario) {
-                self.write_scenario(seed, scenario.to_string(), None)?;
+                self.save_failing_scenario(seed, scenario.to_string(), None)?;
             }
             if let Some(page) = self.render_failure_page(&example, scenario.to_string())? {
                 self.write_failure_html_report(seed, &page)?;
@@ -130,8 +132,10 @@ impl FuzzCampaign<'_> {
         if found.attempt.lost {
             return Ok(None);
         }
-        let task =
-            WorkerTask { scenario: Some(scenario), ..WorkerTask::from_seed(found.attempt.seed) };
+        let task = FuzzWorkerTask {
+            scenario: Some(scenario),
+            ..FuzzWorkerTask::from_seed(found.attempt.seed)
+        };
         let mut page = None;
         let is_stopped = || stop_signal::received_stop_signal().is_some();
         let ran = self.worker_pool().run(std::iter::once(task), is_stopped, |answer| {

@@ -17,18 +17,18 @@ mod worker;
 pub(super) use campaign::FuzzCampaignMode;
 use chaos::faults::Fault;
 pub(super) use merge::merge_shards;
-pub(super) use saved_failures::files_not_loaded_as_saved_failures;
-pub(super) use worker::worker_args;
+pub(super) use saved_failures::unloadable_scenario_files;
+pub(super) use worker::worker_command_line_args;
 
-use self::{campaign::FuzzCampaign, generator::ScenarioGenerator, reports::CampaignOutcome};
-use super::{CommandError, bad_input};
+use self::{campaign::FuzzCampaign, generator::SeededScenarioFactory, reports::CampaignOutcome};
+use super::{CommandError, bad_input_error};
 use crate::{
-    cli::FuzzArgs, fuzz::worker::WorkerTask, report::Verdict, scenario::sentence::format_pattern,
-    stop_signal,
+    cli::FuzzArgs, fuzz::worker::FuzzWorkerTask, report::Verdict,
+    scenario::sentence::format_pattern_for_help, stop_signal,
 };
 
 pub(super) fn run_fuzz(options: &FuzzArgs) -> Result<Verdict, CommandError> {
-    let generator = ScenarioGenerator::new(options)?;
+    let generator = SeededScenarioFactory::new(options)?;
     if options.worker {
         return Ok(worker::run_worker(options, &generator));
     }
@@ -47,11 +47,11 @@ pub(super) fn run_campaign(
     role: FuzzCampaignMode,
 ) -> Result<CampaignOutcome, CommandError> {
     // Without a handler, a signal ends the campaign immediately. Failures found by then are already on disk.
-    let _ = stop_signal::install_handlers();
+    let _ = stop_signal::install_stop_signal_handlers();
     let mut campaign = FuzzCampaign::new(options, role)?;
     eprintln!("{}", crate::cli::output::campaign::campaign_name(options));
     let fixed = campaign.rerun_known_failures()?;
-    campaign.run(fixed, shard_seeds(options).map(WorkerTask::from_seed))?;
+    campaign.run(fixed, shard_seeds(options).map(FuzzWorkerTask::from_seed))?;
     campaign.shrink_failures()?;
     campaign.finish()
 }
@@ -82,7 +82,7 @@ fn filter_fault_kinds(
 /// A filter is compared with the faults' names, and with their current sentences only if no name contains it. Rewording
 /// a sentence therefore does not change which faults an existing command line selects.
 fn find_fault_kinds(all: &[Fault], filters: &[String]) -> Result<Vec<Fault>, CommandError> {
-    let sentence = |fault: &Fault| format_pattern(fault.definition().words);
+    let sentence = |fault: &Fault| format_pattern_for_help(fault.definition().words);
     let mut found = Vec::new();
     for filter in filters {
         let is_in_name = |fault: &Fault| fault.kind_name().contains(filter.as_str());
@@ -93,7 +93,7 @@ fn find_fault_kinds(all: &[Fault], filters: &[String]) -> Result<Vec<Fault>, Com
             found.extend(all.iter().copied().filter(is_in_sentence));
         } else {
             let sentences: Vec<String> = all.iter().map(sentence).collect();
-            return Err(bad_input(format!(
+            return Err(bad_input_error(format!(
                 "`{filter}` matches no fault that this command can inject. Pass one of these \
                  lines, or a part of one, as it is written here:\n  {}",
                 sentences.join("\n  ")

@@ -4,18 +4,18 @@ use simulator::determinism::real_monotonic_time;
 
 use super::{
     campaign::{FuzzCampaign, FuzzCampaignMode},
-    generator::ScenarioGenerator,
+    generator::SeededScenarioFactory,
 };
 use crate::{
     cli::{
         FuzzArgs,
-        commands::{CommandError, operation_error, outputs::write_output_file, save_report},
+        commands::{CommandError, failed_operation_error, outputs::write_output_file, save_report},
         output::{campaign as show, summary},
     },
     fuzz::{
         failure::FuzzFailure,
         group::group_by_cause,
-        shard::{ShardResult, ShardState, build_id, result_file},
+        shard::{FuzzShardState, ShardResult, build_id, shard_result_path},
     },
     report::Verdict,
     stop_signal::{self, StopSignal},
@@ -56,7 +56,7 @@ impl FuzzCampaign<'_> {
         let examples = seeds.filter_map(|seed| Some((seed, self.texts.get(&seed)?.clone())));
         let result = ShardResult {
             build: current_build_id()?,
-            options: shard_common_args(self.options),
+            options: args_common_to_all_shards(self.options),
             shard: self.options.shard.index + 1,
             shards: self.options.shard.of,
             state: self.state,
@@ -68,9 +68,9 @@ impl FuzzCampaign<'_> {
             suite: suite.clone(),
         };
         let text = serde_json::to_string(&result).map_err(|error| {
-            operation_error(format!("serialize the shard's result as JSON: {error}"))
+            failed_operation_error(format!("serialize the shard's result as JSON: {error}"))
         })?;
-        save_report(&result_file(folder, self.options.shard), &(text + "\n"))
+        save_report(&shard_result_path(folder, self.options.shard), &(text + "\n"))
     }
 
     /// Writes the final reports and prints the verdict.
@@ -99,7 +99,7 @@ impl FuzzCampaign<'_> {
         if verdict == Verdict::Pass && merged.is_some_and(|it| !it.problems.is_empty()) {
             verdict = Verdict::Crash;
         }
-        if self.took.is_some() && self.missed_coverage_target() {
+        if self.took.is_some() && self.has_missed_coverage_target() {
             verdict = verdict.worse(Verdict::Liveness);
         }
         show::CampaignResult {
@@ -114,9 +114,9 @@ impl FuzzCampaign<'_> {
         }
     }
 
-    fn missed_coverage_target(&self) -> bool {
-        let is_missed = |times| !self.tally.undercovered_targets(times).is_empty();
-        self.state == ShardState::NothingTested
+    fn has_missed_coverage_target(&self) -> bool {
+        let is_missed = |times| !self.tally.coverage_targets_with_too_few_hits(times).is_empty();
+        self.state == FuzzShardState::NothingTested
             || self.options.until_reached.is_some_and(is_missed)
             || (self.options.require_coverage && !self.tally.coverage.is_everything_covered())
     }
@@ -124,7 +124,7 @@ impl FuzzCampaign<'_> {
 
 pub(super) fn current_build_id() -> Result<String, CommandError> {
     build_id().map_err(|error| {
-        operation_error(format!(
+        failed_operation_error(format!(
             "read this program's executable to identify its build: {error}. Make the executable \
              readable, or rebuild with the environment variable BUILD_COMMIT set"
         ))
@@ -132,7 +132,7 @@ pub(super) fn current_build_id() -> Result<String, CommandError> {
 }
 
 /// Returns the `fuzz` arguments that are the same in every shard of a campaign, for `scenarios merge` to reuse.
-fn shard_common_args(options: &FuzzArgs) -> Vec<String> {
+fn args_common_to_all_shards(options: &FuzzArgs) -> Vec<String> {
     let given = [
         Some(format!("--seed={}", options.seed)),
         options.seed_count().map(|seeds| format!("--seeds={seeds}")),
@@ -142,5 +142,5 @@ fn shard_common_args(options: &FuzzArgs) -> Vec<String> {
         options.planted.map(|bug| format!("--planted={}", bug.name)),
         Some(format!("--limit-s={}", options.limit_s)),
     ];
-    given.into_iter().flatten().chain(ScenarioGenerator::command_line_args(options)).collect()
+    given.into_iter().flatten().chain(SeededScenarioFactory::command_line_args(options)).collect()
 }

@@ -11,7 +11,7 @@ use std::{
 use chaos::text;
 
 use crate::{
-    fuzz::{failure, worker::WorkerTask},
+    fuzz::{failure, worker::FuzzWorkerTask},
     scenario::{Scenario, parse},
 };
 
@@ -27,16 +27,14 @@ pub(super) struct SavedFailures {
 pub(super) struct KnownFailureFile {
     pub(super) path: PathBuf,
     pub(super) note: String,
-    pub(super) task: WorkerTask,
+    pub(super) task: FuzzWorkerTask,
     /// Whether the file's name differs from `fuzz-SEED.scenario`, the name under which the fuzzer saves failures.
     pub(super) is_renamed: bool,
 }
 
 /// Returns the scenario files in `folder` that the fuzzer does not load as regression tests. Such a file is either not
 /// named `fuzz-SEED.scenario` or cannot be parsed.
-pub(in crate::cli::commands) fn files_not_loaded_as_saved_failures(
-    folder: &Path,
-) -> BTreeSet<PathBuf> {
+pub(in crate::cli::commands) fn unloadable_scenario_files(folder: &Path) -> BTreeSet<PathBuf> {
     let is_loaded = |it: &Path| seed_from_file_name(it).is_some() && read_scenario(it).is_some();
     scenario_files_in(folder).filter(|path| !is_loaded(path)).collect()
 }
@@ -69,8 +67,10 @@ impl SavedFailures {
             };
             if let Some(note) = scenario.run_as.known.clone() {
                 let seed = named_seed.or(scenario.run_as.seed).unwrap_or(1);
-                let task =
-                    WorkerTask { tag: saved.known.len(), ..saved_scenario_task(seed, &scenario) };
+                let task = FuzzWorkerTask {
+                    tag: saved.known.len(),
+                    ..worker_task_for_saved_scenario(seed, &scenario)
+                };
                 let is_renamed = named_seed.is_none();
                 saved.known.push(KnownFailureFile { path, note, task, is_renamed });
             }
@@ -88,9 +88,9 @@ impl SavedFailures {
     }
 
     /// Returns a task for each saved scenario that is not marked `known to fail`.
-    pub(super) fn regression_tasks(&self) -> Vec<WorkerTask> {
+    pub(super) fn regression_tasks(&self) -> Vec<FuzzWorkerTask> {
         let unmarked = self.by_seed.iter().filter(|(_, scenario)| scenario.run_as.known.is_none());
-        unmarked.map(|(seed, scenario)| saved_scenario_task(*seed, scenario)).collect()
+        unmarked.map(|(seed, scenario)| worker_task_for_saved_scenario(*seed, scenario)).collect()
     }
 
     pub(super) fn scenario_for_seed(&self, seed: u64) -> Option<&Scenario> {
@@ -98,7 +98,7 @@ impl SavedFailures {
     }
 }
 
-fn saved_scenario_task(seed: u64, scenario: &Scenario) -> WorkerTask {
+fn worker_task_for_saved_scenario(seed: u64, scenario: &Scenario) -> FuzzWorkerTask {
     let scenario = Some(scenario.to_string());
-    WorkerTask { scenario, is_remembered: true, ..WorkerTask::from_seed(seed) }
+    FuzzWorkerTask { scenario, is_remembered: true, ..FuzzWorkerTask::from_seed(seed) }
 }

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::fuzz::shard::{ShardResult, ShardState, is_result_file};
+use crate::fuzz::shard::{FuzzShardState, ShardResult, is_result_file};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ShardError {
@@ -48,13 +48,13 @@ pub(super) enum ShardError {
 
 /// The results read from the shards of a fuzzing campaign, and any problems, such as a missing shard.
 #[derive(Debug, Default)]
-pub(super) struct ShardResults {
+pub(super) struct CampaignShardResults {
     /// Each result with its file, by shard number.
     pub(super) results: BTreeMap<u64, (PathBuf, ShardResult)>,
     pub(super) problems: Vec<ShardError>,
 }
 
-impl ShardResults {
+impl CampaignShardResults {
     /// Reads all result files under `folders`, recursively. Only accepts results produced by `expected_build`.
     pub(super) fn read(folders: &[PathBuf], expected_build: &str) -> Self {
         let mut shards = Self::default();
@@ -74,11 +74,11 @@ impl ShardResults {
                 }
             }
         }
-        shards.check_completeness();
+        shards.record_missing_or_unfinished_shards();
         shards
     }
 
-    pub(super) fn first_result(&self) -> Option<&ShardResult> {
+    pub(super) fn first_shard_result(&self) -> Option<&ShardResult> {
         self.results.values().next().map(|(_, result)| result)
     }
 
@@ -114,11 +114,11 @@ impl ShardResults {
         Ok(())
     }
 
-    fn check_completeness(&mut self) {
-        use ShardState::{
+    fn record_missing_or_unfinished_shards(&mut self) {
+        use FuzzShardState::{
             Finished, NothingTested, Running, StoppedAtFirstFailure, StoppedBySignal,
         };
-        let count = self.first_result().map_or(0, |result| result.shards);
+        let count = self.first_shard_result().map_or(0, |result| result.shards);
         let mut previous = 0;
         for (&number, (_, result)) in &self.results {
             self.problems.extend(missing_shards_error(previous, number - 1, count));
@@ -181,7 +181,7 @@ mod tests {
             options: vec!["--seed=1".to_owned()],
             shard,
             shards: 2,
-            state: ShardState::Finished,
+            state: FuzzShardState::Finished,
             wall_ms: 0,
             tally: Default::default(),
             found: Vec::new(),
@@ -203,7 +203,7 @@ mod tests {
             fs::create_dir(&folder).expect("created");
             fs::write(folder.join("result-1-of-2.json"), text).expect("written");
         }
-        ShardResults::read(&[root.path().to_owned()], "ours").problems
+        CampaignShardResults::read(&[root.path().to_owned()], "ours").problems
     }
 
     #[test]
@@ -246,15 +246,15 @@ mod tests {
     fn consecutive_missing_shards_are_one_problem() {
         let only = ShardResult { shards: 100_000, ..shard_result(2) };
         let results = BTreeMap::from([(2, (PathBuf::new(), only))]);
-        let mut shards = ShardResults { results, problems: Vec::new() };
-        shards.check_completeness();
+        let mut shards = CampaignShardResults { results, problems: Vec::new() };
+        shards.record_missing_or_unfinished_shards();
         let found = shards.problems;
         assert!(matches!(found[..], [Missing(_), MissingRange { first: 3, last: 100_000, .. }]));
     }
 
     #[test]
     fn a_shard_that_did_not_finish_is_a_problem() {
-        use ShardState::{NothingTested, Running, StoppedAtFirstFailure, StoppedBySignal};
+        use FuzzShardState::{NothingTested, Running, StoppedAtFirstFailure, StoppedBySignal};
         for state in [Running, StoppedBySignal, StoppedAtFirstFailure, NothingTested] {
             let found = problems_with(&[to_json(&ShardResult { state, ..shard_result(2) })]);
             assert!(matches!(found[..], [ShardError::Incomplete { .. }]), "{state:?}");

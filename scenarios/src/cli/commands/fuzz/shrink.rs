@@ -15,7 +15,7 @@ use crate::{
     fuzz::{
         failure::{FuzzFailure, fault_count, instruction_count, with_failure_header},
         group::group_by_cause,
-        timed_shrink::{ShrinkLimits, SmallestFailure, shrink_with_limits},
+        timed_shrink::{ShrinkLimits, SmallestFailingScenario, shrink_with_limits},
     },
     scenario::{Scenario, ScenarioOptions},
     stop_signal,
@@ -61,13 +61,17 @@ impl FuzzCampaign<'_> {
         found: FuzzFailure,
         time_limit: Duration,
     ) -> Result<FuzzFailure, CommandError> {
-        let SmallestFailure { scenario, answer, tried } =
+        let SmallestFailingScenario { scenario, answer, tried } =
             self.find_smallest_scenario(&found, time_limit)?;
         let mut shrunk = FuzzFailure { tried, shrink_skipped: false, ..found };
         if let Some(answer) = answer {
             let scenario =
                 with_failure_header(&scenario, &answer.attempt, self.options.planted, true);
-            self.write_scenario(answer.attempt.seed, scenario.to_string(), answer.page.as_deref())?;
+            self.save_failing_scenario(
+                answer.attempt.seed,
+                scenario.to_string(),
+                answer.page.as_deref(),
+            )?;
             (shrunk.faults, shrunk.lines) = (fault_count(&scenario), instruction_count(&scenario));
             // The final report describes the shrunk file.
             shrunk.attempt = answer.attempt;
@@ -79,7 +83,7 @@ impl FuzzCampaign<'_> {
         &mut self,
         found: &FuzzFailure,
         time_limit: Duration,
-    ) -> Result<SmallestFailure, CommandError> {
+    ) -> Result<SmallestFailingScenario, CommandError> {
         let seed = found.attempt.seed;
         let run = Duration::from_secs(self.options.limit_s);
         let limits = ShrinkLimits { tries: MAX_SHRINK_ATTEMPTS, time: time_limit, run };
@@ -87,7 +91,7 @@ impl FuzzCampaign<'_> {
             "seed {seed}: shrinking for at most {} to find a smaller scenario that still fails",
             format_short_duration(time_limit)
         );
-        let saved = self.saved_scenario(seed)?;
+        let saved = self.parse_saved_scenario(seed)?;
         let scenario = Scenario { story: Vec::new(), run_as: ScenarioOptions::default(), ..saved };
         let arguments = campaign_worker_args(self.options);
         let mut on_progress = |tried: u32, smallest: &Scenario| {

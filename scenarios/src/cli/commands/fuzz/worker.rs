@@ -7,20 +7,22 @@ use std::io::Write;
 use chaos::mutants::PlantedBug;
 use simulator::determinism::real_monotonic_time;
 
-use super::generator::ScenarioGenerator;
+use super::generator::SeededScenarioFactory;
 use crate::{
     cli::{FuzzArgs, commands::recording::RunRecording},
     fuzz::{
         cpu::cpu_time,
-        failure, run_with_listener,
-        worker::{TaskResult, WorkerTask},
+        failure, run_scenario_with_event_sink,
+        worker::{FuzzWorkerTask, WorkerTaskResult},
     },
     report::{RunParameters, Verdict, run::WorldKind},
     scenario::parse,
 };
 
 /// Returns the command-line arguments that start this program as a worker.
-pub(in crate::cli::commands) fn worker_args(planted: Option<&'static PlantedBug>) -> Vec<String> {
+pub(in crate::cli::commands) fn worker_command_line_args(
+    planted: Option<&'static PlantedBug>,
+) -> Vec<String> {
     let mut arguments = vec!["fuzz".to_owned(), "--worker".to_owned()];
     if let Some(bug) = planted {
         arguments.extend(["--planted", bug.name].map(str::to_owned));
@@ -29,8 +31,8 @@ pub(in crate::cli::commands) fn worker_args(planted: Option<&'static PlantedBug>
 }
 
 pub(super) fn campaign_worker_args(options: &FuzzArgs) -> Vec<String> {
-    let mut arguments = worker_args(options.planted);
-    arguments.extend(ScenarioGenerator::command_line_args(options));
+    let mut arguments = worker_command_line_args(options.planted);
+    arguments.extend(SeededScenarioFactory::command_line_args(options));
     if options.html {
         let folder = options.out.to_string_lossy().into_owned();
         arguments.extend(["--html".to_owned(), "--out".to_owned(), folder]);
@@ -39,9 +41,9 @@ pub(super) fn campaign_worker_args(options: &FuzzArgs) -> Vec<String> {
 }
 
 /// Runs tasks from standard input until standard input or standard output is closed.
-pub(super) fn run_worker(options: &FuzzArgs, generator: &ScenarioGenerator) -> Verdict {
+pub(super) fn run_worker(options: &FuzzArgs, generator: &SeededScenarioFactory) -> Verdict {
     let lines = std::io::stdin().lines().map_while(Result::ok);
-    for task in lines.map_while(|line| serde_json::from_str::<WorkerTask>(&line).ok()) {
+    for task in lines.map_while(|line| serde_json::from_str::<FuzzWorkerTask>(&line).ok()) {
         let mut out = std::io::stdout().lock();
         let answer = run_task(options, generator, &task);
         let written = serde_json::to_writer(&mut out, &answer).is_ok() && writeln!(out).is_ok();
@@ -52,17 +54,22 @@ pub(super) fn run_worker(options: &FuzzArgs, generator: &ScenarioGenerator) -> V
     Verdict::Pass
 }
 
-fn run_task(options: &FuzzArgs, generator: &ScenarioGenerator, task: &WorkerTask) -> TaskResult {
+fn run_task(
+    options: &FuzzArgs,
+    generator: &SeededScenarioFactory,
+    task: &FuzzWorkerTask,
+) -> WorkerTaskResult {
     let cpu_before = cpu_time();
     let given = task.scenario.as_ref().and_then(|text| parse(text).ok());
     let is_given = given.is_some();
     let scenario = given.unwrap_or_else(|| generator.generate_scenario(task.seed));
     let (mut recording, began) = (RunRecording::default(), real_monotonic_time());
-    let (attempt, ran) = run_with_listener(&scenario, task.seed, options.planted, &mut |event| {
-        if options.html {
-            recording.record_event(event);
-        }
-    });
+    let (attempt, ran) =
+        run_scenario_with_event_sink(&scenario, task.seed, options.planted, &mut |event| {
+            if options.html {
+                recording.record_event(event);
+            }
+        });
     let page = (options.html && !attempt.passed()).then(|| {
         let file = failure::scenario_path(&options.out, task.seed);
         let subject = RunParameters {
@@ -78,5 +85,5 @@ fn run_task(options: &FuzzArgs, generator: &ScenarioGenerator, task: &WorkerTask
     });
     let cpu = cpu_time().zip(cpu_before).map(|(now, before)| now.saturating_sub(before));
     let cpu_ms = u64::try_from(cpu.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
-    TaskResult { attempt, page, is_remembered: task.is_remembered, tag: task.tag, cpu_ms }
+    WorkerTaskResult { attempt, page, is_remembered: task.is_remembered, tag: task.tag, cpu_ms }
 }

@@ -23,7 +23,7 @@ pub(super) struct SoakCheckpoint {
 
 impl SoakCheckpoint {
     /// Returns a copy of this checkpoint with `progress` and `wall_time` added to its totals.
-    pub(super) fn with_progress(&self, progress: &SoakProgress, wall_time: Duration) -> Self {
+    pub(super) fn with_progress_added(&self, progress: &SoakProgress, wall_time: Duration) -> Self {
         Self {
             world: self.world + progress.at,
             wall: self.wall + wall_time,

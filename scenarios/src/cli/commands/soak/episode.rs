@@ -47,7 +47,7 @@ impl CurrentEpisode {
     ///
     /// The scenario starts from a new cluster, so it cannot reproduce a failure that depends on earlier episodes. For
     /// such a failure, repeat the whole soak run.
-    pub(super) fn into_scenario_and_page(
+    pub(super) fn into_scenario_and_html_report(
         mut self,
         initial_scenario: &Scenario,
         parameters: RunParameters,
@@ -62,7 +62,9 @@ impl CurrentEpisode {
                     ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() };
                 Scenario { run_as, ..initial_scenario.clone() }
             }
-            Some(episode) => standalone_scenario(initial_scenario, &episode, seed, &report),
+            Some(episode) => {
+                episode_as_standalone_scenario(initial_scenario, &episode, seed, &report)
+            }
         };
         let page = self.recording.render_page(&report, &scenario);
         (scenario, page)
@@ -76,7 +78,7 @@ pub(super) fn cluster_creation_step(count: u32) -> Step {
     Step { title: "create".to_owned(), instructions }
 }
 
-fn standalone_scenario(
+fn episode_as_standalone_scenario(
     initial_scenario: &Scenario,
     episode: &Episode,
     seed: u64,

@@ -14,7 +14,7 @@ use std::{
 use serde_json::Value;
 
 use super::checkpoint::SoakCheckpoint;
-use crate::cli::commands::{CommandError, bad_input, save_report};
+use crate::cli::commands::{CommandError, bad_input_error, save_report};
 
 pub(super) struct SoakJournal {
     folder: PathBuf,
@@ -39,7 +39,7 @@ impl SoakJournal {
             Ok(lines)
         };
         let lines = opened().map_err(|why| {
-            bad_input(format!(
+            bad_input_error(format!(
                 "failed to write into the --out directory {}: {why}",
                 folder.display()
             ))
@@ -49,7 +49,7 @@ impl SoakJournal {
 
     /// Returns the seed of the latest soak run logged in this directory, plus one. `None` if no run is logged.
     pub(super) fn next_seed(&self) -> Option<u64> {
-        let lines = read_log(&self.folder).ok()?;
+        let lines = read_soak_log(&self.folder).ok()?;
         let begins = lines.iter().filter(|line| line["what"] == "begin");
         begins.filter_map(|line| line["seed"].as_u64()).next_back()?.checked_add(1)
     }
@@ -65,7 +65,7 @@ impl SoakJournal {
         match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map_err(|error| {
-                bad_input(format!(
+                bad_input_error(format!(
                     "failed to read {}: {error}. To start a new soak run, omit --resume",
                     path.display()
                 ))
@@ -92,7 +92,7 @@ impl SoakJournal {
 }
 
 /// Reads the soak log in `folder`, skipping truncated lines.
-pub(in crate::cli::commands) fn read_log(folder: &Path) -> io::Result<Vec<Value>> {
+pub(in crate::cli::commands) fn read_soak_log(folder: &Path) -> io::Result<Vec<Value>> {
     let text = fs::read_to_string(folder.join(LOG_FILE))?;
     Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }

@@ -20,11 +20,11 @@ use serde_json::json;
 
 use self::{journal::SoakJournal, metrics::SoakMetrics};
 use super::{
-    CommandError, adapter_setup::into_prepared_world, bad_input, fuzz::selected_fault_kinds,
+    CommandError, adapter_setup::into_prepared_world, bad_input_error, fuzz::selected_fault_kinds,
 };
 use crate::{
     cli,
-    fuzz::{generator::UPGRADE_VERSIONS, soak::GeneratedEpisodes},
+    fuzz::{generator::UPGRADE_TARGET_VERSIONS, soak::SoakEpisodeGenerator},
     report::{
         RunParameters, Verdict, reproduce,
         run::{RunRequest, SoakConfig, WorldKind},
@@ -45,7 +45,8 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> Result<Verdict, CommandError>
     let world = into_prepared_world(entered)?;
     let only = world.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
     let version = options.etcd_version.or(only).unwrap_or(DEFAULT_ETCD_VERSION);
-    let upgrades = if only.is_some() { vec![] } else { upgrade_versions(&options.upgrade_to) };
+    let upgrades =
+        if only.is_some() { vec![] } else { versions_to_upgrade_to(&options.upgrade_to) };
     let journal = options.out.as_deref().map(SoakJournal::open).transpose()?;
     let next = journal.as_ref().and_then(SoakJournal::next_seed);
     let resumable = journal.as_ref().filter(|_| options.resume);
@@ -55,7 +56,7 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> Result<Verdict, CommandError>
     let mut soak = soak_config(options, seed, kinds, upgrades);
     soak.lasting = soak.lasting.saturating_sub(before.world);
     if soak.lasting.is_zero() || before.failed.is_some() {
-        return Ok(report_already_finished(options, before));
+        return Ok(report_soak_already_finished(options, before));
     }
     let (subject, metrics) =
         (soak_run_parameters(options, seed, version, soak.lasting), start_metrics_server(options)?);
@@ -66,7 +67,7 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> Result<Verdict, CommandError>
     };
     if options.world != WorldKind::Kube {
         // Without a handler, a signal ends the soak run before its final report.
-        let _ = stop_signal::install_handlers();
+        let _ = stop_signal::install_stop_signal_handlers();
     }
     let mut reporter =
         SoakReporter::start(options, subject, journal, &request.scenario, before, metrics);
@@ -74,7 +75,7 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> Result<Verdict, CommandError>
     reporter.finish(ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?)
 }
 
-fn report_already_finished(options: &cli::SoakArgs, checkpoint: SoakCheckpoint) -> Verdict {
+fn report_soak_already_finished(options: &cli::SoakArgs, checkpoint: SoakCheckpoint) -> Verdict {
     let (verdict, reason) = checkpoint.failed.unzip();
     let verdict = verdict.unwrap_or(Verdict::Pass);
     if options.json {
@@ -97,7 +98,7 @@ fn start_metrics_server(options: &cli::SoakArgs) -> Result<SoakMetrics, CommandE
     let metrics = SoakMetrics::default();
     if let Some(address) = options.metrics {
         let address = metrics.serve(address).map_err(|error| {
-            bad_input(format!("failed to listen on --metrics {address}: {error}"))
+            bad_input_error(format!("failed to listen on --metrics {address}: {error}"))
         })?;
         eprintln!("metrics: http://{address}/metrics");
     }
@@ -106,7 +107,7 @@ fn start_metrics_server(options: &cli::SoakArgs) -> Result<SoakMetrics, CommandE
 
 /// Removes the options that must not be copied into the command that reproduces a resumed soak run: `--resume`,
 /// `--seed`, `--days`, `--hours`, `--out` and `--metrics`.
-fn strip_args_for_reproduction(mut command_line: impl Iterator<Item = String>) -> Vec<String> {
+fn args_for_reproduction_command(mut command_line: impl Iterator<Item = String>) -> Vec<String> {
     let mut args = Vec::new();
     while let Some(arg) = command_line.next() {
         match arg.split('=').next().unwrap_or_default() {
@@ -132,7 +133,7 @@ fn soak_run_parameters(
     let mut args = vec!["scenarios".to_owned()];
     let typed = std::env::args().skip(1);
     if options.resume {
-        args.extend(strip_args_for_reproduction(typed));
+        args.extend(args_for_reproduction_command(typed));
         args.extend(["--hours".to_owned(), (duration.as_secs_f64() / 3600.0).to_string()]);
     } else {
         args.extend(typed);
@@ -161,7 +162,7 @@ fn soak_config(
         episode: options.episode.duration(),
         per: options.per.duration(),
         report_every: options.report_every.duration(),
-        episodes: Arc::new(GeneratedEpisodes {
+        episodes: Arc::new(SoakEpisodeGenerator {
             seed,
             kinds: fault_kinds,
             // Most real StorageClasses do not allow volume expansion.
@@ -174,9 +175,9 @@ fn soak_config(
     }
 }
 
-fn upgrade_versions(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion> {
+fn versions_to_upgrade_to(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion> {
     let mut upgrades = if from_command_line.is_empty() {
-        UPGRADE_VERSIONS.to_vec()
+        UPGRADE_TARGET_VERSIONS.to_vec()
     } else {
         from_command_line.to_vec()
     };
@@ -227,9 +228,9 @@ fn validate_options(options: &cli::SoakArgs) -> Result<(), CommandError> {
         "the soak run needs a duration. Set it with --days or --hours (simulated time with \
          `--world sim`)"
     } else if let Some(Err(why)) = options.backups.map(cron_schedule) {
-        return Err(bad_input(format!("--backups: {why}")));
+        return Err(bad_input_error(format!("--backups: {why}")));
     } else {
         return Ok(());
     };
-    Err(bad_input(text))
+    Err(bad_input_error(text))
 }

@@ -23,7 +23,10 @@ use crate::{
     },
     report::{
         RunParameters, Verdict,
-        run::{DiagramMarker, MarkerKind, RunEvent, RunOutcomeWithTrace, SoakProgress, WorldKind},
+        run::{
+            DiagramMarker, DiagramMarkerKind, RunEvent, RunOutcomeWithTrace, SoakProgress,
+            WorldKind,
+        },
     },
     scenario::Scenario,
     stop_signal,
@@ -100,7 +103,8 @@ impl<'a> SoakReporter<'a> {
         match event {
             RunEvent::Turned(reached) => {
                 self.database = self.database.max(reached.database);
-                let sum = self.before.with_progress(&reached, real_monotonic_time() - self.began);
+                let sum =
+                    self.before.with_progress_added(&reached, real_monotonic_time() - self.began);
                 self.reached = SoakCheckpoint { failed: self.reached.failed.take(), ..sum };
                 self.last = Some(reached.clone());
                 self.save_checkpoint();
@@ -109,7 +113,7 @@ impl<'a> SoakReporter<'a> {
                     self.write_report(&reached, "report");
                 }
             }
-            RunEvent::Marked(mark) if mark.about == MarkerKind::Violation => {
+            RunEvent::Marked(mark) if mark.about == DiagramMarkerKind::Violation => {
                 self.report_violation(&mark)
             }
             RunEvent::Waiting { at, missing } => {
@@ -266,7 +270,7 @@ impl<'a> SoakReporter<'a> {
         });
         let mut text: Vec<String> = reason.iter().map(|reason| format!("why: {reason}")).collect();
         if outcome.verdict != Verdict::Pass {
-            let rule = outcome.violations.first().map(|it| it.describe_invariant());
+            let rule = outcome.violations.first().map(|it| it.describe_violated_invariant());
             text.extend(rule.map(|rule| format!("rule: {rule}")));
             text.extend(outcome.said.iter().cloned());
             text.extend(self.episode.episode_summary_lines());
@@ -291,8 +295,12 @@ impl<'a> SoakReporter<'a> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
         let episode = self.episode.clone();
         let wall = real_monotonic_time() - self.began;
-        let (scenario, page) =
-            episode.into_scenario_and_page(self.beginning, self.subject.clone(), result, wall);
+        let (scenario, page) = episode.into_scenario_and_html_report(
+            self.beginning,
+            self.subject.clone(),
+            result,
+            wall,
+        );
         let name = format!("soak-{}", self.subject.seed);
         let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
         let page = journal.save_file(&format!("{name}.html"), &page)?;

@@ -16,7 +16,7 @@ const COVERAGE_INTRODUCTION: &str = "coverage of the operator's planner, the cod
     --require-coverage):";
 
 /// A report entry for one failure cause or one failed scenario file.
-pub(in crate::cli::output) struct FailureEntry {
+pub(in crate::cli::output) struct FailureReportEntry {
     pub name: String,
     pub verdict: String,
     pub reason: String,
@@ -26,7 +26,7 @@ pub(in crate::cli::output) struct FailureEntry {
     pub seed: Option<u64>,
 }
 
-impl FailureEntry {
+impl FailureReportEntry {
     pub(super) fn from_fuzz_failure(found: &FuzzFailure) -> Self {
         let attempt = &found.attempt;
         let mut details = attempt.explanation.clone();
@@ -79,9 +79,11 @@ impl FailureEntry {
 pub(in crate::cli::output) fn failure_entries(
     scenarios: &[FailedScenario],
     found: &[FuzzFailure],
-) -> Vec<FailureEntry> {
-    let scenarios = scenarios.iter().map(FailureEntry::from_scenario);
-    scenarios.chain(group_by_cause(found).iter().map(FailureEntry::from_failure_group)).collect()
+) -> Vec<FailureReportEntry> {
+    let scenarios = scenarios.iter().map(FailureReportEntry::from_scenario);
+    scenarios
+        .chain(group_by_cause(found).iter().map(FailureReportEntry::from_failure_group))
+        .collect()
 }
 
 fn format_seeds(seeds: &[u64]) -> String {
@@ -95,7 +97,7 @@ fn format_seeds(seeds: &[u64]) -> String {
     }
 }
 
-fn format_run_counts(failed: u64, runs: u64) -> String {
+fn format_failed_run_count(failed: u64, runs: u64) -> String {
     match (failed, runs) {
         (0, 0) => "no generated scenario finished".to_owned(),
         _ => format!("{failed} of {runs} runs failed"),
@@ -118,7 +120,7 @@ pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> S
 
 /// Returns the coverage section of a fuzz report: how much of the operator's planner was exercised, and how many of the
 /// scheduled faults were injected.
-pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<String> {
+pub(in crate::cli::output) fn format_coverage_section(tally: &CampaignStats) -> Vec<String> {
     let sections = tally.coverage.coverage_by_category().map(|section| {
         let (reached, total) = (section.reached.len(), section.total);
         let mut line = format!("{reached} of {total} {} reached", section.title);
@@ -146,7 +148,7 @@ pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<Strin
 }
 
 impl CampaignResult<'_> {
-    pub(in crate::cli::output) fn failures(&self) -> Vec<FailureEntry> {
+    pub(in crate::cli::output) fn all_failure_entries(&self) -> Vec<FailureReportEntry> {
         failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
     }
 
@@ -178,7 +180,7 @@ impl CampaignResult<'_> {
 
     pub(in crate::cli::output) fn headline(&self) -> String {
         let tally = self.tally;
-        let counts = format_run_counts(tally.unexpected_failure_count(), tally.runs);
+        let counts = format_failed_run_count(tally.unexpected_failure_count(), tally.runs);
         let mut parts = vec![if tally.known > 0 { counts + " unexpectedly" } else { counts }];
         match group_by_cause(self.found).len() {
             0 => {}
@@ -204,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_campaign_without_runs_says_that_none_finished() {
-        assert_eq!(format_run_counts(0, 0), "no generated scenario finished");
-        assert_eq!(format_run_counts(0, 3), "0 of 3 runs failed");
+        assert_eq!(format_failed_run_count(0, 0), "no generated scenario finished");
+        assert_eq!(format_failed_run_count(0, 3), "0 of 3 runs failed");
     }
 }

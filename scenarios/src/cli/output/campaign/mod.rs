@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use self::findings::FailureEntry;
+use self::findings::FailureReportEntry;
 use super::{color::Colorizer, format_short_duration, junit, markup::escape_markup};
 use crate::{
     cli::FuzzArgs,
     fuzz::{
         failure::FuzzFailure,
         group::{KnownFailureCause, group_by_cause},
-        shard::MergeSummary,
+        shard::ShardMergeSummary,
         stats::CampaignStats,
     },
     report::Verdict,
@@ -32,7 +32,7 @@ pub struct CampaignResult<'a> {
     pub found: &'a [FuzzFailure],
     pub known: &'a [KnownFailureCause],
     /// Details about the merged shards. `None` unless this is the report of `scenarios merge`.
-    pub merged: Option<&'a MergeSummary>,
+    pub merged: Option<&'a ShardMergeSummary>,
     pub wall: Duration,
     pub options: &'a FuzzArgs,
     pub verdict: Verdict,
@@ -46,7 +46,7 @@ impl CampaignResult<'_> {
     }
 
     fn unreached_coverage_targets(&self) -> Vec<&str> {
-        self.tally.undercovered_targets(self.options.until_reached.unwrap_or(1))
+        self.tally.coverage_targets_with_too_few_hits(self.options.until_reached.unwrap_or(1))
     }
 }
 
@@ -77,10 +77,11 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
     if options.situations || options.until_reached.is_some() {
         text.extend(missing.iter().map(|situation| format!("  not reached: {situation}\n")));
     }
-    text.extend(campaign.failures().iter().map(format_failure));
+    text.extend(campaign.all_failure_entries().iter().map(format_failure));
     let known = campaign.known.iter().map(findings::format_known_cause);
-    let notes =
-        known.chain(findings::coverage_lines(tally)).chain(campaign.campaign_level_errors());
+    let notes = known
+        .chain(findings::format_coverage_section(tally))
+        .chain(campaign.campaign_level_errors());
     text.extend(notes.map(|note| note + "\n"));
     let (reached, all) =
         (tally.coverage_target_count() - missing.len(), tally.coverage_target_count());
@@ -112,10 +113,10 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
 /// Formats a failed run with the command that reproduces it.
 #[must_use]
 pub fn format_failed_run(found: &FuzzFailure) -> String {
-    format_failure(&FailureEntry::from_fuzz_failure(found))
+    format_failure(&FailureReportEntry::from_fuzz_failure(found))
 }
 
-fn format_failure(failure: &FailureEntry) -> String {
+fn format_failure(failure: &FailureReportEntry) -> String {
     format!("{}: {}\n", failure.name, failure.detail_lines().join("\n  "))
 }
 
@@ -146,7 +147,7 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
             "landed": tally.landings.landed,
             "missed": tally.landings.missed,
             "not_due": tally.landings.not_due,
-            "landed_share": tally.landings.injected_fraction(),
+            "landed_share": tally.landings.fraction_of_due_faults_injected(),
         },
         "problems": campaign.campaign_level_errors(),
         "merged": merged.map(|it| {
@@ -165,7 +166,7 @@ pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     // A campaign that is still running may yet reach the missing coverage.
     problems.retain(|_| campaign.verdict != Verdict::Pass);
     if !problems.is_empty() {
-        problems.extend(findings::coverage_lines(campaign.tally));
+        problems.extend(findings::format_coverage_section(campaign.tally));
     }
     let missing = campaign.unreached_coverage_targets();
     if options.until_reached.is_some() && !missing.is_empty() {
@@ -174,7 +175,7 @@ pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     let problems = (!problems.is_empty()).then(|| problems.join("\n"));
     let took = wall.as_secs_f64();
     junit::write_test_case(&mut cases, "fuzz", "the campaign", took, problems.as_deref());
-    let failures = campaign.failures();
+    let failures = campaign.all_failure_entries();
     for failure in &failures {
         let why = failure.detail_lines().join("\n");
         junit::write_test_case(&mut cases, "fuzz", &failure.name, 0.0, Some(&why));

@@ -18,7 +18,7 @@ use crate::{
     cli::output::format_seconds,
     report::{
         Report,
-        run::{ClusterSnapshot, MarkerKind, PodRole},
+        run::{ClusterSnapshot, DiagramMarkerKind, PodRole},
     },
 };
 
@@ -40,7 +40,7 @@ pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> Str
     drawing.draw_faults();
     drawing.draw_operator_writes();
     let bottom = drawing.y;
-    drawing.draw_steps(report, top, bottom);
+    drawing.draw_scenario_steps(report, top, bottom);
     drawing.draw_time_axis(bottom);
     drawing.draw_violations(bottom);
     drawing.draw_failure(report, bottom);
@@ -68,14 +68,14 @@ struct ChartBuilder<'a> {
     log: &'a RunLog,
 }
 
-type SnapshotMetric = fn(&ClusterSnapshot) -> u32;
+type ClusterSnapshotMetricFn = fn(&ClusterSnapshot) -> u32;
 
 impl ChartBuilder<'_> {
     /// Draws the user's actions, each in the first row that has room for it.
     fn draw_user_actions(&mut self) {
         self.y = 34.0;
         let marks = self.log.action_and_violation_markers().iter();
-        let done: Vec<_> = marks.filter(|it| it.about == MarkerKind::User).collect();
+        let done: Vec<_> = marks.filter(|it| it.about == DiagramMarkerKind::User).collect();
         let spans = done.iter().map(|mark| {
             let x = self.canvas.time_to_x(mark.at);
             (x, x + text_width(&mark.what) + 10.0)
@@ -150,8 +150,8 @@ impl ChartBuilder<'_> {
         let snapshots = self.log.snapshots();
         let most = snapshots.iter().map(|it| it.wanted.max(it.ready)).max();
         let zero = self.y + PIXELS_PER_MEMBER * f64::from(most.unwrap_or(0).max(1));
-        let wanted: SnapshotMetric = |it| it.wanted;
-        let ready: SnapshotMetric = |it| it.ready;
+        let wanted: ClusterSnapshotMetricFn = |it| it.wanted;
+        let ready: ClusterSnapshotMetricFn = |it| it.ready;
         let dashed = "stroke=\"#9aa3af\" stroke-width=\"1.5\" stroke-dasharray=\"4 3\"";
         let solid = "stroke=\"#2c7a3f\" stroke-width=\"2\"";
         for (value, style) in [(wanted, dashed), (ready, solid)] {
@@ -253,7 +253,7 @@ impl ChartBuilder<'_> {
         self.y += LANE_GAP;
     }
 
-    fn draw_steps(&mut self, report: &Report, top: f64, bottom: f64) {
+    fn draw_scenario_steps(&mut self, report: &Report, top: f64, bottom: f64) {
         for (index, step) in report.steps.iter().enumerate() {
             if step.began + step.took < self.from {
                 continue;
@@ -295,7 +295,7 @@ impl ChartBuilder<'_> {
 
     fn draw_violations(&mut self, bottom: f64) {
         let marks = self.log.action_and_violation_markers().iter();
-        for mark in marks.filter(|it| it.about == MarkerKind::Violation) {
+        for mark in marks.filter(|it| it.about == DiagramMarkerKind::Violation) {
             let x = self.canvas.time_to_x(mark.at);
             let style = "stroke=\"#c0262d\" stroke-width=\"2\"";
             self.canvas.draw_line((x, 20.0), (x, bottom), style);

@@ -21,7 +21,7 @@ use crate::{
 use run_log::RunLog;
 
 /// How much of the run the zoomed-in chart shows. Two minutes fit on one screen.
-const DETAIL_CHART_SPAN: Duration = Duration::from_secs(120);
+const ZOOMED_CHART_DURATION: Duration = Duration::from_secs(120);
 
 #[must_use]
 pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String {
@@ -50,7 +50,7 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
     }
     html += &format!("<p>reproduce: <code>{}</code></p>\n", escape_markup(&subject.reproduce));
     html.push_str(&events::render_events_before_violation(report));
-    let early = truncate_at_violation(report);
+    let early = truncate_after_first_violation(report);
     html.push_str(&render_charts(report, early.as_ref(), log));
     let until_violation = early.as_ref().map(|early| log.clipped_to_end_at(early.took));
     html.push_str(&writes::render_operator_writes_table(until_violation.as_ref().unwrap_or(log)));
@@ -68,7 +68,7 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
 }
 
 /// Returns a copy of `report` that ends just after its first violation. `None` if the run did not go on past that.
-fn truncate_at_violation(report: &Report) -> Option<Report> {
+fn truncate_after_first_violation(report: &Report) -> Option<Report> {
     let took = report.violations.first()?.at + RUN_TIME_AFTER_VIOLATION;
     if report.took <= took {
         return None;
@@ -90,7 +90,7 @@ fn render_charts(report: &Report, until_violation: Option<&Report>, log: &RunLog
         Some(until_violation) => {
             let (log, from) = (
                 log.clipped_to_end_at(until_violation.took),
-                until_violation.took.saturating_sub(DETAIL_CHART_SPAN),
+                until_violation.took.saturating_sub(ZOOMED_CHART_DURATION),
             );
             (
                 "Timeline up to the first invariant violation".to_owned(),
@@ -98,10 +98,10 @@ fn render_charts(report: &Report, until_violation: Option<&Report>, log: &RunLog
             )
         }
         // A run barely longer than the detail window needs only one chart.
-        None if report.took < DETAIL_CHART_SPAN.mul_f64(1.25) => return all,
+        None if report.took < ZOOMED_CHART_DURATION.mul_f64(1.25) => return all,
         None => {
-            let end = chart::render_chart(report, log, report.took - DETAIL_CHART_SPAN);
-            (format!("The last {}", format_elapsed(DETAIL_CHART_SPAN)), end)
+            let end = chart::render_chart(report, log, report.took - ZOOMED_CHART_DURATION);
+            (format!("The last {}", format_elapsed(ZOOMED_CHART_DURATION)), end)
         }
     };
     let took = format_elapsed(report.took);
@@ -152,8 +152,8 @@ mod tests {
     use crate::{
         report::{
             RunParameters, StepReport, TimelineEntry, TimelineEntrySource,
-            log_capture::{LoggedPlan, LoggedPlans},
-            run::{ClusterSnapshot, DiagramMarker, MarkerKind, PodRole, RunEvent},
+            log_capture::{LoggedPlannerDecision, LoggedReconcilePlans},
+            run::{ClusterSnapshot, DiagramMarker, DiagramMarkerKind, PodRole, RunEvent},
         },
         scenario::parse,
     };
@@ -203,17 +203,20 @@ mod tests {
                     message: "it is <full>".to_owned(),
                 }],
                 writes: [("MemberAdd".to_owned(), 1), ("PATCH configmaps".to_owned(), 2)].into(),
-                plans: LoggedPlans {
+                plans: LoggedReconcilePlans {
                     previous: None,
                     new: vec![
-                        LoggedPlan::with_action("add members", "AddLearner"),
-                        LoggedPlan::with_waiting_reason("promote learners", "LearnerStarting"),
+                        LoggedPlannerDecision::with_action("add members", "AddLearner"),
+                        LoggedPlannerDecision::with_waiting_reason(
+                            "promote learners",
+                            "LearnerStarting",
+                        ),
                     ],
                 },
                 destructive_calls: Vec::new(),
             })));
         }
-        use MarkerKind::{FaultBegins, User, Violation};
+        use DiagramMarkerKind::{FaultBegins, User, Violation};
         for (at, about) in [(1, User), (3, FaultBegins), (8, Violation)] {
             log.record_event(&RunEvent::Marked(DiagramMarker {
                 at: Duration::from_secs(at),

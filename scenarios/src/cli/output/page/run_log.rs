@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::report::run::{ClusterSnapshot, DiagramMarker, MarkerKind, RunEvent};
+use crate::report::run::{ClusterSnapshot, DiagramMarker, DiagramMarkerKind, RunEvent};
 
 #[derive(Clone, Debug, Default)]
 pub struct RunLog {
@@ -28,32 +28,32 @@ impl RunLog {
     pub fn record_event(&mut self, event: &RunEvent) {
         match event {
             RunEvent::Looked(snapshot) => self.record_snapshot(snapshot),
-            RunEvent::Marked(mark) => self.record_marker(mark),
+            RunEvent::Marked(mark) => self.record_diagram_marker(mark),
             _ => {}
         }
     }
 
     fn record_snapshot(&mut self, snapshot: &ClusterSnapshot) {
         let known = self.snapshots.last();
-        let news = known.is_none_or(|known| !known.has_same_state(snapshot));
+        let news = known.is_none_or(|known| !known.equals_ignoring_time_and_plans(snapshot));
         if news || !snapshot.writes.is_empty() {
             self.snapshots.push(snapshot.clone());
         }
     }
 
-    fn record_marker(&mut self, mark: &DiagramMarker) {
+    fn record_diagram_marker(&mut self, mark: &DiagramMarker) {
         let bar =
             |to| FaultSpan { from: mark.at, to, what: mark.what.clone(), whom: mark.whom.clone() };
         match mark.about {
-            MarkerKind::FaultBegins => self.faults.push(bar(None)),
-            MarkerKind::Fault => self.faults.push(bar(Some(mark.at))),
-            MarkerKind::FaultEnds => {
+            DiagramMarkerKind::FaultBegins => self.faults.push(bar(None)),
+            DiagramMarkerKind::Fault => self.faults.push(bar(Some(mark.at))),
+            DiagramMarkerKind::FaultEnds => {
                 let mut open = self.faults.iter_mut().filter(|it| it.to.is_none());
                 if let Some(bar) = open.find(|it| it.what == mark.what && it.whom == mark.whom) {
                     bar.to = Some(mark.at);
                 }
             }
-            MarkerKind::User | MarkerKind::Violation => self.marks.push(mark.clone()),
+            DiagramMarkerKind::User | DiagramMarkerKind::Violation => self.marks.push(mark.clone()),
         }
     }
 
@@ -106,9 +106,9 @@ impl RunLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::run::MarkerKind::{Fault, FaultBegins, FaultEnds};
+    use crate::report::run::DiagramMarkerKind::{Fault, FaultBegins, FaultEnds};
 
-    fn log_with_marks(marks: &[(u64, MarkerKind, &str)]) -> RunLog {
+    fn log_with_marks(marks: &[(u64, DiagramMarkerKind, &str)]) -> RunLog {
         let mut log = RunLog::default();
         for &(second, about, what) in marks {
             let (at, what) = (Duration::from_secs(second), what.to_owned());

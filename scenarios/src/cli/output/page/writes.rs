@@ -1,7 +1,7 @@
 //! Renders the operator's write calls, each with the planner rule that caused it.
 
 use super::{escape_markup, format_seconds, run_log::RunLog};
-use crate::report::{log_capture::LoggedPlans, run::ClusterSnapshot};
+use crate::report::{log_capture::LoggedReconcilePlans, run::ClusterSnapshot};
 
 const MAX_INITIALLY_VISIBLE_WRITES: usize = 15;
 
@@ -18,14 +18,17 @@ pub(super) fn writes_except_leases_and_events(
 ///
 /// If no rule caused the write, as with a status update, lists the rules that were active at the time. Returns `None`
 /// if the operator logged no planner decisions.
-pub(super) fn describe_planner_rule_for_write(call: &str, plans: &LoggedPlans) -> Option<String> {
-    let acting = plans.plans_causing(call).into_iter();
+pub(super) fn describe_planner_rule_for_write(
+    call: &str,
+    plans: &LoggedReconcilePlans,
+) -> Option<String> {
+    let acting = plans.plans_that_may_have_caused_call(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
     let names = acting.map(|(rule, action)| format!("{rule} ({action})"));
     if let Some(rules) = join_deduplicated_names(names) {
         return Some(rules);
     }
-    let in_effect = plans.plans_in_effect();
+    let in_effect = plans.new_plans_or_previous();
     match join_deduplicated_names(in_effect.iter().filter_map(|plan| plan.rule.clone())) {
         Some(rules) => Some(format!("during: {rules}")),
         None => (!in_effect.is_empty()).then(|| "routine reconciliation".to_owned()),

@@ -98,7 +98,7 @@ impl DeployedOperator {
     }
 
     /// Returns the operator's pods at the start of the run, as `namespace/name`.
-    pub(super) fn pod_names_at_start(&self) -> &[String] {
+    pub(super) fn initial_pod_names(&self) -> &[String] {
         &self.initial_pods
     }
 
@@ -129,7 +129,7 @@ impl DeployedOperator {
     }
 
     /// Scales the operator's Deployments to 0, or back to their previous size if `scale_up` is true.
-    pub(super) async fn set_scaled_up(&self, scale_up: bool) -> WorldResult {
+    pub(super) async fn scale_to_zero_or_back(&self, scale_up: bool) -> WorldResult {
         let all: Api<Deployment> = Api::all(self.kube.clone());
         let found = all.list(&ListParams::default().labels(&self.label)).await;
         let found =
@@ -139,7 +139,7 @@ impl DeployedOperator {
             let namespace = deployment.metadata.namespace.unwrap_or_default();
             let current = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
             let key = format!("{namespace}/{name}");
-            let replicas = save_or_restore_replicas(
+            let replicas = replicas_for_stop_or_restart(
                 &mut self.original_replicas.lock(),
                 key,
                 current,
@@ -176,7 +176,7 @@ impl DeployedOperator {
 ///
 /// - Scaling down returns 0, and saves `current` in `saved_replicas`.
 /// - Scaling up returns the saved count.
-fn save_or_restore_replicas(
+fn replicas_for_stop_or_restart(
     saved_replicas: &mut BTreeMap<String, i32>,
     deployment: String,
     current: i32,
@@ -222,8 +222,9 @@ mod tests {
     #[test]
     fn scaling_down_twice_keeps_the_count_to_restore() {
         let mut original = BTreeMap::new();
-        let mut scale =
-            |current, up| save_or_restore_replicas(&mut original, "sys/op".to_owned(), current, up);
+        let mut scale = |current, up| {
+            replicas_for_stop_or_restart(&mut original, "sys/op".to_owned(), current, up)
+        };
         assert_eq!([scale(2, false), scale(0, false)], [0, 0]);
         assert_eq!([scale(0, true), scale(2, true)], [2, 2]);
     }

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, Weak};
 
-use chaos::world::{CallCounts, WorldSetupError};
+use chaos::world::{ApiAndEtcdCallCounts, WorldSetupError};
 use etcd_client::{Client, Error};
 use operator::{
     Backend, Dial, Options,
@@ -14,7 +14,7 @@ use operator::{
     tls::TlsClient,
 };
 use parking_lot::Mutex;
-use simulator::world::{CallCounter, ClientInstrumentation, Interceptor};
+use simulator::world::{CallCounter, CallCounterAndInterceptor, OutgoingCallInterceptor};
 use tokio::{
     runtime::{Handle, Runtime},
     time::sleep,
@@ -39,7 +39,7 @@ struct InProcessOperatorState {
     config: kube::Config,
     namespace: String,
     dialer: Arc<PodDialer>,
-    interceptor: Arc<dyn Interceptor>,
+    interceptor: Arc<dyn OutgoingCallInterceptor>,
     counter: CallCounter,
     /// The scenario runner's Tokio runtime, which runs the task that restarts the operator. The operator's own runtime
     /// cannot run that task, because killing the operator shuts its runtime down.
@@ -60,7 +60,7 @@ impl InProcessOperator {
         connection: &KubeConnection,
         namespace: &str,
         dialer: &Arc<PodDialer>,
-        interceptor: Arc<dyn Interceptor>,
+        interceptor: Arc<dyn OutgoingCallInterceptor>,
     ) -> Result<Self, WorldSetupError> {
         let operator = Self(Arc::new(InProcessOperatorState {
             config: connection.config.clone(),
@@ -86,9 +86,9 @@ impl InProcessOperator {
         InProcessOperatorState::launch(&self.0)
     }
 
-    pub(super) fn call_counts(&self) -> CallCounts {
+    pub(super) fn call_counts(&self) -> ApiAndEtcdCallCounts {
         let counted = self.0.counter.counts();
-        CallCounts { kubernetes: counted.kubernetes, etcd: counted.etcd }
+        ApiAndEtcdCallCounts { kubernetes: counted.kubernetes, etcd: counted.etcd }
     }
 
     pub(super) fn is_stopped(&self) -> bool {
@@ -117,7 +117,7 @@ impl InProcessOperatorState {
             .enable_all()
             .build()?;
         *operator.ended.lock() = None;
-        let running = runtime.spawn(Arc::clone(operator).run());
+        let running = runtime.spawn(Arc::clone(operator).run_operator());
         let weak = Arc::downgrade(operator);
         runtime.spawn(async move {
             let end = match running.await {
@@ -136,12 +136,13 @@ impl InProcessOperatorState {
         Ok(())
     }
 
-    async fn run(self: Arc<Self>) -> Result<(), String> {
+    async fn run_operator(self: Arc<Self>) -> Result<(), String> {
         let kube = kube::Client::try_from(self.config.clone());
         let kube = kube.map_err(|error| error.to_string())?;
         let operator = Arc::downgrade(&self);
         let die = move || kill_and_schedule_restart(&operator);
-        let tap = ClientInstrumentation::new(self.counter.clone(), self.interceptor.clone(), die);
+        let tap =
+            CallCounterAndInterceptor::new(self.counter.clone(), self.interceptor.clone(), die);
         let backend = Backend {
             kube: tap.wrap_kube_client(&kube),
             etcd: Arc::new(InterceptingDialer { dialer: Arc::clone(&self.dialer), tap }),
@@ -173,7 +174,7 @@ fn kill_and_schedule_restart(operator: &Weak<InProcessOperatorState>) {
 /// through the interceptor, which can observe it or inject a fault.
 struct InterceptingDialer {
     dialer: Arc<PodDialer>,
-    tap: ClientInstrumentation,
+    tap: CallCounterAndInterceptor,
 }
 
 impl Dial for InterceptingDialer {

@@ -13,7 +13,9 @@ use std::{net::IpAddr, sync::Arc};
 use chaos::{
     adapter::Adapter,
     inspect::{cluster_api, format_error_chain},
-    world::{CallCounts, WorldOperationError, WorldResult, WorldSetupError, unsupported_error},
+    world::{
+        ApiAndEtcdCallCounts, WorldOperationError, WorldResult, WorldSetupError, unsupported_error,
+    },
 };
 use deployed::DeployedOperator;
 use in_process::InProcessOperator;
@@ -23,7 +25,7 @@ use kube::{
     api::{ListParams, Patch, PatchParams},
 };
 use program::OperatorProcess;
-use simulator::world::Interceptor;
+use simulator::world::OutgoingCallInterceptor;
 use tokio::time::{Duration, sleep, timeout};
 
 use super::{OperatorChoice, connection::KubeConnection, kube_setup_error, pod_dialer::PodDialer};
@@ -33,13 +35,13 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 const CRD_ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) enum Operator {
+pub(crate) enum RunningOperator {
     Deployed(DeployedOperator),
     InProcess(InProcessOperator),
     Program(OperatorProcess),
 }
 
-impl Operator {
+impl RunningOperator {
     /// Returns a handle to the operator that `choice` selects. For a local operator, first installs the CRD and starts
     /// the operator.
     ///
@@ -49,7 +51,7 @@ impl Operator {
         connection: &KubeConnection,
         namespace: &str,
         dialer: &Arc<PodDialer>,
-        interceptor: Arc<dyn Interceptor>,
+        interceptor: Arc<dyn OutgoingCallInterceptor>,
         adapter: Option<&Adapter>,
     ) -> Result<Self, WorldSetupError> {
         let deployed = DeployedOperator::find(&connection.kube, adapter).await?;
@@ -57,7 +59,7 @@ impl Operator {
             check_crd_installed(&connection.kube, namespace, adapter).await?;
             return Ok(Self::Deployed(deployed));
         }
-        if let Some(pod) = deployed.pod_names_at_start().first() {
+        if let Some(pod) = deployed.initial_pod_names().first() {
             return Err(WorldSetupError(format!(
                 "an operator is already running in this Kubernetes cluster, in pod {pod}. To test \
                  that operator, pass --operator deployed. Otherwise, scale its Deployment to 0 \
@@ -93,7 +95,7 @@ impl Operator {
 
     pub(crate) async fn stop(&self) -> WorldResult {
         match self {
-            Self::Deployed(operator) => return operator.set_scaled_up(false).await,
+            Self::Deployed(operator) => return operator.scale_to_zero_or_back(false).await,
             Self::InProcess(operator) => operator.kill(),
             Self::Program(operator) => operator.kill(),
         }
@@ -102,7 +104,7 @@ impl Operator {
 
     pub(crate) async fn start(&self) -> WorldResult {
         let started = match self {
-            Self::Deployed(operator) => return operator.set_scaled_up(true).await,
+            Self::Deployed(operator) => return operator.scale_to_zero_or_back(true).await,
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
@@ -134,7 +136,7 @@ impl Operator {
     }
 
     /// Returns the operator's Kubernetes and etcd request counts, which are known only for an in-process operator.
-    pub(crate) fn call_counts(&self) -> Option<CallCounts> {
+    pub(crate) fn call_counts(&self) -> Option<ApiAndEtcdCallCounts> {
         match self {
             Self::InProcess(operator) => Some(operator.call_counts()),
             Self::Deployed(_) | Self::Program(_) => None,
@@ -158,7 +160,7 @@ impl Operator {
         match self {
             Self::Deployed(operator) => operator.crash_reason(),
             Self::InProcess(operator) => operator.crash_reason(),
-            Self::Program(operator) => operator.crash_reason(),
+            Self::Program(operator) => operator.describe_crash(),
         }
     }
 }
@@ -178,7 +180,7 @@ async fn check_crd_installed(
         cluster_api(kube.clone(), namespace, adapter).list(&ListParams::default().limit(1)).await;
     let how = adapter
         .map_or(" Deploy it with `kind-config/deploy`, or pass --operator in-process", |_| "");
-    let kind = chaos::adapter::cluster_api_resource(adapter).kind;
+    let kind = chaos::adapter::api_resource_for_cluster_kind(adapter).kind;
     listed.map(drop).map_err(|error| {
         WorldSetupError(format!(
             "failed to list {kind} objects in namespace {namespace}: {}\n  Check that the \

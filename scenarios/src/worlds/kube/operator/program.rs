@@ -82,7 +82,7 @@ impl OperatorProcess {
         Err(std::io::Error::other(status.to_string()))
     }
 
-    pub(super) fn crash_reason(&self) -> Option<String> {
+    pub(super) fn describe_crash(&self) -> Option<String> {
         let mut running = self.running.lock();
         let status = running.as_mut()?.try_wait().ok()??;
         let log = self.log.display();

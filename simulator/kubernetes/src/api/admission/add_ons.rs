@@ -38,7 +38,7 @@ impl ApiServer {
     ///
     /// Linkerd also puts its proxy first. So does Istio, if it is configured to start the proxy before the application.
     pub(crate) fn inject_sidecar(&self, pod: &mut Value) {
-        if !self.add_ons.mesh || opts_out_of_injection(pod) {
+        if !self.add_ons.mesh || opts_out_of_sidecar_injection(pod) {
             return;
         }
         let proxy = json!({
@@ -53,7 +53,7 @@ impl ApiServer {
 
     /// Rejects a pod without `ownerReferences` if the `owned_pods_only` add-on is enabled. The error imitates a denial
     /// by a ValidatingAdmissionPolicy.
-    pub(super) fn check_pod_owner_policy(
+    pub(super) fn check_pod_has_owner_if_required(
         &self,
         resource: &Resource,
         object: &Value,
@@ -70,7 +70,7 @@ impl ApiServer {
     }
 }
 
-fn opts_out_of_injection(pod: &Value) -> bool {
+fn opts_out_of_sidecar_injection(pod: &Value) -> bool {
     let values = ["labels", "annotations"].map(|part| &pod["metadata"][part][SIDECAR_INJECT_KEY]);
     values.iter().any(|value| **value == "false")
 }

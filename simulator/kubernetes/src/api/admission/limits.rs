@@ -143,12 +143,14 @@ impl LimitRangeChecker<'_> {
     fn collect_violations(&self, violations: &mut Vec<String>) {
         for (name, least) in parse_resource_list(&self.limit["min"]) {
             let too_little = |amount: &ParsedQuantity| *amount < least;
-            violations
-                .extend(self.check_min_or_max("minimum", &name, least, too_little, "request"));
+            violations.extend(
+                self.find_min_or_max_violation("minimum", &name, least, too_little, "request"),
+            );
         }
         for (name, most) in parse_resource_list(&self.limit["max"]) {
             let too_much = |amount: &ParsedQuantity| *amount > most;
-            violations.extend(self.check_min_or_max("maximum", &name, most, too_much, "limit"));
+            violations
+                .extend(self.find_min_or_max_violation("maximum", &name, most, too_much, "limit"));
         }
         if self.limit["maxLimitRequestRatio"].is_object() {
             violations.push(
@@ -162,7 +164,7 @@ impl LimitRangeChecker<'_> {
     /// - `bound_name` is `"minimum"` or `"maximum"`, and `bound_value` is the value of that bound.
     /// - `violates_bound` returns `true` for an amount that violates the bound.
     /// - `required_field` is `"request"` or `"limit"`. Leaving that value unset is also a violation.
-    fn check_min_or_max(
+    fn find_min_or_max_violation(
         &self,
         bound_name: &str,
         resource_name: &str,

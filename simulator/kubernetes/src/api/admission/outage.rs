@@ -7,14 +7,14 @@ use crate::api::{ApiError, ApiResult, ApiServer};
 
 /// The reason that the API server rejects writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WriteOutage {
+pub enum WriteOutageCause {
     /// The API server's own etcd is not accepting writes.
     Storage,
     /// Writes are rejected because an admission webhook with `failurePolicy: Fail` is down.
     Webhook,
 }
 
-impl WriteOutage {
+impl WriteOutageCause {
     #[must_use]
     pub fn to_api_error(self) -> ApiError {
         match self {
@@ -31,12 +31,12 @@ impl WriteOutage {
 
 impl ApiServer {
     /// Starts rejecting writes from the controllers and the scheduler.
-    pub fn begin_outage(&mut self, outage: WriteOutage) {
+    pub fn begin_outage(&mut self, outage: WriteOutageCause) {
         self.outages.push(outage);
     }
 
     /// Ends an outage. Controllers retry when their backoff expires.
-    pub fn end_outage(&mut self, outage: WriteOutage) {
+    pub fn end_outage(&mut self, outage: WriteOutageCause) {
         self.outages.retain(|it| *it != outage);
     }
 

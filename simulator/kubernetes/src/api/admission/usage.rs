@@ -50,7 +50,7 @@ pub(super) fn object_quota_usage(resource: &Resource, object: &Value) -> Resourc
     used
 }
 
-pub(crate) fn single_object_quota_usage(quota_key: &str) -> ResourceAmounts {
+pub(crate) fn quota_usage_of_one_object(quota_key: &str) -> ResourceAmounts {
     ResourceAmounts::from([(quota_key.to_owned(), ParsedQuantity::from_count(1))])
 }
 

@@ -82,8 +82,8 @@ pub(super) fn reconcile_accepted_names<'a>(
     if desired == current {
         return None;
     }
-    let taken = AcceptedCrdNames::from_group(crds_in_group);
-    let (accepted, conflict) = taken.accept_conflict_free_names(desired, current);
+    let taken = AcceptedCrdNames::from_crds_in_api_group(crds_in_group);
+    let (accepted, conflict) = taken.accepted_names_and_last_conflict(desired, current);
     let mut updated = definition.clone();
     updated["status"]["acceptedNames"] = accepted;
     let names = match &conflict {
@@ -109,7 +109,7 @@ struct AcceptedCrdNames {
 }
 
 impl AcceptedCrdNames {
-    fn from_group<'a>(crds_in_group: impl Iterator<Item = &'a Value>) -> Self {
+    fn from_crds_in_api_group<'a>(crds_in_group: impl Iterator<Item = &'a Value>) -> Self {
         let mut taken = Self::default();
         for definition in crds_in_group {
             let names = &definition["status"]["acceptedNames"];
@@ -126,7 +126,7 @@ impl AcceptedCrdNames {
     /// another CRD uses that name. On a conflict, the field keeps its `current` value.
     ///
     /// Also returns the condition reason and message for the last conflict, if any.
-    fn accept_conflict_free_names(
+    fn accepted_names_and_last_conflict(
         &self,
         desired: &Value,
         current: &Value,

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     api::{
         ApiError, ApiServer,
-        custom::CustomKind,
+        custom::CustomResourceKind,
         kinds::CRD_CLEANUP_FINALIZER,
         metadata,
         resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
@@ -57,13 +57,13 @@ impl ApiServer {
     /// Returns a watch channel that holds the time when the next CRD reconciliation is due, or `None` if none is
     /// queued.
     #[must_use]
-    pub fn subscribe_crd_due_time(&self) -> watch::Receiver<Option<Timestamp>> {
+    pub fn subscribe_to_next_crd_reconcile_time(&self) -> watch::Receiver<Option<Timestamp>> {
         self.crd_queue.next.subscribe()
     }
 
     fn reconcile_crd(&mut self, writer: &WriteContext, name: &str, task: QueuedCrd) {
         let Some(stored) = self.store.get(&DEFINITIONS.id, "", name).cloned() else {
-            return self.requeue_crd_group(writer, name);
+            return self.requeue_other_crds_in_group(writer, name);
         };
         if stored.is_terminating() {
             if stored.finalizers().contains(&CRD_CLEANUP_FINALIZER) {
@@ -76,7 +76,7 @@ impl ApiServer {
         let in_group = crds.map(|crd| &**crd).filter(|crd| crd["spec"]["group"] == *group);
         if let Some(updated) = conditions::reconcile_accepted_names(&stored, in_group, writer.now) {
             self.write_crd_status(writer, updated);
-            self.requeue_crd_group(writer, name);
+            self.requeue_other_crds_in_group(writer, name);
         } else if stored.condition_is_true("NamesAccepted")
             && !stored.condition_is_true("Established")
         {
@@ -88,7 +88,7 @@ impl ApiServer {
     }
 
     /// Queues all other CRDs in the API group of the CRD `name`. That CRD may have released a name that they need.
-    fn requeue_crd_group(&mut self, writer: &WriteContext, name: &str) {
+    fn requeue_other_crds_in_group(&mut self, writer: &WriteContext, name: &str) {
         let group = name.split_once('.').map_or("", |(_, group)| group);
         for other in self.store.list(&DEFINITIONS.id, None) {
             if other["spec"]["group"] == group && other.name() != name {
@@ -117,7 +117,7 @@ impl ApiServer {
             set_terminating(&mut crd, CONDITION_DELETION_COMPLETED);
             self.remove_cleanup_finalizer(writer, crd);
         } else if writer.now < until {
-            self.crd_queue.requeue_cleanup(name, writer.now + CRD_CLEANUP_POLL_INTERVAL, until);
+            self.crd_queue.requeue_crd_cleanup(name, writer.now + CRD_CLEANUP_POLL_INTERVAL, until);
         } else {
             set_terminating(&mut crd, CONDITION_DELETION_TIMED_OUT);
             self.write_crd_status(writer, crd);
@@ -126,7 +126,7 @@ impl ApiServer {
 
     fn delete_custom_resources(&mut self, writer: &WriteContext, crd_name: &str) {
         let kind = self.registry.custom_kind(crd_name);
-        let Some(kind) = kind.and_then(CustomKind::storage_version) else { return };
+        let Some(kind) = kind.and_then(CustomResourceKind::storage_version) else { return };
         let r = Arc::clone(&kind.resource);
         for object in self.list(&r, None) {
             let place = (object.namespace(), object.name());

@@ -34,7 +34,7 @@ impl CrdQueue {
         self.publish_next_due_time();
     }
 
-    pub(super) fn requeue_cleanup(&mut self, name: &str, due: Timestamp, deadline: Timestamp) {
+    pub(super) fn requeue_crd_cleanup(&mut self, name: &str, due: Timestamp, deadline: Timestamp) {
         self.tasks.insert(name.to_owned(), QueuedCrd { due, deadline: Some(deadline) });
         self.publish_next_due_time();
     }

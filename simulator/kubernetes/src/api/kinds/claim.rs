@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, ensure_object, non_empty_str_or, set_if_empty, storage_class, volume,
-    warnings,
+    KindDefinition, age, array_items, ensure_object, non_empty_str_or, set_if_empty, storage_class,
+    volume, warnings,
 };
 use crate::{
     api::{
@@ -24,7 +24,7 @@ use crate::{
     object::{Meta, add_finalizer},
 };
 
-pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&Kind {
+pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "persistentvolumeclaims",
     names: ["persistentvolumeclaims", "persistentvolumeclaim", "PersistentVolumeClaim"],
     short_names: &[Borrowed("pvc")],
@@ -52,7 +52,7 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&Ki
         ("VolumeMode", 1),
     ],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 const ACCESS_MODES: [&str; 4] =

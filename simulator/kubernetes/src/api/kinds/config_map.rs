@@ -4,25 +4,25 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::Value;
 
-use super::{Kind, age, data};
+use super::{KindDefinition, age, data};
 use crate::{
     api::{Resource, StatusCause, admission::usage},
     object::Meta,
 };
 
-pub static CONFIG_MAPS: Resource = Resource::from_built_in_kind(&Kind {
+pub static CONFIG_MAPS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "configmaps",
     names: ["configmaps", "configmap", "ConfigMap"],
     short_names: &[Borrowed("cm")],
     validate,
     validate_update: data::check_immutable_data_unchanged,
-    uses: |_| usage::single_object_quota_usage("configmaps"),
+    uses: |_| usage::quota_usage_of_one_object("configmaps"),
     columns: &[("Name", 0), ("Data", 0), ("Age", 0)],
     cells: |now, map| {
         let count = data::entry_count(&map["data"]) + data::entry_count(&map["binaryData"]);
         vec![map.name().into(), count.into(), age::age_cell(now, map)]
     },
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 fn validate(map: &Value) -> Vec<StatusCause> {

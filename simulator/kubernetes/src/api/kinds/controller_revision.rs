@@ -3,16 +3,16 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, age, array_items, non_empty_str_or, workload};
+use super::{KindDefinition, age, array_items, non_empty_str_or, workload};
 use crate::{api::Resource, object::Meta};
 
-pub static CONTROLLER_REVISIONS: Resource = Resource::from_built_in_kind(&Kind {
+pub static CONTROLLER_REVISIONS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "controllerrevisions.apps",
     api: ("apps", "v1"),
     names: ["controllerrevisions", "controllerrevision", "ControllerRevision"],
     columns: &[("Name", 0), ("Controller", 0), ("Revision", 0), ("Age", 0)],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 fn table_cells(now: Timestamp, revision: &Value) -> Vec<Value> {

@@ -6,14 +6,16 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, array_items, check_value_is_one_of, ensure_object, role, set_if_empty};
+use super::{
+    KindDefinition, array_items, check_value_is_one_of, ensure_object, role, set_if_empty,
+};
 use crate::{
     api::{Resource, StatusCause, crds, names},
     object::Meta,
     schema::{SchemaError, StructuralSchema},
 };
 
-pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(&Kind {
+pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "customresourcedefinitions.apiextensions.k8s.io",
     api: ("apiextensions.k8s.io", "v1"),
     names: ["customresourcedefinitions", "customresourcedefinition", "CustomResourceDefinition"],
@@ -33,7 +35,7 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(
     mark: Some(crds::mark_terminating),
     columns: &[("Name", 0), ("Created At", 0)],
     cells: role::table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 /// The finalizer that keeps a CRD until its custom resources are deleted.
@@ -61,7 +63,7 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
     }
     if group.is_empty() {
         causes.push(StatusCause::required("spec.group", ""));
-    } else if let Some(error) = names::check_dns_subdomain(&group) {
+    } else if let Some(error) = names::find_dns_subdomain_problem(&group) {
         causes.push(StatusCause::invalid_string_value("spec.group", &group, error));
     }
     check_value_is_one_of(&spec["scope"], "spec.scope", &["Cluster", "Namespaced"], &mut causes);

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use crate::api::StatusCause;
 
-const MAX_DATA_BYTES: usize = 1024 * 1024;
+const MAX_CONFIG_MAP_OR_SECRET_BYTES: usize = 1024 * 1024;
 const INVALID_DATA_KEY_MESSAGE: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
 const BASE64_ALPHABET: &[u8; 64] =
     b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -67,8 +67,9 @@ pub(super) fn base64_decoded_size(entries: &Value) -> usize {
 }
 
 pub(super) fn check_total_data_size(size: usize, field_path: &str, causes: &mut Vec<StatusCause>) {
-    if size > MAX_DATA_BYTES {
-        let message = format!("Too long: may not be more than {MAX_DATA_BYTES} bytes");
+    if size > MAX_CONFIG_MAP_OR_SECRET_BYTES {
+        let message =
+            format!("Too long: may not be more than {MAX_CONFIG_MAP_OR_SECRET_BYTES} bytes");
         causes.push(StatusCause::new("FieldValueTooLong", field_path, message));
     }
 }

@@ -6,15 +6,15 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, check_not_negative, ensure_object, format_labels, pod, set_if_empty, warnings,
-    workload,
+    KindDefinition, age, check_not_negative, ensure_object, format_labels, pod, set_if_empty,
+    warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
 };
 
-pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&Kind {
+pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "deployments.apps",
     names: ["deployments", "deployment", "Deployment"],
     short_names: &[Borrowed("deploy")],
@@ -122,7 +122,7 @@ fn table_cells(now: Timestamp, deployment: &Value) -> Vec<Value> {
         workload::replica_count_table_cell(&status["availableReplicas"]),
         age::age_cell(now, deployment),
     ];
-    cells.extend(workload::container_and_image_table_cells(deployment));
+    cells.extend(workload::table_cells_for_containers_and_images(deployment));
     cells.push(format_labels(&deployment["spec"]["selector"]["matchLabels"]).into());
     cells
 }

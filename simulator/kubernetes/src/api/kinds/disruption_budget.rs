@@ -5,13 +5,13 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, age, workload};
+use super::{KindDefinition, age, workload};
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
 };
 
-pub static POD_DISRUPTION_BUDGETS: Resource = Resource::from_built_in_kind(&Kind {
+pub static POD_DISRUPTION_BUDGETS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "poddisruptionbudgets.policy",
     api: ("policy", "v1"),
     names: ["poddisruptionbudgets", "poddisruptionbudget", "PodDisruptionBudget"],
@@ -33,7 +33,7 @@ pub static POD_DISRUPTION_BUDGETS: Resource = Resource::from_built_in_kind(&Kind
         ("Age", 0),
     ],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 const INVALID_PERCENT_MESSAGE: &str = "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";

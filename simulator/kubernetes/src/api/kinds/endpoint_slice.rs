@@ -4,11 +4,12 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, array_objects_mut, ensure_object, non_empty_str_or, set_if_empty,
+    KindDefinition, age, array_items, array_objects_mut, ensure_object, non_empty_str_or,
+    set_if_empty,
 };
 use crate::{api::Resource, object::Meta};
 
-pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&Kind {
+pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "endpointslices.discovery.k8s.io",
     api: ("discovery.k8s.io", "v1"),
     names: ["endpointslices", "endpointslice", "EndpointSlice"],
@@ -21,7 +22,7 @@ pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&Kind {
     },
     columns: &[("Name", 0), ("AddressType", 0), ("Ports", 0), ("Endpoints", 0), ("Age", 0)],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {

@@ -5,12 +5,12 @@ use std::borrow::Cow::Borrowed;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, array_objects_mut, endpoint_slice, ensure_object, non_empty_str_or,
-    set_if_empty,
+    KindDefinition, age, array_items, array_objects_mut, endpoint_slice, ensure_object,
+    non_empty_str_or, set_if_empty,
 };
 use crate::{api::Resource, object::Meta};
 
-pub static ENDPOINTS: Resource = Resource::from_built_in_kind(&Kind {
+pub static ENDPOINTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "endpoints",
     names: ["endpoints", "endpoints", "Endpoints"],
     short_names: &[Borrowed("ep")],
@@ -25,7 +25,7 @@ pub static ENDPOINTS: Resource = Resource::from_built_in_kind(&Kind {
         let shown = format_addresses(endpoints);
         vec![endpoints.name().into(), shown.into(), age::age_cell(now, endpoints)]
     },
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 fn set_defaults(endpoints: &mut Value) {

@@ -7,13 +7,13 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, age, ensure_object, kind::ApiGroupConversion, non_empty_str_or};
+use super::{KindDefinition, age, ensure_object, kind::ApiGroupConversion, non_empty_str_or};
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
 };
 
-pub static EVENTS: Resource = Resource::from_built_in_kind(&Kind {
+pub static EVENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     default: |event| {
         let empty = json!({
             "source": {}, "firstTimestamp": null, "lastTimestamp": null, "eventTime": null,
@@ -39,11 +39,13 @@ pub static EVENTS: Resource = Resource::from_built_in_kind(&Kind {
 });
 
 /// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
-pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&Kind {
+pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&KindDefinition {
     api: ("events.k8s.io", "v1"),
     view: Some(ApiGroupConversion {
         outward: convert_to_events_v1,
-        inward: |event| rename_fields(event, CORE_TO_V1_FIELD_NAMES.map(|(core, own)| (own, core))),
+        inward: |event| {
+            rename_fields(event, CORE_TO_EVENTS_API_FIELD_NAMES.map(|(core, own)| (own, core)))
+        },
     }),
     default: |event| {
         let empty = json!({
@@ -68,7 +70,7 @@ pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&Kind {
     ..BASE_EVENT_KIND
 });
 
-const BASE_EVENT_KIND: Kind = Kind {
+const BASE_EVENT_KIND: KindDefinition = KindDefinition {
     id: "events",
     names: ["events", "event", "Event"],
     short_names: &[Borrowed("ev")],
@@ -86,11 +88,11 @@ const BASE_EVENT_KIND: Kind = Kind {
         ("Name", 1),
     ],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 };
 
 /// Event fields whose names differ between API groups, as (core, `events.k8s.io`).
-const CORE_TO_V1_FIELD_NAMES: [(&str, &str); 7] = [
+const CORE_TO_EVENTS_API_FIELD_NAMES: [(&str, &str); 7] = [
     ("involvedObject", "regarding"),
     ("message", "note"),
     ("source", "deprecatedSource"),
@@ -101,7 +103,7 @@ const CORE_TO_V1_FIELD_NAMES: [(&str, &str); 7] = [
 ];
 
 fn convert_to_events_v1(event: &mut Value) {
-    rename_fields(event, CORE_TO_V1_FIELD_NAMES);
+    rename_fields(event, CORE_TO_EVENTS_API_FIELD_NAMES);
     // Only the core API includes these fields when they are empty.
     for name in ["reportingController", "reportingInstance"] {
         if event[name] == "" {

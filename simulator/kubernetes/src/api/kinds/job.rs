@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, check_not_negative, check_value_is_one_of, ensure_object, format_labels, pod,
-    set_if_empty, warnings, workload,
+    KindDefinition, age, check_not_negative, check_value_is_one_of, ensure_object, format_labels,
+    pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause},
@@ -13,7 +13,7 @@ use crate::{
     selector::selects,
 };
 
-pub static JOBS: Resource = Resource::from_built_in_kind(&Kind {
+pub static JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "jobs.batch",
     api: ("batch", "v1"),
     names: ["jobs", "job", "Job"],
@@ -211,7 +211,7 @@ fn table_cells(now: Timestamp, job: &Value) -> Vec<Value> {
         duration.unwrap_or_default().into(),
         age::age_cell(now, job),
     ];
-    cells.extend(workload::container_and_image_table_cells(job));
+    cells.extend(workload::table_cells_for_containers_and_images(job));
     cells.push(format_labels(&spec["selector"]["matchLabels"]).into());
     cells
 }

@@ -16,9 +16,9 @@ use crate::{
     object::Meta,
 };
 
-/// The properties and hooks of one resource kind. Each kind overrides some fields of [`Kind::DEFAULTS`].
+/// The properties and hooks of one resource kind. Each kind overrides some fields of [`KindDefinition::DEFAULTS`].
 #[derive(Debug)]
-pub(crate) struct Kind {
+pub(crate) struct KindDefinition {
     /// The storage key: `plural.group`, or just the plural in the core group.
     pub id: &'static str,
     pub api: (&'static str, &'static str),
@@ -36,7 +36,7 @@ pub(crate) struct Kind {
     pub returns_deleted: bool,
 
     /// Subresources other than `status` and `scale`.
-    pub subresources: &'static [Subresource],
+    pub subresources: &'static [SubresourceDefinition],
     /// Subresources that a real server has but the simulator does not model.
     pub unmodelled: &'static [&'static str],
     /// Whether updating a missing object creates it.
@@ -106,7 +106,7 @@ pub(crate) struct Kind {
 pub(crate) type TableColumn = (&'static str, i64);
 
 /// A subresource, as `(name, [group, version, kind], verbs)`. Empty strings mean "same as the parent resource".
-pub(crate) type Subresource = (&'static str, [&'static str; 3], &'static [&'static str]);
+pub(crate) type SubresourceDefinition = (&'static str, [&'static str; 3], &'static [&'static str]);
 
 /// Conversions between an object's stored form and its form in another API group.
 #[derive(Debug)]
@@ -115,7 +115,7 @@ pub(crate) struct ApiGroupConversion {
     pub inward: fn(&mut Value),
 }
 
-impl Kind {
+impl KindDefinition {
     /// Default properties and hooks. Built-in kinds override some of them; kinds defined by CRDs override none.
     pub const DEFAULTS: Self = Self {
         id: "",
@@ -139,7 +139,7 @@ impl Kind {
         deprecation: None,
         etcd_prefix: "",
         view: None,
-        check_name: names::check_dns_subdomain,
+        check_name: names::find_dns_subdomain_problem,
         default: |_| {},
         admit: |_, _| Ok(()),
         prepare_create: |_| {},
@@ -163,11 +163,11 @@ impl Kind {
     };
 }
 
-/// Two `Kind` values are equal only if they are at the same memory address.
-impl PartialEq for Kind {
+/// Two `KindDefinition` values are equal only if they are at the same memory address.
+impl PartialEq for KindDefinition {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq(self, other)
     }
 }
 
-impl Eq for Kind {}
+impl Eq for KindDefinition {}

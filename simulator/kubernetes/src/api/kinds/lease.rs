@@ -2,13 +2,13 @@
 
 use serde_json::Value;
 
-use super::{Kind, age, non_empty_str_or};
+use super::{KindDefinition, age, non_empty_str_or};
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
 };
 
-pub static LEASES: Resource = Resource::from_built_in_kind(&Kind {
+pub static LEASES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "leases.coordination.k8s.io",
     api: ("coordination.k8s.io", "v1"),
     names: ["leases", "lease", "Lease"],
@@ -20,7 +20,7 @@ pub static LEASES: Resource = Resource::from_built_in_kind(&Kind {
         let holder = non_empty_str_or(&lease["spec"]["holderIdentity"], "");
         vec![lease.name().into(), holder.into(), age::age_cell(now, lease)]
     },
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 fn validate(lease: &Value) -> Vec<StatusCause> {

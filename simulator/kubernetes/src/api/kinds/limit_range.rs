@@ -4,16 +4,16 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::Value;
 
-use super::{Kind, ensure_object};
+use super::{KindDefinition, ensure_object};
 use crate::api::Resource;
 
-pub static LIMIT_RANGES: Resource = Resource::from_built_in_kind(&Kind {
+pub static LIMIT_RANGES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "limitranges",
     names: ["limitranges", "limitrange", "LimitRange"],
     short_names: &[Borrowed("limits")],
     created_by_update: true,
     default: set_defaults,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 /// Sets the defaults in a LimitRange's entries of type `Container`. First, a missing `default` is copied from `max`.

@@ -133,7 +133,7 @@ fn check_qualified_name(key: &str, field_path: &str, causes: &mut Vec<StatusCaus
         |why: String| causes.push(StatusCause::invalid_string_value(field_path, key, why));
     if prefix == Some("") {
         reject("prefix part must be non-empty".to_owned());
-    } else if let Some(why) = prefix.and_then(names::check_dns_subdomain) {
+    } else if let Some(why) = prefix.and_then(names::find_dns_subdomain_problem) {
         reject(format!("prefix part {why}"));
     }
     if name.is_empty() {

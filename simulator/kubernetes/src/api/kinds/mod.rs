@@ -38,13 +38,13 @@ use serde_json::{Map, Value};
 use super::{
     ApiError, ApiResult, Resource, StatusCause,
     metadata::{ensure_object, set_or_remove},
-    wire::table::{age, format_labels, join_with_commas_or, non_empty_str_or},
+    wire::table::{age, comma_separated_or_fallback, format_labels, non_empty_str_or},
 };
 
 pub(super) use crd::CRD_CLEANUP_FINALIZER;
 pub(crate) use data::decode_base64;
 pub(super) use data::encode_base64;
-pub(super) use kind::{Kind, Subresource, TableColumn};
+pub(super) use kind::{KindDefinition, SubresourceDefinition, TableColumn};
 pub(super) use priority_class::system_priority_classes;
 
 type JsonFields = Map<String, Value>;

@@ -4,13 +4,13 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, age, array_items, ensure_object, non_empty_str_or};
+use super::{KindDefinition, age, array_items, ensure_object, non_empty_str_or};
 use crate::{
     api::{Resource, metadata, names},
     object::Meta,
 };
 
-pub static NAMESPACES: Resource = Resource::from_built_in_kind(&Kind {
+pub static NAMESPACES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "namespaces",
     names: ["namespaces", "namespace", "Namespace"],
     short_names: &[Borrowed("ns")],
@@ -40,5 +40,5 @@ pub static NAMESPACES: Resource = Resource::from_built_in_kind(&Kind {
         let phase = non_empty_str_or(&namespace["status"]["phase"], "");
         vec![namespace.name().into(), phase.into(), age::age_cell(now, namespace)]
     },
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });

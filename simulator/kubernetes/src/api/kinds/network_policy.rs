@@ -4,10 +4,10 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, age, format_labels, set_if_empty};
+use super::{KindDefinition, age, format_labels, set_if_empty};
 use crate::{api::Resource, object::Meta};
 
-pub static NETWORK_POLICIES: Resource = Resource::from_built_in_kind(&Kind {
+pub static NETWORK_POLICIES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "networkpolicies.networking.k8s.io",
     api: ("networking.k8s.io", "v1"),
     names: ["networkpolicies", "networkpolicy", "NetworkPolicy"],
@@ -19,7 +19,7 @@ pub static NETWORK_POLICIES: Resource = Resource::from_built_in_kind(&Kind {
         let selector = format_labels(&policy["spec"]["podSelector"]["matchLabels"]);
         vec![policy.name().into(), selector.into(), age::age_cell(now, policy)]
     },
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 fn set_defaults(policy: &mut Value) {

@@ -5,10 +5,10 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, age, array_items, join_with_commas_or, non_empty_str_or};
+use super::{KindDefinition, age, array_items, comma_separated_or_fallback, non_empty_str_or};
 use crate::{api::Resource, object::Meta};
 
-pub static NODES: Resource = Resource::from_built_in_kind(&Kind {
+pub static NODES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "nodes",
     names: ["nodes", "node", "Node"],
     short_names: &[Borrowed("no")],
@@ -29,7 +29,7 @@ pub static NODES: Resource = Resource::from_built_in_kind(&Kind {
         ("Container-Runtime", 1),
     ],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 const ROLE_LABEL_PREFIX: &str = "node-role.kubernetes.io/";
@@ -56,7 +56,7 @@ fn table_cells(now: Timestamp, node: &Value) -> Vec<Value> {
     vec![
         node.name().into(),
         state.into(),
-        join_with_commas_or(roles, "<none>").into(),
+        comma_separated_or_fallback(roles, "<none>").into(),
         age::age_cell(now, node),
         non_empty_str_or(&info["kubeletVersion"], "").into(),
         address("InternalIP"),

@@ -11,7 +11,7 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Map, Value, json};
 
-use super::{Kind, array_items, ensure_object, set_if_empty, warnings};
+use super::{KindDefinition, array_items, ensure_object, set_if_empty, warnings};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -25,7 +25,7 @@ use crate::{
     object::Meta,
 };
 
-pub static PODS: Resource = Resource::from_built_in_kind(&Kind {
+pub static PODS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "pods",
     names: ["pods", "pod", "Pod"],
     short_names: &[Borrowed("po")],
@@ -67,7 +67,7 @@ pub static PODS: Resource = Resource::from_built_in_kind(&Kind {
     ],
     columns: columns::COLUMNS,
     cells: columns::table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 /// The taints of a not-ready or unreachable node. Pods get a default toleration of five minutes for each.

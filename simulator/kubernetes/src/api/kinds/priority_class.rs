@@ -4,10 +4,10 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, ensure_object, set_if_empty};
+use super::{KindDefinition, ensure_object, set_if_empty};
 use crate::api::{Resource, StatusCause};
 
-pub static PRIORITY_CLASSES: Resource = Resource::from_built_in_kind(&Kind {
+pub static PRIORITY_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "priorityclasses.scheduling.k8s.io",
     api: ("scheduling.k8s.io", "v1"),
     names: ["priorityclasses", "priorityclass", "PriorityClass"],
@@ -16,7 +16,7 @@ pub static PRIORITY_CLASSES: Resource = Resource::from_built_in_kind(&Kind {
     generation: true,
     default: |class| set_if_empty(ensure_object(class), "preemptionPolicy", "PreemptLowerPriority"),
     validate_update,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 /// Rejects a change of `value`, because existing pods have copied it as their priority.

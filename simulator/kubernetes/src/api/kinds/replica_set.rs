@@ -5,10 +5,12 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, age, ensure_object, format_labels, pod, set_if_empty, warnings, workload};
+use super::{
+    KindDefinition, age, ensure_object, format_labels, pod, set_if_empty, warnings, workload,
+};
 use crate::{api::Resource, object::Meta};
 
-pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&Kind {
+pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "replicasets.apps",
     names: ["replicasets", "replicaset", "ReplicaSet"],
     short_names: &[Borrowed("rs")],
@@ -45,7 +47,7 @@ fn table_cells(now: Timestamp, set: &Value) -> Vec<Value> {
         workload::replica_count_table_cell(&set["status"]["readyReplicas"]),
         age::age_cell(now, set),
     ];
-    cells.extend(workload::container_and_image_table_cells(set));
+    cells.extend(workload::table_cells_for_containers_and_images(set));
     cells.push(format_labels(&set["spec"]["selector"]["matchLabels"]).into());
     cells
 }

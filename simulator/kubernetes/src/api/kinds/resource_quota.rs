@@ -4,10 +4,10 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::Kind;
+use super::KindDefinition;
 use crate::api::{Resource, StatusCause, admission::usage};
 
-pub static RESOURCE_QUOTAS: Resource = Resource::from_built_in_kind(&Kind {
+pub static RESOURCE_QUOTAS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "resourcequotas",
     names: ["resourcequotas", "resourcequota", "ResourceQuota"],
     short_names: &[Borrowed("quota")],
@@ -15,8 +15,8 @@ pub static RESOURCE_QUOTAS: Resource = Resource::from_built_in_kind(&Kind {
     returns_deleted: true,
     prepare_create: |quota| quota["status"] = json!({}),
     validate,
-    uses: |_| usage::single_object_quota_usage("resourcequotas"),
-    ..Kind::DEFAULTS
+    uses: |_| usage::quota_usage_of_one_object("resourcequotas"),
+    ..KindDefinition::DEFAULTS
 });
 
 /// Rejects quotas with `scopes` or `scopeSelector`, which the simulator does not model.

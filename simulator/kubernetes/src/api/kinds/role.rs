@@ -3,33 +3,33 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, array_items};
+use super::{KindDefinition, array_items};
 use crate::{
     api::{Resource, StatusCause, names},
     object::Meta,
 };
 
-pub static ROLES: Resource = Resource::from_built_in_kind(&Kind {
+pub static ROLES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "roles.rbac.authorization.k8s.io",
     names: ["roles", "role", "Role"],
-    ..BASE_ROLE_KIND
+    ..ROLE_KIND_DEFAULTS
 });
 
-pub static CLUSTER_ROLES: Resource = Resource::from_built_in_kind(&Kind {
+pub static CLUSTER_ROLES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "clusterroles.rbac.authorization.k8s.io",
     names: ["clusterroles", "clusterrole", "ClusterRole"],
     namespaced: false,
-    ..BASE_ROLE_KIND
+    ..ROLE_KIND_DEFAULTS
 });
 
-const BASE_ROLE_KIND: Kind = Kind {
+const ROLE_KIND_DEFAULTS: KindDefinition = KindDefinition {
     api: ("rbac.authorization.k8s.io", "v1"),
     created_by_update: true,
-    check_name: names::check_name_is_path_segment,
+    check_name: names::why_invalid_path_segment,
     validate,
     columns: &[("Name", 0), ("Created At", 0)],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 };
 
 fn validate(role: &Value) -> Vec<StatusCause> {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, array_objects_mut, check_value_is_one_of, ensure_object,
+    KindDefinition, age, array_items, array_objects_mut, check_value_is_one_of, ensure_object,
     object_field_mut, set_if_empty,
 };
 use crate::{
@@ -12,13 +12,13 @@ use crate::{
     object::Meta,
 };
 
-pub static ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&Kind {
+pub static ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "rolebindings.rbac.authorization.k8s.io",
     names: ["rolebindings", "rolebinding", "RoleBinding"],
     ..BASE_ROLE_BINDING_KIND
 });
 
-pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&Kind {
+pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "clusterrolebindings.rbac.authorization.k8s.io",
     names: ["clusterrolebindings", "clusterrolebinding", "ClusterRoleBinding"],
     namespaced: false,
@@ -27,10 +27,10 @@ pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&Kind 
 
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 
-const BASE_ROLE_BINDING_KIND: Kind = Kind {
+const BASE_ROLE_BINDING_KIND: KindDefinition = KindDefinition {
     api: (RBAC_GROUP, "v1"),
     created_by_update: true,
-    check_name: names::check_name_is_path_segment,
+    check_name: names::why_invalid_path_segment,
     default: set_defaults,
     validate,
     validate_update,
@@ -43,7 +43,7 @@ const BASE_ROLE_BINDING_KIND: Kind = Kind {
         ("ServiceAccounts", 1),
     ],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 };
 
 fn set_defaults(binding: &mut Value) {

@@ -4,19 +4,19 @@
 
 use serde_json::{Map, Value};
 
-use super::{Kind, age, data, ensure_object, non_empty_str_or, set_if_empty};
+use super::{KindDefinition, age, data, ensure_object, non_empty_str_or, set_if_empty};
 use crate::{
     api::{Resource, StatusCause, admission::usage},
     object::Meta,
 };
 
-pub static SECRETS: Resource = Resource::from_built_in_kind(&Kind {
+pub static SECRETS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "secrets",
     names: ["secrets", "secret", "Secret"],
     default: set_defaults,
     validate,
     validate_update,
-    uses: |_| usage::single_object_quota_usage("secrets"),
+    uses: |_| usage::quota_usage_of_one_object("secrets"),
     selectable: &["type"],
     columns: &[("Name", 0), ("Type", 0), ("Data", 0), ("Age", 0)],
     cells: |now, secret| {
@@ -24,7 +24,7 @@ pub static SECRETS: Resource = Resource::from_built_in_kind(&Kind {
             (non_empty_str_or(&secret["type"], ""), data::entry_count(&secret["data"]));
         vec![secret.name().into(), kind.into(), count.into(), age::age_cell(now, secret)]
     },
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 const SERVICE_ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";

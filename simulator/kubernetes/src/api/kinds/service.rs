@@ -9,8 +9,8 @@ use rand::{Rng, rngs::SmallRng};
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, array_objects_mut, check_value_is_one_of, ensure_object, format_labels,
-    join_with_commas_or, non_empty_str_or, set_if_empty,
+    KindDefinition, age, array_items, array_objects_mut, check_value_is_one_of,
+    comma_separated_or_fallback, ensure_object, format_labels, non_empty_str_or, set_if_empty,
 };
 use crate::{
     api::{
@@ -20,7 +20,7 @@ use crate::{
     object::Meta,
 };
 
-pub static SERVICES: Resource = Resource::from_built_in_kind(&Kind {
+pub static SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "services",
     names: ["services", "service", "Service"],
     short_names: &[Borrowed("svc")],
@@ -49,7 +49,7 @@ pub static SERVICES: Resource = Resource::from_built_in_kind(&Kind {
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
@@ -149,7 +149,7 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     let given = match requested.as_str() {
         "None" => requested,
         "" => pick_free_ip(&mut api.rng, &taken),
-        requested => match check_requested_ip(requested, &taken) {
+        requested => match find_requested_cluster_ip_problem(requested, &taken) {
             Some(cause) => return vec![cause],
             None => requested.to_owned(),
         },
@@ -190,7 +190,10 @@ fn pick_free_ip(rng: &mut SmallRng, taken: &BTreeSet<&str>) -> String {
     }
 }
 
-fn check_requested_ip(requested: &str, taken: &BTreeSet<&str>) -> Option<StatusCause> {
+fn find_requested_cluster_ip_problem(
+    requested: &str,
+    taken: &BTreeSet<&str>,
+) -> Option<StatusCause> {
     let reject = |why: &str| {
         let why = format!("failed to allocate IP {requested}: {why}");
         Some(StatusCause::invalid("spec.clusterIPs", json!([requested]), why))
@@ -297,13 +300,15 @@ fn table_cells(now: Timestamp, service: &Value) -> Vec<Value> {
         }
     };
     let ports: Vec<String> = array_items(&spec["ports"]).map(format_port).collect();
-    let given =
-        join_with_commas_or(array_items(&spec["externalIPs"]).filter_map(Value::as_str), "");
+    let given = comma_separated_or_fallback(
+        array_items(&spec["externalIPs"]).filter_map(Value::as_str),
+        "",
+    );
     let external = match (kind, given.as_str()) {
         ("ExternalName", _) => non_empty_str_or(&spec["externalName"], "<none>").to_owned(),
         ("LoadBalancer", "") => {
             let ingresses = array_items(&service["status"]["loadBalancer"]["ingress"]);
-            join_with_commas_or(ingresses.filter_map(|it| it["ip"].as_str()), "<pending>")
+            comma_separated_or_fallback(ingresses.filter_map(|it| it["ip"].as_str()), "<pending>")
         }
         (_, "") => "<none>".to_owned(),
         (_, given) => given.to_owned(),
@@ -313,7 +318,7 @@ fn table_cells(now: Timestamp, service: &Value) -> Vec<Value> {
         kind.into(),
         non_empty_str_or(&spec["clusterIP"], "<none>").into(),
         external.into(),
-        join_with_commas_or(ports.iter().map(String::as_str), "<none>").into(),
+        comma_separated_or_fallback(ports.iter().map(String::as_str), "<none>").into(),
         age::age_cell(now, service),
         format_labels(&spec["selector"]).into(),
     ]

@@ -2,10 +2,10 @@
 
 use std::borrow::Cow::Borrowed;
 
-use super::{Kind, age, array_items};
+use super::{KindDefinition, age, array_items};
 use crate::{api::Resource, object::Meta};
 
-pub static SERVICE_ACCOUNTS: Resource = Resource::from_built_in_kind(&Kind {
+pub static SERVICE_ACCOUNTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "serviceaccounts",
     names: ["serviceaccounts", "serviceaccount", "ServiceAccount"],
     short_names: &[Borrowed("sa")],
@@ -16,5 +16,5 @@ pub static SERVICE_ACCOUNTS: Resource = Resource::from_built_in_kind(&Kind {
         let secrets = array_items(&account["secrets"]).count();
         vec![account.name().into(), secrets.into(), age::age_cell(now, account)]
     },
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });

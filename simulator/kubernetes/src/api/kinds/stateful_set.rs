@@ -5,15 +5,15 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, array_objects_mut, check_not_negative, ensure_object, object_field_mut,
-    pod, set_if_empty, warnings, workload,
+    KindDefinition, age, array_items, array_objects_mut, check_not_negative, ensure_object,
+    object_field_mut, pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause, names},
     object::Meta,
 };
 
-pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&Kind {
+pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "statefulsets.apps",
     names: ["statefulsets", "statefulset", "StatefulSet"],
     short_names: &[Borrowed("sts")],
@@ -28,7 +28,7 @@ pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&Kind {
     cells: |now, set| {
         let ready = workload::ready_replicas_table_cell(set);
         let mut cells = vec![set.name().into(), ready.into(), age::age_cell(now, set)];
-        cells.extend(workload::container_and_image_table_cells(set));
+        cells.extend(workload::table_cells_for_containers_and_images(set));
         cells
     },
     ..workload::BASE_WORKLOAD_KIND
@@ -102,7 +102,7 @@ fn validate(set: &Value) -> Vec<StatusCause> {
         causes.push(StatusCause::invalid_string_value("spec.serviceName", service, why));
     }
     workload::check_selector(spec, Some("empty selector is invalid for statefulset"), &mut causes);
-    workload::check_pod_template(&spec_for_template_validation(spec), &mut causes);
+    workload::check_pod_template(&spec_with_validatable_pod_template(spec), &mut causes);
     for (index, claim) in array_items(&spec["volumeClaimTemplates"]).enumerate() {
         if claim["metadata"]["name"].as_str().is_none_or(str::is_empty) {
             let at = format!("spec.volumeClaimTemplates[{index}].metadata.name");
@@ -153,7 +153,7 @@ fn validate_status(status: &Value) -> Vec<StatusCause> {
 
 /// Returns a copy of `spec` whose pod template can be validated like a pod. Adds a placeholder volume for each PVC
 /// template. Removes `hostname` and `subdomain`, because the StatefulSet controller overwrites them.
-fn spec_for_template_validation(spec: &Value) -> Value {
+fn spec_with_validatable_pod_template(spec: &Value) -> Value {
     let mut spec = spec.clone();
     let templates = array_items(&spec["volumeClaimTemplates"]);
     let claims: Vec<Value> = templates.map(|claim| claim["metadata"]["name"].clone()).collect();

@@ -5,10 +5,10 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, age, ensure_object, non_empty_str_or, set_if_empty};
+use super::{KindDefinition, age, ensure_object, non_empty_str_or, set_if_empty};
 use crate::{api::Resource, object::Meta};
 
-pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&Kind {
+pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "storageclasses.storage.k8s.io",
     api: ("storage.k8s.io", "v1"),
     names: ["storageclasses", "storageclass", "StorageClass"],
@@ -29,7 +29,7 @@ pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&Kind {
         ("Age", 0),
     ],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 /// Whether this is the default StorageClass, which PVCs without a `storageClassName` get.

@@ -8,14 +8,15 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, ensure_object, join_with_commas_or, non_empty_str_or, set_if_empty,
+    KindDefinition, age, array_items, comma_separated_or_fallback, ensure_object, non_empty_str_or,
+    set_if_empty,
 };
 use crate::{
     api::{Resource, jsonpath::json_to_plain_text},
     object::{Meta, add_finalizer},
 };
 
-pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&Kind {
+pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefinition {
     id: "persistentvolumes",
     names: ["persistentvolumes", "persistentvolume", "PersistentVolume"],
     short_names: &[Borrowed("pv")],
@@ -46,7 +47,7 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&Kind {
         ("VolumeMode", 1),
     ],
     cells: table_cells,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 });
 
 fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {
@@ -90,5 +91,5 @@ pub(super) fn format_access_modes(value: &Value) -> String {
         "ReadWriteOncePod" => "RWOP",
         other => other,
     };
-    join_with_commas_or(array_items(value).filter_map(Value::as_str).map(short), "")
+    comma_separated_or_fallback(array_items(value).filter_map(Value::as_str).map(short), "")
 }

@@ -7,19 +7,19 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Map, Value, json};
 
 use super::{
-    Kind, array_items, check_not_negative, join_with_commas_or,
+    KindDefinition, array_items, check_not_negative, comma_separated_or_fallback,
     metadata_validation::{check_annotations, check_labels},
     pod,
 };
 use crate::{api::StatusCause, selector::selects};
 
-pub(super) const BASE_WORKLOAD_KIND: Kind = Kind {
+pub(super) const BASE_WORKLOAD_KIND: KindDefinition = KindDefinition {
     api: ("apps", "v1"),
     categories: &[Borrowed("all")],
     status: true,
     scale: true,
     generation: true,
-    ..Kind::DEFAULTS
+    ..KindDefinition::DEFAULTS
 };
 
 pub(super) fn validate_workload_spec(deployment: &Value) -> Vec<StatusCause> {
@@ -112,11 +112,11 @@ pub(super) fn ready_replicas_table_cell(object: &Value) -> String {
 }
 
 /// Returns the "Containers" and "Images" table cells of a workload.
-pub(super) fn container_and_image_table_cells(object: &Value) -> [Value; 2] {
+pub(super) fn table_cells_for_containers_and_images(object: &Value) -> [Value; 2] {
     let containers = &object["spec"]["template"]["spec"]["containers"];
     let values =
         |field: &'static str| array_items(containers).filter_map(move |it| it[field].as_str());
-    ["name", "image"].map(|field| join_with_commas_or(values(field), "").into())
+    ["name", "image"].map(|field| comma_separated_or_fallback(values(field), "").into())
 }
 
 /// Returns a replica count as a table cell. A missing count is shown as 0.

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 
 /// An RBAC rule as `(verbs, API group, resources)`, for example `("get list", "core", "pods services")`.
-type RuleShorthand = (&'static str, &'static str, &'static str);
+type RbacRuleTuple = (&'static str, &'static str, &'static str);
 
 const READ_VERBS: &str = "get list watch";
 const WRITE_VERBS: &str = "create delete deletecollection patch update";
@@ -16,7 +16,7 @@ const READ_WRITE_VERBS: &str = "create delete deletecollection get list patch up
 const RESOURCES_HIDDEN_FROM_VIEW_ROLE: &str =
     "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy";
 
-const VIEW_RULES: &[RuleShorthand] = &[
+const VIEW_RULES: &[RbacRuleTuple] = &[
     (
         READ_VERBS,
         "core",
@@ -52,7 +52,7 @@ const VIEW_RULES: &[RuleShorthand] = &[
     (READ_VERBS, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
 ];
 
-const EDIT_RULES: &[RuleShorthand] = &[
+const EDIT_RULES: &[RbacRuleTuple] = &[
     (READ_VERBS, "core", RESOURCES_HIDDEN_FROM_VIEW_ROLE),
     ("impersonate", "core", "serviceaccounts"),
     (WRITE_VERBS, "core", "pods pods/attach pods/exec pods/portforward pods/proxy"),
@@ -84,17 +84,17 @@ const EDIT_RULES: &[RuleShorthand] = &[
     (WRITE_VERBS, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
 ];
 
-const ADMIN_RULES: &[RuleShorthand] = &[
+const ADMIN_RULES: &[RbacRuleTuple] = &[
     ("create", "authorization.k8s.io", "localsubjectaccessreviews"),
     (READ_WRITE_VERBS, "rbac.authorization.k8s.io", "rolebindings roles"),
 ];
 
-const BASIC_USER_RULES: &[RuleShorthand] = &[
+const BASIC_USER_RULES: &[RbacRuleTuple] = &[
     ("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
     ("create", "authentication.k8s.io", "selfsubjectreviews"),
 ];
 
-const AUTH_DELEGATOR_RULES: &[RuleShorthand] = &[
+const AUTH_DELEGATOR_RULES: &[RbacRuleTuple] = &[
     ("create", "authentication.k8s.io", "tokenreviews"),
     ("create", "authorization.k8s.io", "subjectaccessreviews"),
 ];
@@ -174,8 +174,8 @@ fn user_facing_roles() -> Vec<Value> {
     objects.collect()
 }
 
-fn policy_rules_from_shorthand(rows: &[RuleShorthand]) -> Vec<Value> {
-    let rule = |(verbs, group, resources): &RuleShorthand| {
+fn policy_rules_from_shorthand(rows: &[RbacRuleTuple]) -> Vec<Value> {
+    let rule = |(verbs, group, resources): &RbacRuleTuple| {
         let group = if *group == "core" { "" } else { group };
         json!({"verbs": split_words(verbs), "apiGroups": [group], "resources": split_words(resources)})
     };

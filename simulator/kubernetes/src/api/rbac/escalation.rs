@@ -47,7 +47,7 @@ impl ApiServer {
             // A real server names the binding's resource here, not the role's.
             let rules =
                 self.rules_of_bound_role(object).ok_or_else(|| ApiError::not_found(resource, name));
-            self.describe_escalation(user, object.namespace(), &rules?)
+            self.describe_privilege_escalation(user, object.namespace(), &rules?)
         };
         why.map_or(Ok(()), |why| {
             Err(self.record_denial(ApiError::forbidden(resource, object.name(), why)))
@@ -80,7 +80,7 @@ impl ApiServer {
         live: Option<&Value>,
     ) -> Option<String> {
         let rules: Vec<&Value> = role.items("/rules").iter().collect();
-        self.describe_escalation(user, role.namespace(), &rules).or_else(|| {
+        self.describe_privilege_escalation(user, role.namespace(), &rules).or_else(|| {
             // An aggregation rule can collect any permission.
             let aggregates =
                 |it: &Value| !it.items("/aggregationRule/clusterRoleSelectors").is_empty();
@@ -89,19 +89,19 @@ impl ApiServer {
             }
             let resources = json!({"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]});
             let urls = json!({"verbs": ["*"], "nonResourceURLs": ["*"]});
-            self.describe_escalation(user, "", &[&resources, &urls])?;
+            self.describe_privilege_escalation(user, "", &[&resources, &urls])?;
             Some("must have cluster-admin privileges to use the aggregationRule".to_owned())
         })
     }
 
     /// Describes the permissions in `rules` that `user` lacks in `namespace`. Returns `None` if there are none.
-    fn describe_escalation(
+    fn describe_privilege_escalation(
         &self,
         user: &User,
         namespace: &str,
         rules: &[&Value],
     ) -> Option<String> {
-        let (held, errors) = self.rules_of_user(user, namespace);
+        let (held, errors) = self.user_rules_and_missing_role_errors(user, namespace);
         let missing = Vec::from_iter(missing_permissions(&held, rules));
         if missing.is_empty() {
             return None;

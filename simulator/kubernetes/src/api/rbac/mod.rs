@@ -23,7 +23,8 @@ pub(super) use self::{
     user::User,
 };
 use super::{
-    ApiError, ApiResult, ApiServer, Request, error::join_error_messages, verbs::rest::client_name,
+    ApiError, ApiResult, ApiServer, Request, error::join_error_messages,
+    verbs::rest::client_name_from_user_agent,
 };
 
 /// The RBAC authorizer's state: the roles and bindings that are not stored as API objects, the user that each
@@ -46,7 +47,7 @@ impl ApiServer {
     ///
     /// Creating it through the API would consume a revision and a random UID. That would change the rest of the
     /// simulation run for the same seed.
-    pub fn add_unstored_rbac_object(&mut self, object: Value) {
+    pub fn add_hidden_rbac_object(&mut self, object: Value) {
         self.rbac.unstored.push(Arc::new(object));
     }
 
@@ -66,7 +67,7 @@ impl ApiServer {
 
     /// Returns the user that a request acts as. `None` means the cluster administrator, who bypasses RBAC.
     pub(super) fn authenticate(&self, request: &Request) -> ApiResult<Option<User>> {
-        let by_agent = || self.rbac.users_by_agent.get(client_name(request));
+        let by_agent = || self.rbac.users_by_agent.get(client_name_from_user_agent(request));
         let impersonated = User::from_impersonation_headers(request.headers())?;
         Ok(impersonated.or_else(|| Some(User::authenticated(by_agent()?, Vec::new()))))
     }

@@ -1,7 +1,7 @@
 //! Finds the role bindings that apply to a user, and the rules that those bindings grant.
 //!
 //! Invariants: a role created through the API overrides any other role of the same name, whether that is a Kubernetes
-//! default or comes from [`ApiServer::add_unstored_rbac_object`].
+//! default or comes from [`ApiServer::add_hidden_rbac_object`].
 
 use std::{collections::BTreeMap, fmt};
 
@@ -42,7 +42,7 @@ impl ApiServer {
     }
 
     /// Returns the rules that `user` holds in `namespace`, and an error message for each role that is missing.
-    pub(crate) fn rules_of_user<'a>(
+    pub(crate) fn user_rules_and_missing_role_errors<'a>(
         &'a self,
         user: &'a User,
         namespace: &'a str,
@@ -107,7 +107,7 @@ impl ApiServer {
 
     /// Lists the roles or bindings in `namespace`, in order of precedence.
     ///
-    /// Objects created through the API come first, then those from [`Self::add_unstored_rbac_object`], then the
+    /// Objects created through the API come first, then those from [`Self::add_hidden_rbac_object`], then the
     /// Kubernetes defaults.
     fn list_roles_or_bindings<'a>(
         &'a self,

@@ -46,7 +46,7 @@ impl ApiServer {
             });
             return changes.collect();
         }
-        let existing = self.registry.storage_resources().flat_map(|resource| {
+        let existing = self.registry.resources_in_storage_version().flat_map(|resource| {
             let id: Arc<str> = Arc::from(resource.id.as_ref());
             self.store.list(&resource.id, None).map(move |object| ObjectChange {
                 resource: Arc::clone(&id),

@@ -86,7 +86,7 @@ impl ApiServer {
         let resource_version = object.resource_version().to_owned();
         self.set_server_metadata(writer.now, resource, &mut object);
         kinds::prepare_for_create(resource, &mut object);
-        self.validate_and_allocate(resource, &mut object)?;
+        self.validate_and_run_allocators(resource, &mut object)?;
         self.run_validating_admission(writer, resource, &object, None)?;
         if let Some(live) = self.store.get(&resource.id, &namespace, &name) {
             let mut error = ApiError::already_exists(resource, &name);
@@ -143,7 +143,11 @@ impl ApiServer {
         }
     }
 
-    fn validate_and_allocate(&mut self, resource: &Resource, object: &mut Value) -> ApiResult<()> {
+    fn validate_and_run_allocators(
+        &mut self,
+        resource: &Resource,
+        object: &mut Value,
+    ) -> ApiResult<()> {
         let mut causes = Vec::from_iter(check_name(resource, object));
         causes.extend(kinds::validate_object(resource, object));
         causes.extend(self.validate_custom_resource(resource, object, None));

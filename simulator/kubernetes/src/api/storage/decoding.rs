@@ -8,7 +8,7 @@ use super::write::WriteContext;
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, metadata,
     types::{
-        TypeTable,
+        GoTypeTable,
         decode::{decode_metadata, normalize_as_go_type},
     },
     wire::query::FieldValidation,
@@ -22,7 +22,7 @@ impl ApiServer {
         resource: &Resource,
         object: &mut Value,
     ) -> ApiResult<Vec<String>> {
-        let go_type = TypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind);
+        let go_type = GoTypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind);
         let decoded = match (self.registry.find_crd_version(resource), go_type) {
             (Some(version), _) => {
                 metadata::metadata_mut(object);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::{update::can_be_removed, write::WriteContext};
+use super::{update::is_ready_for_final_deletion, write::WriteContext};
 use crate::{
     api::{ApiError, ApiResult, ApiServer, Resource, metadata},
     object::Meta,
@@ -86,7 +86,7 @@ impl ApiServer {
         let propagation = options.propagation.or_else(|| default_propagation(resource, &live));
         set_propagation_finalizer(&mut object, propagation);
         mark_for_deletion(writer.now, resource, &mut object, options.grace_period_seconds);
-        let finished = can_be_removed(resource, &object);
+        let finished = is_ready_for_final_deletion(resource, &object);
         // An object that is removed immediately is not marked first. Pods are the exception: their grace period is
         // always written.
         let marked = if object == *live || (finished && resource.rules.grace.is_none()) {

@@ -267,7 +267,7 @@ impl Store {
 
     fn record_change(&mut self, change: HistoryEntry) {
         let now = change.at;
-        self.update_churn_counts(&change);
+        self.count_object_creation_or_deletion(&change);
         // Events bypass the watch cache (`DefaultWatchCacheSizes` in kube-apiserver).
         if &*change.resource != EVENTS_RESOURCE {
             let window = self.windows.entry(Arc::clone(&change.resource));
@@ -285,7 +285,7 @@ impl Store {
         self.wake.send_replace(self.revision);
     }
 
-    fn update_churn_counts(&mut self, change: &HistoryEntry) {
+    fn count_object_creation_or_deletion(&mut self, change: &HistoryEntry) {
         if change.verb == ChangeType::Modified || &*change.resource == EVENTS_RESOURCE {
             return;
         }

@@ -83,19 +83,19 @@ impl ApiServer {
         let is_custom_status = subresource == "status" && !is_built_in(r);
         let fixed =
             if is_custom_status { Vec::new() } else { check_immutable_metadata(&object, live) };
-        restore_server_metadata(&mut object, live);
+        copy_server_owned_metadata_from_live(&mut object, live);
         self.check_no_escalation(writer, r, &object, Some(live))?;
         if !writer.tracked {
             object = self.update_managed_fields(writer, r, subresource, Some(live), &object);
         }
         if is_custom_status {
-            revert_metadata_changes(&mut object, live);
+            reset_metadata_except_managed_fields(&mut object, live);
         }
         if subresource.is_empty() {
             (r.rules.complete)(&mut object);
         }
         let fixed = [check_no_new_finalizers(&object, live), fixed].concat();
-        self.validate_change(r, subresource, fixed, &object, live)?;
+        self.validate_updated_object(r, subresource, fixed, &object, live)?;
         (r.rules.admit_update)(self, &object, live)?;
         if subresource.is_empty() && r.rules.grows {
             self.run_validating_admission(writer, r, &object, Some(live))?;
@@ -119,7 +119,7 @@ impl ApiServer {
         Ok(self.store_or_remove_object(writer, r, object, live))
     }
 
-    fn validate_change(
+    fn validate_updated_object(
         &mut self,
         resource: &Resource,
         subresource: &str,
@@ -151,7 +151,7 @@ impl ApiServer {
         object: Value,
         live: &Arc<Value>,
     ) -> Arc<Value> {
-        if can_be_removed(resource, &object) {
+        if is_ready_for_final_deletion(resource, &object) {
             // The delete event carries the last stored state.
             self.remove_from_store(writer, resource, (**live).clone());
             return Arc::new(object);
@@ -174,7 +174,7 @@ impl ApiServer {
 
 /// Whether `object` is terminating and nothing blocks its removal. A grace period, a finalizer or a rule specific to
 /// the object's kind can block it.
-pub(crate) fn can_be_removed(resource: &Resource, object: &Value) -> bool {
+pub(crate) fn is_ready_for_final_deletion(resource: &Resource, object: &Value) -> bool {
     let grace = object["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
     object.is_terminating()
         && grace == 0
@@ -198,7 +198,7 @@ fn check_preconditions(
         return Err(ApiError::new(500, "", why));
     }
     if !seen.is_empty() && seen != live.resource_version() {
-        return Err(ApiError::stale_resource_version(resource, object.name()));
+        return Err(ApiError::resource_version_conflict(resource, object.name()));
     }
     Ok(())
 }
@@ -246,7 +246,7 @@ fn check_immutable_metadata(object: &Value, live: &Value) -> Vec<StatusCause> {
     fields.filter_map(cause).collect()
 }
 
-fn restore_server_metadata(object: &mut Value, live: &Value) {
+fn copy_server_owned_metadata_from_live(object: &mut Value, live: &Value) {
     let metadata = metadata::metadata_mut(object);
     for field in SERVER_OWNED_FIELDS {
         set_or_remove(metadata, field, live["metadata"].get(field).cloned());
@@ -255,7 +255,7 @@ fn restore_server_metadata(object: &mut Value, live: &Value) {
 
 /// Resets the metadata of `object` to that of the stored object `live`, but keeps the new `managedFields`. A status
 /// update of a custom resource needs this: the update must not change metadata, yet must record who owns which fields.
-fn revert_metadata_changes(object: &mut Value, live: &Value) {
+fn reset_metadata_except_managed_fields(object: &mut Value, live: &Value) {
     let managed = object["metadata"].get("managedFields").cloned();
     object["metadata"] = live["metadata"].clone();
     set_or_remove(metadata::metadata_mut(object), "managedFields", managed);

@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{GoField, GoType, TypeTable};
+use super::{GoField, GoType, GoTypeTable};
 use crate::api::{
     metadata, quantity,
     wire::{json::go_json_type_name, protobuf::is_go_zero_value},
@@ -23,15 +23,19 @@ pub(crate) fn normalize_as_go_type(
     value: &mut Value,
     go_type: &GoType,
 ) -> Result<Vec<String>, DecodeError> {
-    let mut decoder =
-        Decoder { types: TypeTable::built_in(), holder: "", path: Vec::new(), unknown: Vec::new() };
+    let mut decoder = GoTypeDecoder {
+        types: GoTypeTable::built_in(),
+        holder: "",
+        path: Vec::new(),
+        unknown: Vec::new(),
+    };
     decoder.decode_value(value, go_type)?;
     Ok(decoder.unknown)
 }
 
 /// Decodes the `metadata` of a custom resource, and returns the paths of unknown fields.
 pub(crate) fn decode_metadata(object: &mut Value) -> Result<Vec<String>, DecodeError> {
-    let unknown = normalize_as_go_type(&mut object["metadata"], &TypeTable::object_meta_type())?;
+    let unknown = normalize_as_go_type(&mut object["metadata"], &GoTypeTable::object_meta_type())?;
     Ok(unknown.iter().map(|path| format!("metadata.{path}")).collect())
 }
 
@@ -51,15 +55,15 @@ impl PathSegment {
     }
 }
 
-struct Decoder<'a> {
-    types: &'a TypeTable,
+struct GoTypeDecoder<'a> {
+    types: &'a GoTypeTable,
     /// The name of the Go struct whose field is being decoded.
     holder: &'a str,
     path: Vec<PathSegment>,
     unknown: Vec<String>,
 }
 
-impl<'a> Decoder<'a> {
+impl<'a> GoTypeDecoder<'a> {
     fn decode_value(&mut self, value: &mut Value, go_type: &'a GoType) -> DecodeResult {
         let fits = match go_type {
             GoType::Any => true,
@@ -287,7 +291,7 @@ mod tests {
     fn decode_object(mut object: Value) -> Result<(Value, Vec<String>), String> {
         let version = object["apiVersion"].as_str().unwrap().to_owned();
         let kind = object["kind"].as_str().unwrap().to_owned();
-        let of = TypeTable::built_in().type_of_kind(&version, &kind).unwrap();
+        let of = GoTypeTable::built_in().type_of_kind(&version, &kind).unwrap();
         let unknown = normalize_as_go_type(&mut object, of).map_err(|error| error.to_string())?;
         Ok((object, unknown))
     }

@@ -32,14 +32,14 @@ pub(super) enum GoType {
     Any,
     List(Box<GoType>),
     Map(Box<GoType>),
-    /// A struct, identified by its name in the [`TypeTable`].
+    /// A struct, identified by its name in the [`GoTypeTable`].
     Struct(Arc<str>),
     /// A union of two types, used by some fields of CRD schemas.
     Either(Box<GoType>, Box<GoType>),
 }
 
 #[derive(Debug)]
-pub(super) struct GoStruct {
+pub(super) struct GoStructDefinition {
     /// The Go name, for example `PodSpec`.
     pub(super) name: String,
     /// The last segment of the Go package path, which is the API version, for example `v1`.
@@ -58,14 +58,14 @@ pub(super) struct GoField {
 
 /// The Go types of the built-in kinds and of all their fields.
 #[derive(Debug, Default)]
-pub(super) struct TypeTable {
-    structs: BTreeMap<Arc<str>, GoStruct>,
+pub(super) struct GoTypeTable {
+    structs: BTreeMap<Arc<str>, GoStructDefinition>,
     roots: BTreeMap<(String, String), GoType>,
 }
 
-impl TypeTable {
+impl GoTypeTable {
     pub(super) fn built_in() -> &'static Self {
-        static BUILT_IN_TYPE_TABLE: OnceLock<TypeTable> = OnceLock::new();
+        static BUILT_IN_TYPE_TABLE: OnceLock<GoTypeTable> = OnceLock::new();
         BUILT_IN_TYPE_TABLE.get_or_init(|| run_with_fixed_entropy(Self::from_openapi))
     }
 
@@ -73,7 +73,7 @@ impl TypeTable {
         self.roots.get(&(api_version.to_owned(), kind.to_owned()))
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<&GoStruct> {
+    pub(super) fn get(&self, name: &str) -> Option<&GoStructDefinition> {
         self.structs.get(name)
     }
 
@@ -96,7 +96,11 @@ impl TypeTable {
     }
 }
 
-fn go_struct_from_schema(name: &str, schema: &Value, properties: &Map<String, Value>) -> GoStruct {
+fn go_struct_from_schema(
+    name: &str,
+    schema: &Value,
+    properties: &Map<String, Value>,
+) -> GoStructDefinition {
     let mut parts = name.rsplitn(4, '.');
     let required: Vec<&str> =
         schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
@@ -109,7 +113,11 @@ fn go_struct_from_schema(name: &str, schema: &Value, properties: &Map<String, Va
         let required = required.contains(&name.as_str());
         (name.clone(), GoField { of: go_type_from_schema(schema), required, keeps_zero })
     });
-    GoStruct { name: name.to_owned(), package: package.to_owned(), fields: fields.collect() }
+    GoStructDefinition {
+        name: name.to_owned(),
+        package: package.to_owned(),
+        fields: fields.collect(),
+    }
 }
 
 fn go_type_from_schema(schema: &Value) -> GoType {
@@ -151,7 +159,7 @@ fn go_type_for_schema_name(name: &str) -> GoType {
 }
 
 impl GoType {
-    fn go_name(&self, types: &TypeTable) -> String {
+    fn go_name(&self, types: &GoTypeTable) -> String {
         match self {
             Self::Text | Self::Base64 => "string".to_owned(),
             Self::Bool => "bool".to_owned(),

@@ -48,7 +48,7 @@ impl ApiServer {
             );
             return Err(ApiError::conflict(&PODS, name, why));
         }
-        let bound = pod_bound_to_node(pod, node, &metadata::format_time(writer.now))?;
+        let bound = bind_copy_of_pod_to_node(pod, node, &metadata::format_time(writer.now))?;
         writer.tracked = true;
         self.update_object(&writer, &PODS, "binding", bound).map(drop)
     }
@@ -70,7 +70,7 @@ impl ApiServer {
     }
 }
 
-fn pod_bound_to_node(pod: &Value, node: &str, now: &str) -> ApiResult<Value> {
+fn bind_copy_of_pod_to_node(pod: &Value, node: &str, now: &str) -> ApiResult<Value> {
     let name = pod.name();
     let conflict = |why: String| {
         let r = Resource { plural: "pods/binding".into(), ..PODS.clone() };

@@ -18,7 +18,7 @@ const REVISION_WAIT_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 impl ApiServer {
     /// Returns the time until which the server must delay `request`, or `None` if there is no delay. Call this again
     /// whenever the store changes, because a change can end the delay early.
-    pub fn delayed_until(
+    pub fn request_delayed_until(
         &mut self,
         arrived_at: Timestamp,
         now: Timestamp,
@@ -26,17 +26,23 @@ impl ApiServer {
     ) -> Option<Timestamp> {
         self.reconcile_due_crds(now);
         let until = match *request.method() {
-            Method::GET => self.revision_wait_deadline(arrived_at, request.uri().query()?),
+            Method::GET => {
+                self.deadline_to_reach_resource_version(arrived_at, request.uri().query()?)
+            }
             Method::POST => {
-                let r = self.crd_resource_for_path(request.uri().path())?;
-                self.create_delayed_until(arrived_at, r)
+                let r = self.custom_resource_for_path(request.uri().path())?;
+                self.end_of_create_delay_for_new_crd(arrived_at, r)
             }
             _ => None,
         };
         until.filter(|until| now < *until)
     }
 
-    fn revision_wait_deadline(&self, arrived_at: Timestamp, query: &str) -> Option<Timestamp> {
+    fn deadline_to_reach_resource_version(
+        &self,
+        arrived_at: Timestamp,
+        query: &str,
+    ) -> Option<Timestamp> {
         if !query.contains("resourceVersion=") {
             return None;
         }
@@ -47,7 +53,7 @@ impl ApiServer {
             .then_some(arrived_at + REVISION_WAIT_TIMEOUT)
     }
 
-    fn crd_resource_for_path(&self, path: &str) -> Option<&Resource> {
+    fn custom_resource_for_path(&self, path: &str) -> Option<&Resource> {
         let mut parts = path.strip_prefix("/apis/")?.split('/');
         let (group, version) = (parts.next()?, parts.next()?);
         let r = self.registry.find(group, version, parts.next_back()?)?;

@@ -31,7 +31,7 @@ impl ApiServer {
         let place = (target.namespace(), target.name());
         let mut response = match self.delete_object(&writer, &target.r, place, &options.options)? {
             DeleteOutcome::Gone(object) if !target.r.returns_deleted => {
-                Ok(Reply::json(200, &delete_success_status(&target.r, &object)).into())
+                Ok(Reply::json(200, &success_status_for_deletion(&target.r, &object)).into())
             }
             DeleteOutcome::Gone(object) => self.object_response(call, &target.r, 200, &object),
             DeleteOutcome::Marked(object) => {
@@ -85,8 +85,12 @@ impl ApiServer {
             }
         }
         let objects = deleted.iter().map(AsRef::as_ref);
-        let body =
-            self.renderer(call, &target.r)?.render_list(call.now, &target.r, &listed.meta, objects);
+        let body = self.negotiate_response_renderer(call, &target.r)?.render_list(
+            call.now,
+            &target.r,
+            &listed.meta,
+            objects,
+        );
         Ok(Reply::from_bytes(200, "application/json", body).into())
     }
 }
@@ -143,7 +147,7 @@ fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOption
     Ok(ParsedDeleteOptions { options, dry_run, replies_202_if_pending: orphan == Some(false) })
 }
 
-fn delete_success_status(resource: &Resource, object: &Value) -> Value {
+fn success_status_for_deletion(resource: &Resource, object: &Value) -> Value {
     let mut details = json!({"name": object.name(), "kind": resource.plural, "uid": object.uid()});
     if !resource.group.is_empty() {
         details["group"] = resource.group.as_ref().into();

@@ -114,7 +114,7 @@ impl ApiServer {
         if !is_ready(pod) && can_evict_unready_pod(budget) {
             return Ok(());
         }
-        let spent = decrement_budget(budget, pod, &metadata::format_time(writer.now))?;
+        let spent = decrement_disruptions_allowed(budget, pod, &metadata::format_time(writer.now))?;
         self.update_object(writer, &BUDGETS, "status", spent).map(drop)
     }
 }
@@ -133,7 +133,7 @@ fn can_evict_unready_pod(budget: &Value) -> bool {
     always || (healthy >= desired && desired > 0)
 }
 
-fn decrement_budget(budget: &Value, pod: &Value, now: &str) -> ApiResult<Value> {
+fn decrement_disruptions_allowed(budget: &Value, pod: &Value, now: &str) -> ApiResult<Value> {
     let name = budget.name();
     let status = &budget["status"];
     let number = |field: &str| status[field].as_i64().unwrap_or(0);

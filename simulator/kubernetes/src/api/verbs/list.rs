@@ -57,9 +57,9 @@ impl ApiServer {
         let (revision, objects) = match &resume {
             Some(resume) => (
                 resume.revision,
-                self.objects_at_revision(resource, namespace, resume.revision, true)?,
+                self.objects_at_resource_version(resource, namespace, resume.revision, true)?,
             ),
-            None => self.objects_for_query(resource, namespace, query)?,
+            None => self.revision_and_objects_for_query(resource, namespace, query)?,
         };
         let passed = |object: &Arc<Value>| {
             resume.as_ref().is_some_and(|resume| object_key(object) <= resume.after)
@@ -88,7 +88,7 @@ impl ApiServer {
         Ok(ListPage { objects, meta })
     }
 
-    fn objects_for_query(
+    fn revision_and_objects_for_query(
         &self,
         resource: &Resource,
         namespace: Option<&str>,
@@ -96,7 +96,7 @@ impl ApiServer {
     ) -> ApiResult<(u64, Vec<Arc<Value>>)> {
         let current = self.store.revision();
         let requested = query.resource_version()?.unwrap_or(0);
-        let exact = || self.objects_at_revision(resource, namespace, requested, false);
+        let exact = || self.objects_at_resource_version(resource, namespace, requested, false);
         match query.get("resourceVersionMatch") {
             Some("Exact") => Ok((requested, exact()?)),
             // Without `resourceVersionMatch`, a `limit` makes the requested revision exact.
@@ -108,7 +108,7 @@ impl ApiServer {
         }
     }
 
-    fn objects_at_revision(
+    fn objects_at_resource_version(
         &self,
         resource: &Resource,
         namespace: Option<&str>,

@@ -44,7 +44,7 @@ impl ApiServer {
         call: &ParsedApiRequest,
         target: &ResourcePath,
     ) -> HandlerResult {
-        let renderer = self.renderer(call, &target.r)?;
+        let renderer = self.negotiate_response_renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
         let listed =
             self.list_page(&target.r, target.namespace.as_deref(), &selector, &call.query)?;
@@ -60,9 +60,9 @@ impl ApiServer {
         call: &ParsedApiRequest,
         target: &ResourcePath,
     ) -> HandlerResult {
-        let renderer = self.renderer(call, &target.r)?;
+        let renderer = self.negotiate_response_renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
-        let (start, cursor) = self.watch_start_position(&call.query)?;
+        let (start, cursor) = self.watch_start_mode_and_revision(&call.query)?;
         let requested = call.query.get_integer("timeoutSeconds")?.filter(|seconds| *seconds > 0);
         let timeout =
             requested.unwrap_or_else(|| self.rng.random_range(DEFAULT_WATCH_TIMEOUT_SECS));
@@ -84,7 +84,7 @@ impl ApiServer {
         Ok(ApiResponse::Watch(Box::new(Watch::with_timeout(call.now, timeout, watch))))
     }
 
-    fn watch_start_position(&self, query: &Query) -> ApiResult<(InitialEventsMode, u64)> {
+    fn watch_start_mode_and_revision(&self, query: &Query) -> ApiResult<(InitialEventsMode, u64)> {
         use InitialEventsMode::{Changes, State};
         let requested = query.resource_version().map_err(into_internal_error)?;
         list_options::check_watch_options(query)?;

@@ -16,7 +16,7 @@ use crate::api::{
     wire::{
         protobuf,
         query::{Query, percent_decode},
-        render::Renderer,
+        render::ResponseRenderer,
         response::{Reply, Request, ResponseFormat, encode_json},
         table::TablePrinter,
     },
@@ -77,7 +77,7 @@ impl<'a> ParsedApiRequest<'a> {
     }
 
     pub(crate) fn client_name(&self) -> &'a str {
-        client_name(self.request)
+        client_name_from_user_agent(self.request)
     }
 
     /// Rejects a `fieldManager` parameter that is too long or has control characters. `options_kind` is the name of the
@@ -119,7 +119,7 @@ impl<'a> ParsedApiRequest<'a> {
 }
 
 /// Returns the client's name: its `User-Agent` up to the first `/`, or "unknown".
-pub(crate) fn client_name(request: &Request) -> &str {
+pub(crate) fn client_name_from_user_agent(request: &Request) -> &str {
     let value = request.headers().get(http::header::USER_AGENT);
     let value = value.and_then(|value| value.to_str().ok()).unwrap_or_default();
     value.split('/').next().filter(|name| !name.is_empty()).unwrap_or("unknown")
@@ -151,7 +151,7 @@ impl ApiServer {
             self.count_request(call.client_name(), action);
             return Ok(ApiResponse::Reply(reply));
         }
-        if let Some(reply) = self.handle_review(call, path)? {
+        if let Some(reply) = self.handle_auth_review_request(call, path)? {
             let action = format!("create {}", first_three_path_segments(path));
             self.count_request(call.client_name(), action);
             return Ok(ApiResponse::Reply(reply));
@@ -261,18 +261,18 @@ impl ApiServer {
     }
 
     /// Returns the renderer for the response format that the `Accept` header requests.
-    pub(crate) fn renderer(
+    pub(crate) fn negotiate_response_renderer(
         &self,
         call: &ParsedApiRequest,
         resource: &Resource,
-    ) -> ApiResult<Renderer> {
+    ) -> ApiResult<ResponseRenderer> {
         let form =
             ResponseFormat::negotiate(call.header("accept"), call.query.get("includeObject"))?;
         let printer = match self.registry.find_crd_version(resource) {
             Some(version) => TablePrinter::Custom(version.columns.as_slice().into()),
             None => TablePrinter::BuiltIn(resource.rules),
         };
-        Ok(Renderer { form, printer })
+        Ok(ResponseRenderer { form, printer })
     }
 }
 

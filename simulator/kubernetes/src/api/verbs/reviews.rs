@@ -20,7 +20,7 @@ const AUTHENTICATION_GROUP: &str = "authentication.k8s.io";
 
 impl ApiServer {
     /// Handles a request such as a `SubjectAccessReview` or `SelfSubjectReview`. Returns `None` for any other `path`.
-    pub(crate) fn handle_review(
+    pub(crate) fn handle_auth_review_request(
         &self,
         call: &ParsedApiRequest,
         path: &str,
@@ -93,7 +93,7 @@ impl ApiServer {
         if namespace.is_empty() {
             return Err(ApiError::bad_request("no namespace on request"));
         }
-        let (rules, errors) = self.rules_of_user(user, namespace);
+        let (rules, errors) = self.user_rules_and_missing_role_errors(user, namespace);
         let (urls, resources): (Vec<&Value>, Vec<&Value>) =
             rules.into_iter().partition(|rule| rule["nonResourceURLs"].is_array());
         let mut status =

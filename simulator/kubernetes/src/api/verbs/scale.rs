@@ -9,14 +9,14 @@ use serde_json::{Map, Value, json};
 use super::{
     rest::{HandlerResult, ParsedApiRequest, ResourcePath},
     write::{
-        check_has_type_meta, check_kind_matches, check_object_matches_url, default_name_from_url,
-        patch_kind,
+        check_has_type_meta, check_kind_matches, check_object_matches_url, fill_in_name_from_url,
+        validated_patch_kind,
     },
 };
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
-        custom::ScalePaths,
+        custom::ScaleSubresourcePaths,
         jsonpath,
         resource::is_built_in,
         storage::{
@@ -38,7 +38,7 @@ impl ApiServer {
     ) -> HandlerResult {
         let r = &target.r;
         let kind = match verb {
-            "patch" => Some(patch_kind(call, r)?),
+            "patch" => Some(validated_patch_kind(call, r)?),
             "get" | "update" => None,
             _ => return Err(ApiError::method_not_allowed()),
         };
@@ -58,12 +58,12 @@ impl ApiServer {
         let live = self.get_in_storage_version(r, target.namespace(), target.name())?;
         let live = self.registry.to_served_version(r, live);
         let paths = self.scale_paths(r);
-        let scale = scale_from_object(&paths, &live);
+        let scale = scale_subresource_of(&paths, &live);
         if verb == "get" {
             return Ok(Reply::json(200, &scale).into());
         }
         let written = self.write_scale(call, target, (writer, kind), &live, given)?;
-        Ok(Reply::json(200, &scale_from_object(&paths, &written)).into())
+        Ok(Reply::json(200, &scale_subresource_of(&paths, &written)).into())
     }
 
     /// Updates or patches the `scale` subresource of the stored object `live`, and returns the updated object. `body`
@@ -80,9 +80,10 @@ impl ApiServer {
         let paths = self.scale_paths(r);
         let path: Vec<&str> = paths.spec.split('.').collect();
         let owners = ScaleFieldOwnership::from_object(live, &path);
-        let scale = scale_from_object(&paths, live);
-        let owned = owners.copy_owners_to_scale(scale.clone());
-        let tracked_as = patching::field_manager_for(&writer, &scale_resource_type(r), "scale");
+        let scale = scale_subresource_of(&paths, live);
+        let owned = owners.copy_field_managers_to_scale(scale.clone());
+        let tracked_as =
+            patching::field_manager_for(&writer, &resource_for_scale_subresource(r), "scale");
         let shape = TypeSchema::builtin("autoscaling", "Scale");
         let written = if kind == Some(PatchKind::Apply) {
             server_side_apply_to_scale(call, target, &owned, &body, &tracked_as, &shape)?
@@ -115,10 +116,10 @@ impl ApiServer {
         Ok(self.update_object(&writer, r, "", object)?.object)
     }
 
-    pub(crate) fn scale_paths(&self, resource: &Resource) -> ScalePaths {
+    pub(crate) fn scale_paths(&self, resource: &Resource) -> ScaleSubresourcePaths {
         let custom =
             self.registry.find_crd_version(resource).and_then(|version| version.scale.clone());
-        custom.unwrap_or_else(|| ScalePaths {
+        custom.unwrap_or_else(|| ScaleSubresourcePaths {
             spec: "spec.replicas".to_owned(),
             status: "status.replicas".to_owned(),
             selector: None,
@@ -142,14 +143,14 @@ fn server_side_apply_to_scale(
     type_schema: &TypeSchema,
 ) -> ApiResult<Value> {
     check_has_type_meta(applied)?;
-    let scale = scale_resource_type(&target.r);
+    let scale = resource_for_scale_subresource(&target.r);
     check_kind_matches(&scale, applied)?;
     let writable = is_built_in(&target.r);
     if !writable && current["metadata"].get("managedFields").is_none() {
         let what = "create manager for existing fields: failed to convert live object";
         return Err(scale_conversion_error(what, &scale, ("", "")));
     }
-    let (placed, misplaced) = default_name_from_url(target, applied.clone())?;
+    let (placed, misplaced) = fill_in_name_from_url(target, applied.clone())?;
     let force = call.query.is_flag_true("force");
     let written = patching::server_side_apply(Some(current), &placed, manager, force, type_schema)?;
     let same = misplaced.is_none() && written["spec"] == current["spec"];
@@ -175,7 +176,7 @@ fn scale_conversion_error(
 }
 
 /// Returns a copy of `resource` that describes its `scale` subresource: kind `Scale` in `autoscaling/v1`.
-fn scale_resource_type(resource: &Resource) -> Resource {
+fn resource_for_scale_subresource(resource: &Resource) -> Resource {
     let (group, version) = ("autoscaling".into(), "v1".into());
     Resource { kind: "Scale".into(), group, version, ..resource.clone() }
 }
@@ -191,12 +192,12 @@ fn validated_replicas(resource: &Resource, name: &str, scale: &Value) -> ApiResu
     if replicas < 0 && is_built_in(resource) {
         let cause =
             StatusCause::invalid("spec.replicas", replicas, "must be greater than or equal to 0");
-        return Err(ApiError::invalid(&scale_resource_type(resource), name, &[cause]));
+        return Err(ApiError::invalid(&resource_for_scale_subresource(resource), name, &[cause]));
     }
     Ok(replicas)
 }
 
-fn scale_from_object(paths: &ScalePaths, object: &Value) -> Value {
+fn scale_subresource_of(paths: &ScaleSubresourcePaths, object: &Value) -> Value {
     let number =
         |path: &str| jsonpath::get_field(object, path).and_then(Value::as_i64).unwrap_or(0);
     let mut meta = Map::new();

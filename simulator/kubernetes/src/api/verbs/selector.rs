@@ -66,13 +66,13 @@ fn parse_label_selector(text: &str) -> ApiResult<Vec<Value>> {
     let parts = split_outside_parentheses(text);
     let last = parts.len() - 1;
     let parse = |(index, part): (usize, &str)| match part.trim() {
-        "" => Err(empty_requirement_error(index, last)),
+        "" => Err(empty_selector_requirement_error(index, last)),
         part => parse_label_requirement(part),
     };
     parts.into_iter().enumerate().map(parse).collect()
 }
 
-fn empty_requirement_error(index: usize, last_index: usize) -> ApiError {
+fn empty_selector_requirement_error(index: usize, last_index: usize) -> ApiError {
     ApiError::bad_request(match index {
         0 => "found ',', expected: !, identifier, or 'end of string'",
         _ if index == last_index => "found '', expected: identifier after ','",

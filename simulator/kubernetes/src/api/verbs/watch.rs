@@ -16,7 +16,7 @@ use crate::api::{
     ApiError, ApiServer, Resource,
     storage::store::{ChangeType, HistoryEntry},
     wire::{
-        render::Renderer,
+        render::ResponseRenderer,
         response::{ResponseFormat, encode_json},
     },
 };
@@ -35,7 +35,7 @@ pub struct Watch {
     pub(crate) custom: bool,
     pub(crate) namespace: Option<String>,
     pub(crate) selector: Selector,
-    pub(crate) renderer: Renderer,
+    pub(crate) renderer: ResponseRenderer,
     pub(crate) bookmarks: bool,
     pub(crate) start: InitialEventsMode,
     pub(crate) cursor: u64,
@@ -60,7 +60,7 @@ pub(crate) enum InitialEventsMode {
 
 /// The events that one poll of a watch produced, and the time of the next poll.
 #[derive(Debug, Default)]
-pub struct WatchOutput {
+pub struct WatchPollResult {
     /// The watch events to send, in order, each encoded as one line of JSON.
     pub lines: Vec<Bytes>,
     /// The deadline for the next `poll_events` call, even if no object changes. `None` if the watch has ended.
@@ -77,7 +77,7 @@ impl Watch {
     }
 
     /// Returns the watch events since the previous call, and the time at which to poll again.
-    pub fn poll_events(&mut self, api: &ApiServer, now: Timestamp) -> WatchOutput {
+    pub fn poll_events(&mut self, api: &ApiServer, now: Timestamp) -> WatchPollResult {
         let mut lines = Vec::new();
         if !self.finished {
             self.push_initial_events(api, now, &mut lines);
@@ -90,7 +90,7 @@ impl Watch {
         self.finished |= now >= self.deadline;
         let bookmark = self.next_bookmark.filter(|_| self.bookmarks);
         let wake = bookmark.map_or(self.deadline, |at| at.min(self.deadline));
-        WatchOutput { lines, next: (!self.finished).then_some(wake) }
+        WatchPollResult { lines, next: (!self.finished).then_some(wake) }
     }
 
     fn push_initial_events(&mut self, api: &ApiServer, now: Timestamp, lines: &mut Vec<Bytes>) {

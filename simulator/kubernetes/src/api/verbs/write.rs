@@ -16,7 +16,7 @@ use crate::{
             update::{check_uid, requested_resource_version},
             write::{WriteContext, WriteOutcome, ensure_type_meta},
         },
-        types::{TypeTable, decode::normalize_as_go_type},
+        types::{GoTypeTable, decode::normalize_as_go_type},
         wire::{
             json::{self, go_json_type_name},
             protobuf,
@@ -85,7 +85,7 @@ impl ApiServer {
         call: &ParsedApiRequest,
         target: &ResourcePath,
     ) -> HandlerResult {
-        let kind = patch_kind(call, &target.r)?;
+        let kind = validated_patch_kind(call, &target.r)?;
         let mut writer = call.to_write_context()?;
         let (body, media_type) = (call.request.body(), call.media_type());
         let patch = match kind {
@@ -108,7 +108,8 @@ impl ApiServer {
 
     /// Rejects a patch whose result does not fit the built-in kind's Go type, such as a string in an integer field.
     fn check_patched_object(&self, resource: &Resource, patched: &Value) -> ApiResult<()> {
-        let Some(of) = TypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind)
+        let Some(of) =
+            GoTypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind)
         else {
             return Ok(());
         };
@@ -134,7 +135,7 @@ impl ApiServer {
         let given = (applied.namespace().to_owned(), applied.name().to_owned());
         check_kind_matches(r, &applied)?;
         let (mut applied, misplaced) = match live {
-            Some(_) => default_name_from_url(target, applied)?,
+            Some(_) => fill_in_name_from_url(target, applied)?,
             None => (check_object_matches_url(target, applied)?, None),
         };
         ensure_type_meta(r, &mut applied)?;
@@ -255,7 +256,7 @@ impl ApiServer {
         code: u16,
         object: &Arc<Value>,
     ) -> HandlerResult {
-        let mut renderer = self.renderer(call, resource)?;
+        let mut renderer = self.negotiate_response_renderer(call, resource)?;
         if code == 202 {
             renderer.form = ResponseFormat::Whole;
         }
@@ -266,7 +267,10 @@ impl ApiServer {
 }
 
 /// Returns the request's patch type, after checking that `fieldManager` and `force` are valid for it.
-pub(crate) fn patch_kind(call: &ParsedApiRequest, resource: &Resource) -> ApiResult<PatchKind> {
+pub(crate) fn validated_patch_kind(
+    call: &ParsedApiRequest,
+    resource: &Resource,
+) -> ApiResult<PatchKind> {
     let kind = PatchKind::from_media_type(resource, call.media_type())?;
     if kind == PatchKind::Apply && call.query.get("fieldManager").is_none() {
         let cause = StatusCause::required("fieldManager", "is required for apply patch");
@@ -340,7 +344,7 @@ pub(crate) fn check_object_matches_url(
 /// Copies a missing name or namespace from the URL into a server-side apply body, and returns the body. If the body and
 /// the URL name different objects, also returns an error inside `Ok`, so that the caller can report field conflicts
 /// before that error.
-pub(crate) fn default_name_from_url(
+pub(crate) fn fill_in_name_from_url(
     target: &ResourcePath,
     mut applied: Value,
 ) -> ApiResult<(Value, Option<ApiError>)> {

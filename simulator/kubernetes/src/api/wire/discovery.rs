@@ -7,7 +7,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::{Value, json};
 
 use crate::api::{
-    ApiError, ApiResult, ApiServer, Resource, kinds::Subresource, names::api_version_sort_key,
+    ApiError, ApiResult, ApiServer, Resource, kinds::SubresourceDefinition,
+    names::api_version_sort_key,
 };
 
 type ResourcesByGroupVersion = BTreeMap<(String, String), Vec<Arc<Resource>>>;
@@ -109,7 +110,7 @@ fn supported_verbs(resource: &Resource) -> Vec<&'static str> {
     verbs
 }
 
-fn subresources(resource: &Resource) -> Vec<Subresource> {
+fn subresources(resource: &Resource) -> Vec<SubresourceDefinition> {
     let mut all = resource.rules.subresources.to_vec();
     if resource.status {
         all.push(("status", ["", "", ""], SUBRESOURCE_VERBS));
@@ -161,7 +162,7 @@ fn aggregated_resource_entry(resource: &Arc<Resource>) -> Value {
         "singularResource": resource.singular, "verbs": supported_verbs(resource),
     });
     add_short_names_and_categories(resource, &mut described);
-    let describe = |(name, [group, version, kind], verbs): Subresource| {
+    let describe = |(name, [group, version, kind], verbs): SubresourceDefinition| {
         let kind = if kind.is_empty() {
             own_kind.clone()
         } else {

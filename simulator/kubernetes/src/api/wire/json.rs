@@ -34,8 +34,9 @@ pub(crate) fn parse_json_or_yaml_body(
         })?;
         return Ok(ParsedBody { value, duplicates: Vec::new() });
     }
-    parse_json(body)
-        .map_err(|error| unrecognized_body_error(body, expected_kind, parse_error_message(&error)))
+    parse_json(body).map_err(|error| {
+        unrecognized_body_error(body, expected_kind, describe_json_parse_error(&error))
+    })
 }
 
 fn parse_json(body: &[u8]) -> Result<ParsedBody, serde_json::Error> {
@@ -47,7 +48,7 @@ fn parse_json(body: &[u8]) -> Result<ParsedBody, serde_json::Error> {
     Ok(ParsedBody { value, duplicates: duplicates.into_inner() })
 }
 
-fn parse_error_message(error: &serde_json::Error) -> String {
+fn describe_json_parse_error(error: &serde_json::Error) -> String {
     format!("couldn't get version/kind; json parse error: {error}")
 }
 
@@ -86,7 +87,7 @@ pub(crate) fn unrecognized_body_error(
 pub(crate) fn parse_options_body(body: &[u8], media_type: &str) -> ApiResult<Value> {
     let parsed = parse_json_or_yaml_body(body, media_type, "");
     parsed.map(|parsed| parsed.value).map_err(|bad_request| match parse_json(body) {
-        Err(error) => ApiError::new(500, "", parse_error_message(&error)),
+        Err(error) => ApiError::new(500, "", describe_json_parse_error(&error)),
         Ok(_) => bad_request,
     })
 }

@@ -33,12 +33,12 @@ impl ListMeta {
 }
 
 #[derive(Clone)]
-pub(crate) struct Renderer {
+pub(crate) struct ResponseRenderer {
     pub(crate) form: ResponseFormat,
     pub(crate) printer: TablePrinter,
 }
 
-impl Renderer {
+impl ResponseRenderer {
     pub(crate) fn render_object(&self, now: Timestamp, object: &Value) -> Bytes {
         match self.form {
             ResponseFormat::Whole => encode_json(object),

@@ -21,7 +21,7 @@ use simulator_net::{Listener, clock::Clock, trace::Trace};
 use super::response::{Reply, Request};
 use crate::api::{
     ApiError, ApiServer, Watch,
-    verbs::rest::{ApiResponse, MAX_BODY_BYTES, client_name},
+    verbs::rest::{ApiResponse, MAX_BODY_BYTES, client_name_from_user_agent},
 };
 
 type WatchEventStream = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, Infallible>> + Send>>;
@@ -115,10 +115,16 @@ impl HttpServer {
 
     fn trace_request(&self, request: &Request, code: u16) {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
-        let mut line = format!("{} {path} by {} → {code}", request.method(), client_name(request));
+        let mut line = format!(
+            "{} {path} by {} → {code}",
+            request.method(),
+            client_name_from_user_agent(request)
+        );
         let query = request.uri().query().unwrap_or_default();
         let manager = query.split('&').find_map(|part| part.strip_prefix("fieldManager="));
-        if let Some(manager) = manager.filter(|manager| *manager != client_name(request)) {
+        if let Some(manager) =
+            manager.filter(|manager| *manager != client_name_from_user_agent(request))
+        {
             let _ = write!(line, " ({manager})");
         }
         self.trace.record("api", line);
@@ -143,8 +149,8 @@ impl ApiServer {
         loop {
             let (until, mut changed) = {
                 let mut api = api.lock();
-                let until = api.delayed_until(arrived, clock.now(), request);
-                (until, api.subscribe_revisions())
+                let until = api.request_delayed_until(arrived, clock.now(), request);
+                (until, api.subscribe_to_resource_version())
             };
             let Some(until) = until else { return };
             tokio::select! {
@@ -157,7 +163,7 @@ impl ApiServer {
 
     /// Runs the API server's CRD controllers whenever they have work due, for as long as this future is polled.
     pub(crate) async fn run_crd_controllers(api: &Mutex<Self>, clock: Clock) {
-        let mut due = api.lock().subscribe_crd_due_time();
+        let mut due = api.lock().subscribe_to_next_crd_reconcile_time();
         loop {
             let next = *due.borrow_and_update();
             let Some(next) = next else {
@@ -184,7 +190,7 @@ impl Watch {
         api: Arc<Mutex<ApiServer>>,
         clock: Clock,
     ) -> impl Stream<Item = Bytes> + Send {
-        let changed = api.lock().subscribe_revisions();
+        let changed = api.lock().subscribe_to_resource_version();
         let state = (api, self, changed, None, false);
         futures::stream::unfold(state, move |state| async move {
             let (api, mut watch, mut changed, mut wake, mut finished) = state;

@@ -10,13 +10,13 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
-    api::{custom::PrinterColumn, jsonpath::json_to_plain_text, kinds::Kind},
+    api::{custom::PrinterColumn, jsonpath::json_to_plain_text, kinds::KindDefinition},
     object::Meta,
 };
 
 #[derive(Clone)]
 pub(crate) enum TablePrinter {
-    BuiltIn(&'static Kind),
+    BuiltIn(&'static KindDefinition),
     /// Uses the name column followed by a CRD's `additionalPrinterColumns`.
     Custom(Arc<[PrinterColumn]>),
 }
@@ -62,7 +62,9 @@ impl TablePrinter {
         }
         match self {
             Self::BuiltIn(kind) => (kind.cells)(now, object),
-            Self::Custom(columns) if columns.is_empty() => (Kind::DEFAULTS.cells)(now, object),
+            Self::Custom(columns) if columns.is_empty() => {
+                (KindDefinition::DEFAULTS.cells)(now, object)
+            }
             Self::Custom(columns) => {
                 let own = columns.iter().map(|column| printer_column_cell(now, column, object));
                 std::iter::once(object.name().into()).chain(own).collect()
@@ -90,7 +92,7 @@ pub(crate) fn non_empty_str_or<'a>(value: &'a Value, fallback: &'a str) -> &'a s
     value.as_str().filter(|text| !text.is_empty()).unwrap_or(fallback)
 }
 
-pub(crate) fn join_with_commas_or<'a>(
+pub(crate) fn comma_separated_or_fallback<'a>(
     texts: impl Iterator<Item = &'a str>,
     fallback: &str,
 ) -> String {

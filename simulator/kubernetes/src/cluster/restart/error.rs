@@ -2,7 +2,7 @@
 
 use std::{fmt, io};
 
-use super::state::step_name;
+use super::state::describe_test_step;
 use crate::cluster::{ApiRequest, request::format_request_list};
 
 /// A failed restart check. `Debug` prints the message, so that `unwrap` is readable.
@@ -51,7 +51,7 @@ pub enum RestartFailure {
     #[error(
         "{} of the test timed out. Check whether it waits for something that never happens. To \
          allow more time, raise `RestartCheck::quiet_period`. The timeout is ten times that \
-         period", step_name(*.step)
+         period", describe_test_step(*.step)
     )]
     StepTimedOut { step: usize },
     /// The controller could not finish its work, because it used a resource or feature that the simulated cluster

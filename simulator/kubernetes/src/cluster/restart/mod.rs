@@ -18,29 +18,29 @@ use kube::Client;
 use tokio::time::{sleep, timeout};
 
 pub use self::error::{RestartError, RestartFailure};
-pub(super) use self::process::Process;
+pub(super) use self::process::ControllerProcess;
 use self::{
-    process::WriteLog,
-    state::{ClusterState, ObjectCreationSteps},
+    process::ControllerWriteLog,
+    state::{CreationStepByObjectUid, KubernetesObjectsSnapshot},
 };
 use super::{
     ApiRequest, Cluster,
-    service::{Caller, ServiceAccountRef},
+    service::{ApiCaller, ServiceAccountRef},
 };
 
 /// The default time without writes after which a controller counts as done. It is longer than the common requeue
 /// interval of five minutes.
-const DEFAULT_QUIET_PERIOD: Duration = Duration::from_secs(6 * 60);
+const DEFAULT_NO_WRITES_PERIOD: Duration = Duration::from_secs(6 * 60);
 /// The time limit for the controller to stop writing after a test step, as a multiple of `RestartCheck::quiet_period`.
 const STEP_TIMEOUT_IN_QUIET_PERIODS: u32 = 10;
 /// A run fails once the controller has attempted more writes than this. Otherwise a controller that writes in an
 /// endless loop would take minutes of real time to reach the step's timeout.
-const MAX_WRITES_PER_RUN: usize = 1_000;
+const MAX_CONTROLLER_WRITES_PER_TEST_RUN: usize = 1_000;
 /// The delay between killing the controller under test and starting it again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The stack size of the thread that runs a [`RestartCheck`]. It is large because controller futures need a lot of
 /// stack in debug builds.
-const CHECK_THREAD_STACK_BYTES: usize = 8 << 20;
+const RESTART_CHECK_THREAD_STACK_BYTES: usize = 8 << 20;
 
 /// Checks that a controller produces the same cluster state even if it crashes after any one of its writes.
 ///
@@ -54,28 +54,28 @@ const CHECK_THREAD_STACK_BYTES: usize = 8 << 20;
 /// recreating an object from an earlier step of the test does count as a difference.
 #[must_use = "call `run`"]
 pub struct RestartCheck<'a> {
-    setup: Box<dyn Step + 'a>,
+    setup: Box<dyn AsyncTestStep + 'a>,
     controller: Box<dyn Fn(Client) -> LocalBoxFuture<'a, ()> + Send + 'a>,
-    steps: Vec<Box<dyn Step + 'a>>,
+    steps: Vec<Box<dyn AsyncTestStep + 'a>>,
     account: Option<ServiceAccountRef>,
     ignored: Vec<(String, String)>,
     quiet_period: Duration,
 }
 
 /// The setup or a later step of a test. This trait exists because `AsyncFn(&Cluster)` cannot be a trait object.
-trait Step: Send {
+trait AsyncTestStep: Send {
     fn run<'a>(&'a self, cluster: &'a Cluster) -> LocalBoxFuture<'a, ()>;
 }
 
-impl<F: AsyncFn(&Cluster) + Send> Step for F {
+impl<F: AsyncFn(&Cluster) + Send> AsyncTestStep for F {
     fn run<'a>(&'a self, cluster: &'a Cluster) -> LocalBoxFuture<'a, ()> {
         Box::pin(self(cluster))
     }
 }
 
-struct RunOutcome {
+struct RestartCheckRunOutcome {
     /// Snapshots of the cluster after the test's setup and after each step, taken once the controller stopped writing.
-    states: Vec<ClusterState>,
+    states: Vec<KubernetesObjectsSnapshot>,
     writes: usize,
 }
 
@@ -94,7 +94,7 @@ impl<'a> RestartCheck<'a> {
             steps: Vec::new(),
             account: None,
             ignored: Vec::new(),
-            quiet_period: DEFAULT_QUIET_PERIOD,
+            quiet_period: DEFAULT_NO_WRITES_PERIOD,
         }
     }
 
@@ -139,26 +139,30 @@ impl<'a> RestartCheck<'a> {
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("restart check".to_owned());
             let thread = thread
-                .stack_size(CHECK_THREAD_STACK_BYTES)
-                .spawn_scoped(scope, move || self.compare_runs());
+                .stack_size(RESTART_CHECK_THREAD_STACK_BYTES)
+                .spawn_scoped(scope, move || self.compare_runs_with_and_without_restart());
             let thread = thread.map_err(RestartFailure::Runtime)?;
             thread.join().unwrap_or_else(|panic| resume_unwind(panic))
         })
     }
 
-    fn compare_runs(&self) -> Result<Vec<ApiRequest>, RestartError> {
-        let expected = self.run_once(&WriteLog::with_kill_after_write(None))?;
+    fn compare_runs_with_and_without_restart(&self) -> Result<Vec<ApiRequest>, RestartError> {
+        let expected = self.run_test_on_fresh_cluster(
+            &ControllerWriteLog::that_kills_controller_after_write(None),
+        )?;
         // A second undisturbed run keeps random values from being blamed on a restart.
-        let repeated = self.run_once(&WriteLog::with_kill_after_write(None))?;
+        let repeated = self.run_test_on_fresh_cluster(
+            &ControllerWriteLog::that_kills_controller_after_write(None),
+        )?;
         if let Some(diff) = state::describe_first_state_mismatch(&expected.states, &repeated.states)
         {
             return Err(RestartFailure::NotRepeatable { diff }.into());
         }
         let mut restarts = Vec::new();
         for number in 1..=expected.writes.max(repeated.writes) {
-            let log = WriteLog::with_kill_after_write(Some(number));
+            let log = ControllerWriteLog::that_kills_controller_after_write(Some(number));
             let failed = |failure| RestartError { restart: log.last_write_before_kill(), failure };
-            let actual = self.run_once(&log).map_err(failed)?;
+            let actual = self.run_test_on_fresh_cluster(&log).map_err(failed)?;
             if let Some(diff) =
                 state::describe_first_state_mismatch(&expected.states, &actual.states)
             {
@@ -172,19 +176,22 @@ impl<'a> RestartCheck<'a> {
         if restarts.is_empty() { Err(RestartFailure::NeverWrote.into()) } else { Ok(restarts) }
     }
 
-    fn run_once(&self, log: &WriteLog) -> Result<RunOutcome, RestartFailure> {
+    fn run_test_on_fresh_cluster(
+        &self,
+        log: &ControllerWriteLog,
+    ) -> Result<RestartCheckRunOutcome, RestartFailure> {
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_all().start_paused(true).build();
         let runtime = runtime.map_err(RestartFailure::Runtime)?;
         let run = async {
             let cluster = Cluster::start();
             self.run_step(&cluster, 0, &*self.setup).await?;
-            let mut ages = ObjectCreationSteps::default();
-            ages.record_new_objects(&cluster.server.api.lock(), "by the setup");
+            let mut ages = CreationStepByObjectUid::default();
+            ages.record_creation_step_of_new_objects(&cluster.server.api.lock(), "by the setup");
             let outcome = tokio::select! {
                 biased;
                 Err(failure) = self.supervise_controller(&cluster, log) => Err(failure),
-                () = log.wait_until_write_attempts_exceed(MAX_WRITES_PER_RUN) => Err(log.endless_writes_error()),
+                () = log.wait_until_write_attempts_exceed(MAX_CONTROLLER_WRITES_PER_TEST_RUN) => Err(log.never_settled_error()),
                 outcome = self.run_steps(&cluster, log, ages) => outcome,
             };
             let requests = cluster.denied_requests();
@@ -201,12 +208,12 @@ impl<'a> RestartCheck<'a> {
     async fn supervise_controller(
         &self,
         cluster: &Cluster,
-        log: &WriteLog,
+        log: &ControllerWriteLog,
     ) -> Result<Infallible, RestartFailure> {
         loop {
             let process = log.new_controller_process();
             let (account, client_process) = (self.account.clone(), Some(process.clone()));
-            let caller = Caller::Controller { account, process: client_process };
+            let caller = ApiCaller::Controller { account, process: client_process };
             tokio::select! {
                 biased;
                 () = process.wait_until_killed() => {}
@@ -221,9 +228,9 @@ impl<'a> RestartCheck<'a> {
     async fn run_steps(
         &self,
         cluster: &Cluster,
-        log: &WriteLog,
-        mut creation_steps: ObjectCreationSteps,
-    ) -> Result<RunOutcome, RestartFailure> {
+        log: &ControllerWriteLog,
+        mut creation_steps: CreationStepByObjectUid,
+    ) -> Result<RestartCheckRunOutcome, RestartFailure> {
         let mut states = Vec::new();
         let steps = self.steps.iter().map(Some);
         for (number, step) in std::iter::once(None).chain(steps).enumerate() {
@@ -232,43 +239,47 @@ impl<'a> RestartCheck<'a> {
             }
             self.wait_until_settled(log).await?;
             let api = cluster.server.api.lock();
-            fail_on_unsupported_features(state::unmodelled_features(&api))?;
-            creation_steps.record_new_objects(&api, &format!("after {}", state::step_name(number)));
-            states.push(ClusterState::capture(
+            fail_on_unsupported_features(state::unmodelled_features_from_events(&api))?;
+            creation_steps.record_creation_step_of_new_objects(
                 &api,
-                log.generated_names(),
+                &format!("after {}", state::describe_test_step(number)),
+            );
+            states.push(KubernetesObjectsSnapshot::capture(
+                &api,
+                log.generated_object_names(),
                 &creation_steps,
                 &self.ignored,
             ));
         }
-        Ok(RunOutcome { states, writes: log.write_count() })
+        Ok(RestartCheckRunOutcome { states, writes: log.write_count() })
     }
 
     async fn run_step(
         &self,
         cluster: &Cluster,
         step_number: usize,
-        step: &(dyn Step + 'a),
+        step: &(dyn AsyncTestStep + 'a),
     ) -> Result<(), RestartFailure> {
         let finished = timeout(self.step_timeout(), step.run(cluster)).await;
         finished.map_err(|_| RestartFailure::StepTimedOut { step: step_number })
     }
 
-    async fn wait_until_settled(&self, log: &WriteLog) -> Result<(), RestartFailure> {
-        let next_attempt = || log.wait_until_write_attempts_exceed(log.write_attempt_count());
-        let quiet =
-            async { while timeout(self.write_idle_timeout(), next_attempt()).await.is_ok() {} };
-        timeout(self.step_timeout(), quiet).await.map_err(|_| log.endless_writes_error())
+    async fn wait_until_settled(&self, log: &ControllerWriteLog) -> Result<(), RestartFailure> {
+        let next_attempt = || log.wait_until_write_attempts_exceed(log.attempted_write_count());
+        let quiet = async {
+            while timeout(self.required_time_without_writes(), next_attempt()).await.is_ok() {}
+        };
+        timeout(self.step_timeout(), quiet).await.map_err(|_| log.never_settled_error())
     }
 
     /// Returns how long the controller must go without writing to count as finished. Includes [`RESTART_DELAY`], so
     /// that a controller that is waiting to be restarted does not count as finished.
-    fn write_idle_timeout(&self) -> Duration {
+    fn required_time_without_writes(&self) -> Duration {
         self.quiet_period.saturating_add(RESTART_DELAY)
     }
 
     fn step_timeout(&self) -> Duration {
-        self.write_idle_timeout().saturating_mul(STEP_TIMEOUT_IN_QUIET_PERIODS)
+        self.required_time_without_writes().saturating_mul(STEP_TIMEOUT_IN_QUIET_PERIODS)
     }
 }
 

@@ -15,8 +15,8 @@ thread_local! {
 /// that are caught inside `body`, such as those of tokio tasks.
 pub(super) fn catch_all_panics<T>(body: impl FnOnce() -> T) -> Result<T, String> {
     // Stable tokio has no other way to learn of a panic in a detached task.
-    static INSTALL_PANIC_HOOK: Once = Once::new();
-    INSTALL_PANIC_HOOK.call_once(|| {
+    static PANIC_HOOK_INSTALLED: Once = Once::new();
+    PANIC_HOOK_INSTALLED.call_once(|| {
         let previous = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             // This fails only while the thread is exiting.

@@ -23,7 +23,7 @@ use crate::{
 const MAX_WRITES_SHOWN_IN_ERROR: usize = 5;
 
 #[derive(Default)]
-struct WriteLogState {
+struct ControllerWriteLogState {
     writes: Vec<ApiRequest>,
     /// The successful and failed writes, with their HTTP codes. Failed writes are included because a controller that
     /// keeps retrying has not finished its work.
@@ -39,27 +39,27 @@ struct WriteLogState {
 
 /// The log of a controller's writes in one test run, across its restarts. Clones share the same log.
 #[derive(Clone)]
-pub(super) struct WriteLog(watch::Sender<WriteLogState>);
+pub(super) struct ControllerWriteLog(watch::Sender<ControllerWriteLogState>);
 
-impl WriteLog {
+impl ControllerWriteLog {
     /// Creates an empty log, and sets the write after which the controller is killed. `Some(1)` means the first write.
     /// With `None`, the controller is never killed.
-    pub(super) fn with_kill_after_write(write_number: Option<usize>) -> Self {
-        Self(watch::Sender::new(WriteLogState {
+    pub(super) fn that_kills_controller_after_write(write_number: Option<usize>) -> Self {
+        Self(watch::Sender::new(ControllerWriteLogState {
             kill_after: write_number,
-            ..WriteLogState::default()
+            ..ControllerWriteLogState::default()
         }))
     }
 
-    pub(super) fn new_controller_process(&self) -> Process {
-        Process { log: self.clone(), earlier_kills: self.0.borrow().kills }
+    pub(super) fn new_controller_process(&self) -> ControllerProcess {
+        ControllerProcess { log: self.clone(), earlier_kills: self.0.borrow().kills }
     }
 
     pub(super) fn write_count(&self) -> usize {
         self.0.borrow().writes.len()
     }
 
-    pub(super) fn write_attempt_count(&self) -> usize {
+    pub(super) fn attempted_write_count(&self) -> usize {
         self.0.borrow().attempts.len()
     }
 
@@ -70,7 +70,7 @@ impl WriteLog {
         Some((number, Box::new(record.writes.get(number - 1)?.clone())))
     }
 
-    pub(super) fn generated_names(&self) -> BTreeSet<String> {
+    pub(super) fn generated_object_names(&self) -> BTreeSet<String> {
         self.0.borrow().generated_names.clone()
     }
 
@@ -78,7 +78,7 @@ impl WriteLog {
         self.0.borrow().unserved.clone()
     }
 
-    pub(super) fn endless_writes_error(&self) -> RestartFailure {
+    pub(super) fn never_settled_error(&self) -> RestartFailure {
         let writes = &self.0.borrow().attempts;
         let last_writes = writes[writes.len().saturating_sub(MAX_WRITES_SHOWN_IN_ERROR)..].to_vec();
         RestartFailure::NeverSettled { last_writes }
@@ -88,7 +88,7 @@ impl WriteLog {
         self.wait_for(|record| record.attempts.len() > count).await;
     }
 
-    async fn wait_for(&self, condition: impl Fn(&WriteLogState) -> bool) {
+    async fn wait_for(&self, condition: impl Fn(&ControllerWriteLogState) -> bool) {
         // This cannot fail, because `self` is a sender.
         let _ = self.0.subscribe().wait_for(condition).await;
     }
@@ -96,12 +96,12 @@ impl WriteLog {
 
 /// One run of the controller, from its start until it is killed.
 #[derive(Clone)]
-pub(in crate::cluster) struct Process {
-    log: WriteLog,
+pub(in crate::cluster) struct ControllerProcess {
+    log: ControllerWriteLog,
     earlier_kills: u32,
 }
 
-impl Process {
+impl ControllerProcess {
     pub(in crate::cluster) fn is_killed(&self) -> bool {
         self.log.0.borrow().kills > self.earlier_kills
     }
@@ -156,7 +156,8 @@ impl Process {
             return;
         }
         self.log.0.send_modify(|record| {
-            let names = changes.iter().filter_map(|change| state::generated_name(&change.object));
+            let names =
+                changes.iter().filter_map(|change| state::name_if_generated(&change.object));
             record.generated_names.extend(names);
             record.writes.push(call.clone());
             record.attempts.push(attempt());

@@ -29,7 +29,7 @@ const GENERATED_SUFFIX_PLACEHOLDER: &str = "*****";
 const DELETED_OBJECT_SUFFIX_PLACEHOLDER: &str = "#####";
 
 /// Fields whose values are not compared, because the API server, the scheduler or a kubelet assigns them.
-const CLUSTER_ASSIGNED_FIELDS: [&str; 8] = [
+const FIELDS_ASSIGNED_BY_KUBERNETES: [&str; 8] = [
     "containerID",
     "healthCheckNodePort",
     "hostIP",
@@ -57,16 +57,20 @@ type FlattenedObject = BTreeMap<String, String>;
 
 /// A snapshot of all objects except Events and Leases, keyed by `KIND NAMESPACE/NAME`. Random `generateName` suffixes
 /// are masked, so several objects can share a key.
-pub(super) struct ClusterState(BTreeMap<String, Vec<FlattenedObject>>);
+pub(super) struct KubernetesObjectsSnapshot(BTreeMap<String, Vec<FlattenedObject>>);
 
 /// Maps each object's UID to the test step that created the object. Comparing these steps reveals an object that only
 /// one run deleted and recreated. The UIDs themselves cannot be compared, because they vary between runs.
 #[derive(Default)]
-pub(super) struct ObjectCreationSteps(BTreeMap<String, String>);
+pub(super) struct CreationStepByObjectUid(BTreeMap<String, String>);
 
-impl ObjectCreationSteps {
+impl CreationStepByObjectUid {
     /// Tags each object created since the last call with `step_label`, such as "by the setup" or "after step 1".
-    pub(super) fn record_new_objects(&mut self, api: &ApiServer, step_label: &str) {
+    pub(super) fn record_creation_step_of_new_objects(
+        &mut self,
+        api: &ApiServer,
+        step_label: &str,
+    ) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
             self.0
                 .entry(object.uid().to_owned())
@@ -75,12 +79,12 @@ impl ObjectCreationSteps {
     }
 }
 
-pub(super) fn step_name(number: usize) -> String {
+pub(super) fn describe_test_step(number: usize) -> String {
     if number == 0 { "the setup".to_owned() } else { format!("step {number}") }
 }
 
 /// Returns the messages of all `NotModelled` Events, which name features that the simulator lacks.
-pub(super) fn unmodelled_features(api: &ApiServer) -> BTreeSet<String> {
+pub(super) fn unmodelled_features_from_events(api: &ApiServer) -> BTreeSet<String> {
     let events = api.list(&EVENTS, None);
     let unmodelled = events.iter().filter(|it| it["reason"] == NOT_MODELLED_REASON);
     unmodelled.map(|it| it.text("/message").to_owned()).collect()
@@ -91,7 +95,7 @@ pub(super) fn is_resource_compared_between_runs(resource_id: &str) -> bool {
 }
 
 /// Returns the object's name if the API server generated it.
-pub(super) fn generated_name(object: &Value) -> Option<String> {
+pub(super) fn name_if_generated(object: &Value) -> Option<String> {
     let (name, prefix) = (object.name(), object.text("/metadata/generateName"));
     let kept = name.get(..name.len().checked_sub(GENERATED_SUFFIX_PLACEHOLDER.len())?)?;
     // The API server truncates a prefix that would make the name longer than a DNS label.
@@ -99,13 +103,13 @@ pub(super) fn generated_name(object: &Value) -> Option<String> {
     (is_generated && !prefix.is_empty()).then(|| name.to_owned())
 }
 
-impl ClusterState {
+impl KubernetesObjectsSnapshot {
     /// Takes a snapshot of the cluster's objects, to compare with another run. `generated` holds the random names (from
     /// `generateName`) to mask, even of deleted objects. `ignored` holds the (kind, JSON pointer) of fields to omit.
     pub(super) fn capture(
         api: &ApiServer,
         generated: BTreeSet<String>,
-        creation_steps: &ObjectCreationSteps,
+        creation_steps: &CreationStepByObjectUid,
         ignored: &[(String, String)],
     ) -> Self {
         let resources = api.resources();
@@ -114,7 +118,7 @@ impl ClusterState {
         let objects: Vec<_> = compared.map(|it| (it, api.list(it, None))).collect();
         let all = objects.iter().flat_map(|(_, objects)| objects);
         let live = all
-            .filter_map(|object| generated_name(object))
+            .filter_map(|object| name_if_generated(object))
             .map(|it| (it, GENERATED_SUFFIX_PLACEHOLDER));
         let deleted = generated.into_iter().map(|name| (name, DELETED_OBJECT_SUFFIX_PLACEHOLDER));
         let mut generated: BTreeMap<String, &str> = deleted.collect();
@@ -135,7 +139,7 @@ impl ClusterState {
                 let place = format!("{}/{}", object.namespace(), object.name());
                 let key = format!("{} {}", resource.kind, place.trim_start_matches('/'));
                 state
-                    .entry(normalizer.normalize_text(&key))
+                    .entry(normalizer.mask_cluster_assigned_values(&key))
                     .or_default()
                     .push(normalizer.normalized_fields(ignored));
             }
@@ -148,7 +152,7 @@ impl ClusterState {
 struct ObjectNormalizer<'a> {
     /// Pairs of (name from `generateName`, placeholder for its random suffix), such as `("web-x7k2p", "*****")`.
     generated: &'a [(String, &'a str)],
-    ages: &'a ObjectCreationSteps,
+    ages: &'a CreationStepByObjectUid,
     object: &'a Value,
     kind: &'a str,
 }
@@ -174,7 +178,7 @@ impl ObjectNormalizer<'_> {
 
     fn normalize_value(&self, value: &Value) -> Value {
         match value {
-            Value::String(text) => self.normalize_text(text).into(),
+            Value::String(text) => self.mask_cluster_assigned_values(text).into(),
             Value::Array(items) => {
                 let mut items: Vec<Value> =
                     items.iter().map(|item| self.normalize_value(item)).collect();
@@ -188,7 +192,9 @@ impl ObjectNormalizer<'_> {
                 let mut normalized = serde_json::Map::new();
                 let mut fields: Vec<_> = fields
                     .iter()
-                    .map(|(key, it)| (self.normalize_text(key), self.normalize_field(key, it)))
+                    .map(|(key, it)| {
+                        (self.mask_cluster_assigned_values(key), self.normalize_field(key, it))
+                    })
                     .collect();
                 fields.sort_by(|a, b| {
                     a.0.cmp(&b.0).then_with(|| a.1.to_string().cmp(&b.1.to_string()))
@@ -210,12 +216,12 @@ impl ObjectNormalizer<'_> {
         match key {
             "observedGeneration" if *value == self.object.generation() => "<current>".into(),
             "observedGeneration" => "<outdated>".into(),
-            _ if CLUSTER_ASSIGNED_FIELDS.contains(&key) => "<assigned>".into(),
+            _ if FIELDS_ASSIGNED_BY_KUBERNETES.contains(&key) => "<assigned>".into(),
             _ => self.normalize_value(value),
         }
     }
 
-    fn normalize_text(&self, text: &str) -> String {
+    fn mask_cluster_assigned_values(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for (name, suffix) in self.generated {
             if text.contains(name) {
@@ -249,8 +255,8 @@ fn flatten_to_json_pointers(path: &str, value: &Value, fields: &mut FlattenedObj
 
 /// Compares the cluster states of two runs after the setup and after each step, and describes the first mismatch.
 pub(super) fn describe_first_state_mismatch(
-    expected: &[ClusterState],
-    actual: &[ClusterState],
+    expected: &[KubernetesObjectsSnapshot],
+    actual: &[KubernetesObjectsSnapshot],
 ) -> Option<String> {
     expected.iter().zip(actual).enumerate().find_map(|(step, (expected, actual))| {
         let keys: BTreeSet<&String> = expected.0.keys().chain(actual.0.keys()).collect();
@@ -260,7 +266,7 @@ pub(super) fn describe_first_state_mismatch(
             diff_objects(key, expected, actual)
         });
         let lines: Vec<String> = lines.collect();
-        let when = step_name(step);
+        let when = describe_test_step(step);
         (!lines.is_empty()).then(|| format!("after {when}:\n{}", lines.join("\n")))
     })
 }

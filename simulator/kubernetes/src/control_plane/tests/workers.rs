@@ -6,13 +6,13 @@ use serde_json::json;
 use super::world::{World, pod};
 use crate::{
     api::resource::PODS,
-    control_plane::{ControlPlaneOptions, WorkerOptions},
+    control_plane::{ControlPlaneOptions, WorkerNodeOptions},
     controllers::{object::Meta, timings::Timings},
 };
 
 #[test]
 fn only_a_pod_with_a_toleration_runs_on_tainted_nodes_and_their_replacements() {
-    let workers = WorkerOptions { tainted: true, ..WorkerOptions::default() };
+    let workers = WorkerNodeOptions { tainted: true, ..WorkerNodeOptions::default() };
     let mut world = World::with(ControlPlaneOptions { workers, ..ControlPlaneOptions::default() });
     world.run_seconds(1);
     world.plane.replace_node(&mut world.api, world.now, "node-1");
@@ -26,8 +26,10 @@ fn only_a_pod_with_a_toleration_runs_on_tainted_nodes_and_their_replacements() {
 
 #[test]
 fn a_kubelet_writes_times_by_the_clock_of_its_node() {
-    let workers =
-        WorkerOptions { clock_skew: SignedDuration::from_mins(2), ..WorkerOptions::default() };
+    let workers = WorkerNodeOptions {
+        clock_skew: SignedDuration::from_mins(2),
+        ..WorkerNodeOptions::default()
+    };
     let mut world = World::with(ControlPlaneOptions { workers, ..ControlPlaneOptions::default() });
     for (node, offset) in [("node-1", 120), ("node-2", -120), ("node-3", 0)] {
         let mut pinned = pod(node);

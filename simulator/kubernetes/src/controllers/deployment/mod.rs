@@ -58,7 +58,7 @@ impl Controller for DeploymentController {
         let mut sets =
             workload::adopt_and_release_dependents(cluster, &stored, &REPLICA_SETS, sets, |_| {})?;
         sets.sort_by_cached_key(|set| (set.created_at(), revisions::replica_set_revision(set)));
-        let mut sync = DeploymentSync {
+        let mut sync = DeploymentSyncContext {
             spec: DeploymentSpec::from_deployment(&stored),
             new: sets.iter().position(|set| revisions::has_same_template(set, &stored)),
             deployment: (*stored).clone(),
@@ -80,7 +80,7 @@ fn deployment_of_pod(api: &ApiServer, pod: &Value) -> Option<ObjectKey> {
 }
 
 /// The working state while one Deployment is reconciled.
-struct DeploymentSync<'a, 'c> {
+struct DeploymentSyncContext<'a, 'c> {
     cluster: &'a mut ControllerClient<'c>,
     /// A working copy of the Deployment. Changes to its status and revision annotation are written to the API server at
     /// the end of the reconcile.
@@ -92,7 +92,7 @@ struct DeploymentSync<'a, 'c> {
     new: Option<usize>,
 }
 
-impl DeploymentSync<'_, '_> {
+impl DeploymentSyncContext<'_, '_> {
     fn reconcile_deployment(&mut self) -> ApiResult<Requeue> {
         if self.deployment.is_terminating() {
             self.update_counts_and_availability();

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{DeploymentSync, status::ProgressingReason};
+use super::{DeploymentSyncContext, status::ProgressingReason};
 use crate::{
     api::resource::REPLICA_SETS,
     controllers::{
@@ -53,13 +53,13 @@ fn template_with_hash(owner: &Value, hash: &str) -> Value {
     template
 }
 
-impl DeploymentSync<'_, '_> {
+impl DeploymentSyncContext<'_, '_> {
     /// Brings the ReplicaSet of the current pod template up to date, if it exists. The ReplicaSet gets the highest
     /// revision number, and the Deployment's annotations and `minReadySeconds`.
     pub(super) fn sync_new_replica_set(&mut self) -> ApiResult {
         let Some(new) = self.new else { return Ok(()) };
         let mut set = (*self.sets[new]).clone();
-        self.copy_settings_to_replica_set(&mut set);
+        self.copy_settings_and_bump_revision(&mut set);
         if set != *self.sets[new] {
             self.sets[new] = self.cluster.update(&REPLICA_SETS, set)?;
         }
@@ -75,7 +75,7 @@ impl DeploymentSync<'_, '_> {
         Ok(())
     }
 
-    fn copy_settings_to_replica_set(&self, set: &mut Value) {
+    fn copy_settings_and_bump_revision(&self, set: &mut Value) {
         let annotations = self.deployment["metadata"]["annotations"].as_object();
         for (key, value) in annotations.into_iter().flatten() {
             if !NON_INHERITED_ANNOTATIONS.contains(&key.as_str()) {
@@ -147,7 +147,7 @@ impl DeploymentSync<'_, '_> {
             },
             "spec": {"selector": selector, "template": template},
         });
-        self.copy_settings_to_replica_set(&mut set);
+        self.copy_settings_and_bump_revision(&mut set);
         self.set_replicas_and_annotations(&mut set, size);
         set
     }

@@ -1,12 +1,12 @@
 //! The steps of the `RollingUpdate` and `Recreate` strategies.
 
-use super::DeploymentSync;
+use super::DeploymentSyncContext;
 use crate::{
     api::resource::PODS,
     controllers::{client::ApiResult, object::Meta, pods, workload::integer_at},
 };
 
-impl DeploymentSync<'_, '_> {
+impl DeploymentSyncContext<'_, '_> {
     /// Takes one step of a rolling update. If `maxSurge` leaves room, scales up the new ReplicaSet. Otherwise scales
     /// down the old ReplicaSets.
     pub(super) fn advance_rolling_update(&mut self) -> ApiResult {

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use serde_json::Value;
 
 use super::{
-    DeploymentSync,
+    DeploymentSyncContext,
     revisions::{
         DESIRED_REPLICAS_ANNOTATION, MAX_REPLICAS_ANNOTATION, integer_annotation, set_annotation,
     },
@@ -16,13 +16,13 @@ use crate::{
     controllers::{client::ApiResult, object::Meta, workload::integer_at},
 };
 
-impl DeploymentSync<'_, '_> {
+impl DeploymentSyncContext<'_, '_> {
     /// Whether the Deployment was scaled: `spec.replicas` differs from the value recorded on a non-empty ReplicaSet.
     pub(super) fn has_replica_count_changed(&self) -> bool {
         let mut desired = self
             .non_empty_replica_set_indexes()
             .into_iter()
-            .filter_map(|it| self.replicas_at_last_resize(it));
+            .filter_map(|it| self.deployment_replicas_at_last_resize(it));
         desired.any(|desired| desired != self.spec.replicas)
     }
 
@@ -32,7 +32,7 @@ impl DeploymentSync<'_, '_> {
 
     /// Returns the `desired-replicas` annotation of the ReplicaSet at `index`. It records what the Deployment's
     /// `spec.replicas` was when the ReplicaSet was last resized.
-    fn replicas_at_last_resize(&self, index: usize) -> Option<i64> {
+    fn deployment_replicas_at_last_resize(&self, index: usize) -> Option<i64> {
         integer_annotation(&self.sets[index], DESIRED_REPLICAS_ANNOTATION)
     }
 
@@ -45,7 +45,7 @@ impl DeploymentSync<'_, '_> {
             return only.map_or(Ok(()), |only| self.resize_replica_set(only, replicas));
         }
         let is_saturated = self.new.is_some_and(|new| {
-            self.replicas_at_last_resize(new) == Some(replicas)
+            self.deployment_replicas_at_last_resize(new) == Some(replicas)
                 && (self.replica_set_size(new), self.available_pod_count(new))
                     == (replicas, replicas)
         });
@@ -70,7 +70,8 @@ impl DeploymentSync<'_, '_> {
         active.sort_by_key(|index| Reverse(self.replica_set_size(*index)));
         let (mut sizes, mut left) = (Vec::new(), change);
         for &index in &active {
-            let share = self.proportional_size(index, allowed) - self.replica_set_size(index);
+            let share =
+                self.proportional_replica_set_size(index, allowed) - self.replica_set_size(index);
             let share = match left {
                 0 => 0,
                 _ if change > 0 => share.min(left),
@@ -88,7 +89,7 @@ impl DeploymentSync<'_, '_> {
 
     /// Returns the size that the ReplicaSet at `index` should have when its Deployment is scaled to `new_total` pods.
     /// The ReplicaSet keeps its share, rounded: 3 of 10 pods become 6 of 20.
-    fn proportional_size(&self, index: usize, new_total: i64) -> i64 {
+    fn proportional_replica_set_size(&self, index: usize, new_total: i64) -> i64 {
         let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
         let before = before.filter(|before| *before > 0);
         match before.unwrap_or_else(|| integer_at(&self.deployment, "/status/replicas")) {

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::DeploymentSync;
+use super::DeploymentSyncContext;
 use crate::controllers::{
     object::{Meta, timestamp_from_json, timestamp_to_json},
     queue::Requeue,
@@ -36,7 +36,7 @@ impl ProgressingReason {
     }
 }
 
-impl DeploymentSync<'_, '_> {
+impl DeploymentSyncContext<'_, '_> {
     /// Updates the replica counts and the `Available` condition.
     pub(super) fn update_counts_and_availability(&mut self) {
         let available = self.sum_over_replica_sets("/status/availableReplicas");

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-pub(crate) use self::table::DelayedServiceTable;
+pub(crate) use self::table::ServiceTableWithDelayedUpdates;
 use super::{
     client::{ApiResult, ControllerClient},
     object::{Meta, ObjectKey, controller_reference},

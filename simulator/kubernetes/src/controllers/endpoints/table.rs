@@ -12,7 +12,7 @@ use crate::{
 
 /// Parsed Services (`S`) and EndpointSlices (`E`), with a queue of delayed changes that take effect in order.
 #[derive(Debug)]
-pub(crate) struct DelayedServiceTable<S, E> {
+pub(crate) struct ServiceTableWithDelayedUpdates<S, E> {
     pub(crate) services: BTreeMap<ObjectKey, S>,
     pub(crate) slices: BTreeMap<ObjectKey, E>,
     pending: VecDeque<(Timestamp, ObjectKey, ServiceOrSliceUpdate<S, E>)>,
@@ -25,13 +25,13 @@ enum ServiceOrSliceUpdate<S, E> {
     Slice(Option<E>),
 }
 
-impl<S, E> Default for DelayedServiceTable<S, E> {
+impl<S, E> Default for ServiceTableWithDelayedUpdates<S, E> {
     fn default() -> Self {
         Self { services: BTreeMap::new(), slices: BTreeMap::new(), pending: VecDeque::new() }
     }
 }
 
-impl<S, E> DelayedServiceTable<S, E> {
+impl<S, E> ServiceTableWithDelayedUpdates<S, E> {
     /// Queues a change to a Service or EndpointSlice, to take effect no earlier than `visible_at`. The matching
     /// `parse_*` function converts the changed object into a table entry.
     pub(crate) fn enqueue_change(

@@ -29,11 +29,11 @@ impl JobSync<'_, '_> {
         let mut released = self.pods.clone();
         released.retain(|pod| {
             pod.has_finalizer(TRACKING_FINALIZER)
-                && (self.status_counter_for_pod(pod).is_some() || self.job.is_terminating())
+                && (self.job_status_field_counting_pod(pod).is_some() || self.job.is_terminating())
         });
         let mut newly_ended = Vec::new();
         for pod in &released {
-            let Some(counter) = self.status_counter_for_pod(pod) else { continue };
+            let Some(counter) = self.job_status_field_counting_pod(pod) else { continue };
             let uids = &mut self.job["status"][UNCOUNTED_PODS_FIELD][counter];
             let mut list = uids.as_array().cloned().unwrap_or_default();
             if !list.iter().any(|uid| uid == pod.uid()) {
@@ -63,7 +63,7 @@ impl JobSync<'_, '_> {
 
     /// Returns the name of the Job status field that counts `pod`: `succeeded` or `failed`. Returns `None` if the pod
     /// does not count as ended yet.
-    fn status_counter_for_pod(&self, pod: &Value) -> Option<&'static str> {
+    fn job_status_field_counting_pod(&self, pod: &Value) -> Option<&'static str> {
         let is_given_up = self.can_replace_terminating_pods() || self.is_outcome_decided();
         match pods::phase(pod) {
             "Succeeded" => Some(SUCCEEDED_FIELD),

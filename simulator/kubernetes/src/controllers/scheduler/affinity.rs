@@ -42,13 +42,13 @@ fn node_matches_term(term: &Value, node: &Value) -> bool {
 /// conflict can come from either pod's rules.
 ///
 /// Returns one (anti-affinity term, scheduled pod's node) pair per conflict. Each pair rules out a topology domain.
-pub(super) fn anti_affinity_conflicts<'a>(
+pub(super) fn find_anti_affinity_conflicts<'a>(
     pod: &'a Value,
     placed: &'a [PodWithNode],
 ) -> Vec<(&'a Value, &'a Value)> {
-    let own = required_terms(pod, "podAntiAffinity");
+    let own = required_affinity_terms(pod, "podAntiAffinity");
     let by = |near: &'a PodWithNode| {
-        let theirs = required_terms(&near.pod, "podAntiAffinity").iter();
+        let theirs = required_affinity_terms(&near.pod, "podAntiAffinity").iter();
         own.iter()
             .filter(|term| term_selects_pod(term, pod, &near.pod))
             .chain(theirs.filter(|term| term_selects_pod(term, &near.pod, pod)))
@@ -58,13 +58,13 @@ pub(super) fn anti_affinity_conflicts<'a>(
 }
 
 /// Whether `node` is outside all topology domains that pod anti-affinity forbids. `conflicts` lists those domains, as
-/// returned by [`anti_affinity_conflicts`].
+/// returned by [`find_anti_affinity_conflicts`].
 pub(super) fn satisfies_anti_affinity(node: &Value, conflicts: &[(&Value, &Value)]) -> bool {
     !conflicts.iter().any(|(term, place)| in_same_topology_domain(term, node, place))
 }
 
 pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[PodWithNode]) -> bool {
-    required_terms(pod, "podAffinity").iter().all(|term| {
+    required_affinity_terms(pod, "podAffinity").iter().all(|term| {
         let mut selected =
             placed.iter().filter(|near| term_selects_pod(term, pod, &near.pod)).peekable();
         // If no pod matches yet and the pod matches its own term, any node is allowed.
@@ -93,7 +93,7 @@ pub(super) fn affinity_score(pod: &Value, node: &Value, placed: &[PodWithNode]) 
     by_node + near("podAffinity") - near("podAntiAffinity")
 }
 
-fn required_terms<'a>(pod: &'a Value, affinity_field: &str) -> &'a [Value] {
+fn required_affinity_terms<'a>(pod: &'a Value, affinity_field: &str) -> &'a [Value] {
     pod["spec"]["affinity"][affinity_field].items("/requiredDuringSchedulingIgnoredDuringExecution")
 }
 

@@ -17,7 +17,7 @@ use crate::{
 
 /// The reason a node cannot run a pod. Displays as the message of the Kubernetes 1.34 scheduler.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum FilterFailure {
+pub(super) enum NodeFilterFailure {
     Unschedulable,
     Taint,
     NodeAffinity,
@@ -29,7 +29,7 @@ pub(super) enum FilterFailure {
     TooManyPods,
 }
 
-impl fmt::Display for FilterFailure {
+impl fmt::Display for NodeFilterFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let message = match self {
             Self::Unschedulable => "node(s) were unschedulable",
@@ -60,7 +60,7 @@ impl<'a> ScheduledPods<'a> {
         for near in placed {
             by_node.entry(near.node.name()).or_default().push(near);
         }
-        Self { placed, by_node, conflicts: affinity::anti_affinity_conflicts(pod, placed) }
+        Self { placed, by_node, conflicts: affinity::find_anti_affinity_conflicts(pod, placed) }
     }
 
     pub(super) fn pods_on_node(&self, node: &Value) -> &[&'a PodWithNode] {
@@ -74,7 +74,7 @@ pub(super) struct PodVolumeClaims {
 }
 
 /// Looks up the PVCs of a pod. An error says why the pod cannot be scheduled on any node.
-pub(super) fn lookup_claims(
+pub(super) fn look_up_pod_pvcs(
     cluster: &ControllerClient,
     pod: &Value,
 ) -> Result<PodVolumeClaims, String> {
@@ -117,36 +117,40 @@ pub(super) fn run_filters(
     node: &Value,
     claims: &PodVolumeClaims,
     scheduled: &ScheduledPods,
-) -> Option<FilterFailure> {
+) -> Option<NodeFilterFailure> {
     let unschedulable = json!({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"});
     let blocks = |taint: &Value| !tolerations::taint_allows_scheduling(pod, taint);
     if node["spec"]["unschedulable"] == true && blocks(&unschedulable) {
-        return Some(FilterFailure::Unschedulable);
+        return Some(NodeFilterFailure::Unschedulable);
     }
     if node.items("/spec/taints").iter().any(blocks) {
-        return Some(FilterFailure::Taint);
+        return Some(NodeFilterFailure::Taint);
     }
     if !affinity::matches_node_affinity(pod, node) {
-        return Some(FilterFailure::NodeAffinity);
+        return Some(NodeFilterFailure::NodeAffinity);
     }
     if let Some(failure) = check_resources(pod, node, scheduled.pods_on_node(node)) {
         return Some(failure);
     }
-    if !can_reach_volumes(cluster, node, claims) {
-        return Some(FilterFailure::VolumeAffinity);
+    if !matches_volume_node_affinity(cluster, node, claims) {
+        return Some(NodeFilterFailure::VolumeAffinity);
     }
     if !can_provision_volumes(node, claims) {
-        return Some(FilterFailure::VolumeElsewhere);
+        return Some(NodeFilterFailure::VolumeElsewhere);
     }
     if !affinity::satisfies_pod_affinity(pod, node, scheduled.placed) {
-        return Some(FilterFailure::PodAffinity);
+        return Some(NodeFilterFailure::PodAffinity);
     }
     (!affinity::satisfies_anti_affinity(node, &scheduled.conflicts))
-        .then_some(FilterFailure::PodAntiAffinity)
+        .then_some(NodeFilterFailure::PodAntiAffinity)
 }
 
 /// Whether the node satisfies the node affinity of every bound volume.
-fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodVolumeClaims) -> bool {
+fn matches_volume_node_affinity(
+    cluster: &ControllerClient,
+    node: &Value,
+    claims: &PodVolumeClaims,
+) -> bool {
     let reached = |claim: &Arc<Value>| {
         let volume = cluster.get(&PERSISTENT_VOLUMES, "", claim.text("/spec/volumeName"));
         volume.is_none_or(|volume| {
@@ -169,18 +173,19 @@ fn check_resources(
     pod: &Value,
     node: &Value,
     pods_on_node: &[&PodWithNode],
-) -> Option<FilterFailure> {
+) -> Option<NodeFilterFailure> {
     let allocatable = &node["status"]["allocatable"];
     let max_pods = allocatable.text("/pods").parse().unwrap_or(110);
     if pods_on_node.len() >= max_pods {
-        return Some(FilterFailure::TooManyPods);
+        return Some(NodeFilterFailure::TooManyPods);
     }
     ["cpu", "memory"].into_iter().find_map(|what| {
         let requested = total_resource_request(pod, what);
         let used: i128 =
             pods_on_node.iter().map(|near| total_resource_request(&near.pod, what)).sum();
         let capacity = quantity::parse_quantity_as_nanos(allocatable[what].as_str()?)?;
-        (requested > 0 && used + requested > capacity).then_some(FilterFailure::Insufficient(what))
+        (requested > 0 && used + requested > capacity)
+            .then_some(NodeFilterFailure::Insufficient(what))
     })
 }
 

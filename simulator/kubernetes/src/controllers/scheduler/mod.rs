@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use self::{
     affinity::PodWithNode,
-    fit::{FilterFailure, ScheduledPods},
+    fit::{NodeFilterFailure, ScheduledPods},
 };
 use super::{
     client::{ApiResult, ControllerClient},
@@ -121,10 +121,10 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<SchedulingDeci
     if nodes.is_empty() {
         return Err("no nodes available to schedule pods".to_owned());
     }
-    let claims = fit::lookup_claims(cluster, pod).map_err(|why| refused(&why))?;
+    let claims = fit::look_up_pod_pvcs(cluster, pod).map_err(|why| refused(&why))?;
     let placed = pods_occupying_nodes(cluster, &nodes, pod);
     let near = ScheduledPods::new(pod, &placed);
-    let mut failures: BTreeMap<FilterFailure, usize> = BTreeMap::new();
+    let mut failures: BTreeMap<NodeFilterFailure, usize> = BTreeMap::new();
     let mut best: Option<(i64, usize, usize, &str)> = None;
     for node in &nodes {
         if let Some(failure) = fit::run_filters(cluster, pod, node, &claims, &near) {

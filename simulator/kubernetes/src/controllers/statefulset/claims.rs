@@ -34,7 +34,7 @@ pub(super) fn is_owned_by_deleted_pod(claim: &Value, pod_name: &str, pod_uid: &s
 ///
 /// - `pod_name` and `pod_uid` identify the PVC's pod. `pod_uid` is empty if the pod does not exist yet.
 /// - `in_ordinal_range` is false if a scale-down is removing the pod.
-pub(super) fn updated_pvc_owner_references(
+pub(super) fn pvc_owner_references_if_changed(
     claim: &Value,
     set: &Value,
     pod_name: &str,
@@ -113,7 +113,7 @@ mod tests {
     }
 
     fn corrected_owner_uids(set: &Value, claim: &Value, in_range: bool) -> Option<Vec<String>> {
-        let owners = updated_pvc_owner_references(claim, set, "demo-1", "pod-uid", in_range)?;
+        let owners = pvc_owner_references_if_changed(claim, set, "demo-1", "pod-uid", in_range)?;
         Some(owners.iter().map(|owner| owner.text("/uid").to_owned()).collect())
     }
 
@@ -139,7 +139,7 @@ mod tests {
     fn claim_ownership_returns_to_set_after_scale_up() {
         let set = set("Delete", "Delete");
         let owners =
-            updated_pvc_owner_references(&claim(json!([])), &set, "demo-1", "pod-uid", false);
+            pvc_owner_references_if_changed(&claim(json!([])), &set, "demo-1", "pod-uid", false);
         let scaled = claim(owners.unwrap().into());
         assert_eq!(corrected_owner_uids(&set, &scaled, false), None);
         assert_eq!(corrected_owner_uids(&set, &scaled, true), Some(vec!["set-uid".to_owned()]));

@@ -115,7 +115,7 @@ fn sync_stateful_set(
     pods: &[Arc<Value>],
 ) -> ApiResult<Requeue> {
     let revisions = revisions::sync_revision_history(cluster, set)?;
-    let spec = StatefulSetSpec::from_set(set);
+    let spec = StatefulSetSpec::from_stateful_set(set);
     let sorted = StatefulSetPods::partition_by_ordinal_range(set.name(), &spec, pods);
     let state = StatefulSetSyncContext { set, spec, revisions, pods: sorted };
     let stale = ordinals_with_stale_pvc(cluster, &state);
@@ -275,7 +275,7 @@ fn apply_claim_retention(
     let name = identity::pod_name(set, ordinal);
     for claim in existing_claims(cluster, set, ordinal) {
         let in_range = spec.contains_ordinal(ordinal);
-        let owners = claims::updated_pvc_owner_references(&claim, set, &name, pod_uid, in_range);
+        let owners = claims::pvc_owner_references_if_changed(&claim, set, &name, pod_uid, in_range);
         if let Some(owners) = owners {
             let mut claim = (*claim).clone();
             claim["metadata"]["ownerReferences"] = owners.into();
@@ -292,7 +292,7 @@ fn update_status(
 ) -> ApiResult {
     let StatefulSetSyncContext { set, spec, revisions, pods } = state;
     let counted = pods.replicas.values().chain(pods.condemned.iter().map(|(_, pod)| pod));
-    let names = status::RevisionStatusFields {
+    let names = status::ControllerRevisionStatusFields {
         current: revisions.current.name(),
         update: revisions.update.name(),
         collisions: revisions.collisions,

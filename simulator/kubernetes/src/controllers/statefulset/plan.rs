@@ -38,7 +38,7 @@ pub(super) struct StatefulSetSpec {
 }
 
 impl StatefulSetSpec {
-    pub(super) fn from_set(set: &Value) -> Self {
+    pub(super) fn from_stateful_set(set: &Value) -> Self {
         let spec = &set["spec"];
         let rolling = &spec["updateStrategy"]["rollingUpdate"];
         Self {
@@ -121,12 +121,13 @@ pub(super) fn plan_stateful_set_actions(
         return Vec::new();
     }
     let mut steps = Vec::new();
-    if plan_desired_pods(spec, pods, stale_pvc_ordinals, now, &mut steps) == PlanControlFlow::Wait {
+    if plan_desired_pods(spec, pods, stale_pvc_ordinals, now, &mut steps) == ContinueToNextPod::Wait
+    {
         return steps;
     }
     let condemned = pods.condemned.iter();
     steps.extend(condemned.map(|(ordinal, _)| StatefulSetAction::RetainClaims(*ordinal)));
-    if plan_scale_down(spec, pods, now, &mut steps) == PlanControlFlow::Wait {
+    if plan_scale_down(spec, pods, now, &mut steps) == ContinueToNextPod::Wait {
         return steps;
     }
     if spec.rolling {
@@ -137,7 +138,7 @@ pub(super) fn plan_stateful_set_actions(
 
 /// Whether planning may continue with the next pod. An `OrderedReady` StatefulSet handles one pod at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum PlanControlFlow {
+enum ContinueToNextPod {
     Go,
     Wait,
 }
@@ -148,21 +149,21 @@ fn plan_desired_pods(
     stale_pvc_ordinals: &BTreeSet<i64>,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> PlanControlFlow {
+) -> ContinueToNextPod {
     for ordinal in spec.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
-            None if stale_pvc_ordinals.contains(&ordinal) => PlanControlFlow::Wait,
+            None if stale_pvc_ordinals.contains(&ordinal) => ContinueToNextPod::Wait,
             None => {
                 steps.push(StatefulSetAction::Create(ordinal));
-                PlanControlFlow::Wait
+                ContinueToNextPod::Wait
             }
             Some(pod) => plan_existing_pod(spec, ordinal, pod, now, steps),
         };
-        if flow == PlanControlFlow::Wait && spec.ordered {
-            return PlanControlFlow::Wait;
+        if flow == ContinueToNextPod::Wait && spec.ordered {
+            return ContinueToNextPod::Wait;
         }
     }
-    PlanControlFlow::Go
+    ContinueToNextPod::Go
 }
 
 fn plan_existing_pod(
@@ -171,21 +172,21 @@ fn plan_existing_pod(
     pod: &Value,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> PlanControlFlow {
+) -> ContinueToNextPod {
     if pods::is_finished(pod) {
         if !pod.is_terminating() {
             steps.push(StatefulSetAction::Delete(pod.name().to_owned()));
         }
-        return PlanControlFlow::Wait;
+        return ContinueToNextPod::Wait;
     }
     if pods::phase(pod) == "Pending" {
         steps.push(StatefulSetAction::EnsureClaims(ordinal));
     }
     if spec.ordered && is_unavailable(pod, spec, now) {
-        return PlanControlFlow::Wait;
+        return ContinueToNextPod::Wait;
     }
     steps.push(StatefulSetAction::Repair(ordinal));
-    PlanControlFlow::Go
+    ContinueToNextPod::Go
 }
 
 fn plan_scale_down(
@@ -193,12 +194,12 @@ fn plan_scale_down(
     pods: &StatefulSetPods,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> PlanControlFlow {
+) -> ContinueToNextPod {
     let first_unavailable = first_unavailable_pod_name(spec, pods, now);
     for (_, pod) in &pods.condemned {
         if pod.is_terminating() {
             if spec.ordered {
-                return PlanControlFlow::Wait;
+                return ContinueToNextPod::Wait;
             }
             continue;
         }
@@ -206,14 +207,14 @@ fn plan_scale_down(
             pods::is_running_and_ready(pod) && pods::is_available(pod, spec.min_ready, now);
         let blocks = !healthy && first_unavailable != Some(pod.name());
         if spec.ordered && blocks {
-            return PlanControlFlow::Wait;
+            return ContinueToNextPod::Wait;
         }
         steps.push(StatefulSetAction::Delete(pod.name().to_owned()));
         if spec.ordered {
-            return PlanControlFlow::Wait;
+            return ContinueToNextPod::Wait;
         }
     }
-    PlanControlFlow::Go
+    ContinueToNextPod::Go
 }
 
 fn first_unavailable_pod_name<'a>(
@@ -307,7 +308,7 @@ mod tests {
     }
 
     fn steps(set: &Value, pods: &[Arc<Value>]) -> Vec<StatefulSetAction> {
-        let spec = StatefulSetSpec::from_set(set);
+        let spec = StatefulSetSpec::from_stateful_set(set);
         let sorted = StatefulSetPods::partition_by_ordinal_range("demo", &spec, pods);
         let steps =
             plan_stateful_set_actions(&spec, &sorted, "new", &BTreeSet::new(), timestamp_at(60));
@@ -424,7 +425,7 @@ mod tests {
     #[test]
     fn nothing_is_created_on_a_claim_of_an_earlier_pod() {
         let set = set(2, "Parallel");
-        let spec = StatefulSetSpec::from_set(&set);
+        let spec = StatefulSetSpec::from_stateful_set(&set);
         let sorted = StatefulSetPods::partition_by_ordinal_range("demo", &spec, &[]);
         let stale = BTreeSet::from([0]);
         let steps = plan_stateful_set_actions(&spec, &sorted, "new", &stale, timestamp_at(0));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{identity, plan::StatefulSetSpec};
 use crate::controllers::{object::Meta, pods};
 
-pub(super) struct RevisionStatusFields<'a> {
+pub(super) struct ControllerRevisionStatusFields<'a> {
     pub(super) current: &'a str,
     pub(super) update: &'a str,
     pub(super) collisions: i64,
@@ -15,7 +15,7 @@ pub(super) struct RevisionStatusFields<'a> {
 pub(super) fn compute_status<'a>(
     set: &Value,
     spec: &StatefulSetSpec,
-    revisions: &RevisionStatusFields,
+    revisions: &ControllerRevisionStatusFields,
     pods: impl Iterator<Item = &'a Value>,
     deleted_outdated_pod: bool,
     now: Timestamp,
@@ -98,8 +98,9 @@ mod tests {
     }
 
     fn status_at(set: &Value, pods: &[Value], now: i64) -> Value {
-        let revisions = RevisionStatusFields { current: "old", update: "new", collisions: 0 };
-        let spec = StatefulSetSpec::from_set(set);
+        let revisions =
+            ControllerRevisionStatusFields { current: "old", update: "new", collisions: 0 };
+        let spec = StatefulSetSpec::from_stateful_set(set);
         compute_status(set, &spec, &revisions, pods.iter(), false, timestamp_at(now))
     }
 

@@ -74,7 +74,7 @@ impl Controller for VolumeBinder {
                 self.deletes.lock().push(object.name().to_owned());
             }
             let mut keys = vec![ObjectKey::from_object(object)];
-            keys.extend(bound_claim_key(object));
+            keys.extend(key_of_bound_pvc(object));
             return keys;
         }
         if !change.is_for_resource(&PERSISTENT_VOLUME_CLAIMS) {
@@ -226,7 +226,7 @@ fn claim_ref(claim: &Value) -> Value {
     })
 }
 
-fn bound_claim_key(volume: &Value) -> Option<ObjectKey> {
+fn key_of_bound_pvc(volume: &Value) -> Option<ObjectKey> {
     let reference = volume["spec"]["claimRef"].as_object()?;
     Some(ObjectKey::new(reference.get("namespace")?.as_str()?, reference.get("name")?.as_str()?))
 }
@@ -301,7 +301,7 @@ fn mark_claim_lost(cluster: &mut ControllerClient, claim: &Value) -> ApiResult<R
 
 /// Releases a volume whose PVC is gone, and deletes it if its reclaim policy is `Delete`.
 fn reclaim_volume(cluster: &mut ControllerClient, volume: &Value) -> ApiResult<Requeue> {
-    let Some(key) = bound_claim_key(volume) else {
+    let Some(key) = key_of_bound_pvc(volume) else {
         return set_phase(cluster, volume, "Available").map(|_| Requeue::No);
     };
     let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, &key.namespace, &key.name);
@@ -332,7 +332,7 @@ mod tests {
 
     #[test]
     fn a_claim_ref_names_a_claim_only_with_both_namespace_and_name() {
-        let key = |reference: Value| bound_claim_key(&json!({"spec": {"claimRef": reference}}));
+        let key = |reference: Value| key_of_bound_pvc(&json!({"spec": {"claimRef": reference}}));
         let complete = json!({"namespace": "shop", "name": "data"});
         assert_eq!(key(complete), Some(ObjectKey::new("shop", "data")));
         assert_eq!(key(json!({"name": "data"})), None);

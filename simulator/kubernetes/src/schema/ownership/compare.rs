@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    items::{TraversalKind, items_with_path_elements, traversal_kind},
+    items::{ApplyTraversalKind, items_with_path_elements, traversal_kind_for_apply},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
@@ -52,7 +52,8 @@ impl FieldDiffBuilder {
         if old.zip(new).is_some_and(|(old, new)| json_equal(old, new)) {
             return;
         }
-        let (old_walk, new_walk) = (traversal_kind(node, old), traversal_kind(node, new));
+        let (old_walk, new_walk) =
+            (traversal_kind_for_apply(node, old), traversal_kind_for_apply(node, new));
         let leaf = match (old, new) {
             (_, None) => self.compare_map_list_or_leaf(old_walk, old, new, node),
             (Some(_), Some(_)) if old_walk != new_walk => {
@@ -73,17 +74,17 @@ impl FieldDiffBuilder {
     /// Returns `true` if they were compared as whole values, and `false` if their fields or items were compared.
     fn compare_map_list_or_leaf(
         &mut self,
-        kind: TraversalKind,
+        kind: ApplyTraversalKind,
         old: Option<&Value>,
         new: Option<&Value>,
         node: &TypeNode,
     ) -> bool {
         match kind {
-            TraversalKind::Map if !(is_empty_map(old) && is_empty_map(new)) => {
+            ApplyTraversalKind::Map if !(is_empty_map(old) && is_empty_map(new)) => {
                 self.visit_fields(old, new, node);
                 false
             }
-            TraversalKind::List if !(is_empty_list(old) && is_empty_list(new)) => {
+            ApplyTraversalKind::List if !(is_empty_list(old) && is_empty_list(new)) => {
                 self.visit_items(old, new, node);
                 false
             }

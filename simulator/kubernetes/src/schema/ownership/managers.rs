@@ -66,7 +66,7 @@ pub(super) fn read_managed_fields(object: &Value) -> ManagedFields {
 }
 
 /// Whether the client requests a reset of `managedFields` by sending `[]` or `[{}]`.
-pub(super) fn requests_managed_fields_reset(object: &Value) -> bool {
+pub(super) fn is_managed_fields_reset_requested(object: &Value) -> bool {
     let entries = &object["metadata"]["managedFields"];
     *entries == json!([]) || *entries == json!([{}])
 }

@@ -7,22 +7,22 @@
 use serde_json::{Map, Value};
 
 use super::{
-    items::{TraversalKind, items_with_path_elements, traversal_kind},
+    items::{ApplyTraversalKind, items_with_path_elements, traversal_kind_for_apply},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
 
-type ListItems<'a> = [(PathElement, &'a Value)];
+type ItemsWithPathElements<'a> = [(PathElement, &'a Value)];
 
 pub(super) fn merge(live: &Value, applied: &Value, node: &TypeNode) -> Value {
     merge_value(Some(live), Some(applied), node).unwrap_or(Value::Null)
 }
 
 fn merge_value(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -> Option<Value> {
-    match traversal_kind(node, applied.or(live)) {
-        TraversalKind::Map => merge_maps(live, applied, node),
-        TraversalKind::List => merge_lists(live, applied, node),
-        TraversalKind::Leaf => applied.or(live).cloned(),
+    match traversal_kind_for_apply(node, applied.or(live)) {
+        ApplyTraversalKind::Map => merge_maps(live, applied, node),
+        ApplyTraversalKind::List => merge_lists(live, applied, node),
+        ApplyTraversalKind::Leaf => applied.or(live).cloned(),
     }
 }
 
@@ -52,15 +52,20 @@ fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -
     }
     let merged = merged_order(&old, &new).into_iter().filter_map(|slot| match slot {
         MergedItemSource::Live(i) => merge_value(Some(old[i].1), None, node.list_item_type()),
-        MergedItemSource::Applied(i) => {
-            merge_value(find_unique_item(&old, &new[i].0), Some(new[i].1), node.list_item_type())
-        }
+        MergedItemSource::Applied(i) => merge_value(
+            find_sole_item_with_key(&old, &new[i].0),
+            Some(new[i].1),
+            node.list_item_type(),
+        ),
     });
     Some(Value::Array(merged.collect()))
 }
 
 /// Returns the list item whose key is `element`, or `None` unless exactly one item has that key.
-fn find_unique_item<'a>(items: &ListItems<'a>, element: &PathElement) -> Option<&'a Value> {
+fn find_sole_item_with_key<'a>(
+    items: &ItemsWithPathElements<'a>,
+    element: &PathElement,
+) -> Option<&'a Value> {
     let mut twins = items.iter().filter(|(other, _)| other == element);
     match (twins.next(), twins.next()) {
         (Some((_, item)), None) => Some(item),
@@ -73,7 +78,7 @@ enum MergedItemSource {
     Applied(usize),
 }
 
-fn contains_element(items: &ListItems<'_>, element: &PathElement) -> bool {
+fn contains_element(items: &ItemsWithPathElements<'_>, element: &PathElement) -> bool {
     items.iter().any(|(other, _)| other == element)
 }
 
@@ -81,7 +86,10 @@ fn contains_element(items: &ListItems<'_>, element: &PathElement) -> bool {
 ///
 /// The applied items keep their order. An item that is only in the live list stays in front of the next item that both
 /// lists contain. For example, applying `[a, b]` to `[x, a]` gives `[x, a, b]`.
-fn merged_order(old: &ListItems<'_>, new: &ListItems<'_>) -> Vec<MergedItemSource> {
+fn merged_order(
+    old: &ItemsWithPathElements<'_>,
+    new: &ItemsWithPathElements<'_>,
+) -> Vec<MergedItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();
     let mut slots = Vec::with_capacity(old.len() + new.len());

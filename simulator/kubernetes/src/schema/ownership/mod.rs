@@ -87,7 +87,7 @@ pub fn apply(
     let merged = merge::merge(live, applied, &schema.root);
     let previous = previous.map(|entry| entry.set).unwrap_or_default();
     let mut result =
-        prune::prune_unapplied_fields(&merged, &previous, &me, &managers, &schema.root);
+        prune::prune_fields_no_longer_applied(&merged, &previous, &me, &managers, &schema.root);
 
     let comparison = compare::diff_fields(live, &result, &schema.root).excluding_fields(&ignored);
     update::take_fields_from_other_managers(&mut managers, &me, &comparison, force)
@@ -111,7 +111,7 @@ pub fn track_update(
     manager: &Manager,
     schema: &TypeSchema,
 ) -> Value {
-    let mut managers = base_managed_fields_for_update(old, new, manager);
+    let mut managers = managed_fields_to_start_update_from(old, new, manager);
     let mut result = new.clone();
     managers::write_managed_fields(&mut result, &ManagedFields::new());
     if managers.is_empty() && old.is_some() {
@@ -158,7 +158,7 @@ pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
 ///
 /// Normally returns the entries of the stored object, `old`. A client can replace or clear them by setting
 /// `managedFields` in `new`. Writes to a subresource always use the stored entries.
-fn base_managed_fields_for_update(
+fn managed_fields_to_start_update_from(
     old: Option<&Value>,
     new: &Value,
     manager: &Manager,
@@ -167,7 +167,7 @@ fn base_managed_fields_for_update(
     if !manager.subresource.is_empty() {
         return live();
     }
-    if managers::requests_managed_fields_reset(new) {
+    if managers::is_managed_fields_reset_requested(new) {
         return ManagedFields::new();
     }
     let sent = managers::read_managed_fields(new);

@@ -15,7 +15,7 @@ use crate::schema::types::TypeNode;
 
 /// Returns the object `merged` without the fields that the field manager `applier` no longer applies. `previous` holds
 /// the fields of that manager's last apply. A field is kept if any manager still owns it.
-pub(super) fn prune_unapplied_fields(
+pub(super) fn prune_fields_no_longer_applied(
     merged: &Value,
     previous: &FieldSet,
     applier: &ManagerId,

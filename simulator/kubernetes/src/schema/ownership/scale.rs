@@ -34,7 +34,7 @@ impl<'a> ScaleFieldOwnership<'a> {
 
     /// Returns `scale` with its `managedFields` set to the managers that own the parent object's replicas field.
     #[must_use]
-    pub fn copy_owners_to_scale(&self, mut scale: Value) -> Value {
+    pub fn copy_field_managers_to_scale(&self, mut scale: Value) -> Value {
         let path = ManagedFieldPath::from_fields(self.replicas);
         let owners = self.known.iter().filter(|(_, it)| it.set.contains(&path.0));
         let in_scale = |(identity, entry): (&ManagerId, &ManagedFieldsEntry)| {

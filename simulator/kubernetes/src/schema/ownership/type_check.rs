@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use super::{
     conflict::TypeMismatch,
-    items::{TraversalKind, items_with_path_elements, traversal_kind},
+    items::{ApplyTraversalKind, items_with_path_elements, traversal_kind_for_apply},
     path::{ManagedFieldPath, PathElement},
 };
 use crate::schema::{
-    go_format::go_format,
+    go_format::format_like_go,
     types::{MergeShape, Scalar, TypeNode},
 };
 
@@ -22,21 +22,25 @@ pub(super) fn check_types(applied: &Value, node: &TypeNode) -> Result<(), TypeMi
 }
 
 fn check_value(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
-    match traversal_kind(node, Some(value)) {
-        TraversalKind::Leaf => {
+    match traversal_kind_for_apply(node, Some(value)) {
+        ApplyTraversalKind::Leaf => {
             if let MergeShape::Scalar(scalar) = &node.shape {
-                errors.extend(scalar.type_error(value).map(|problem| format!("{path}: {problem}")));
+                errors.extend(
+                    scalar
+                        .describe_type_mismatch(value)
+                        .map(|problem| format!("{path}: {problem}")),
+                );
             }
         }
-        TraversalKind::Map => check_field_types(value, node, path, errors),
-        TraversalKind::List => check_list_item_types(value, node, path, errors),
+        ApplyTraversalKind::Map => check_field_types(value, node, path, errors),
+        ApplyTraversalKind::List => check_list_item_types(value, node, path, errors),
     }
 }
 
 impl Scalar {
     /// Returns the API server's error message if `value` is not of this scalar type.
-    pub(crate) fn type_error(self, value: &Value) -> Option<String> {
-        let plain = || go_format(value);
+    pub(crate) fn describe_type_mismatch(self, value: &Value) -> Option<String> {
+        let plain = || format_like_go(value);
         match self {
             _ if value.is_null() => None,
             Self::Numeric if !value.is_number() => {
@@ -114,6 +118,7 @@ fn push_type_error(
     errors: &mut Vec<String>,
 ) {
     if !value.is_null() {
-        errors.push(format!("{path}: expected {expected_type}, got &{{{}}}", go_format(value)));
+        errors
+            .push(format!("{path}: expected {expected_type}, got &{{{}}}", format_like_go(value)));
     }
 }

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use self::order::{check_set_element_order, order_merged_items};
 use super::PatchError;
 use crate::schema::{
-    go_format::go_format,
+    go_format::format_like_go,
     types::{PatchStrategy, TypeNode, TypeSchema},
 };
 
@@ -42,7 +42,7 @@ fn unmergeable_error<T>(message: impl Into<String>) -> Result<T, PatchError> {
 }
 
 fn unknown_directive_message(directive: &str, patch: &JsonObject) -> String {
-    let patch = go_format(&Value::Object(patch.clone()));
+    let patch = format_like_go(&Value::Object(patch.clone()));
     format!("unknown patch type: {directive} in map: {patch}")
 }
 
@@ -178,7 +178,7 @@ fn merge_items(
             return unmergeable_error("expected a map in a list that is merged by key");
         };
         let Some(value) = fields.get(merge_key) else {
-            let item = go_format(item);
+            let item = format_like_go(item);
             let why = format!("map: {item} does not contain declared merge key: {merge_key}");
             return unmergeable_error(why);
         };

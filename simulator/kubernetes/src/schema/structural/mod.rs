@@ -48,7 +48,7 @@ impl StructuralSchema {
     /// Removes unknown fields and returns their paths, as they appear in `unknown field "spec.foo"`.
     pub fn prune(&self, object: &mut Value) -> Vec<String> {
         let mut dropped = object_meta::prune_all_metadata(object, &self.root);
-        dropped.extend(prune::prune(object, &self.root));
+        dropped.extend(prune::prune_unknown_fields(object, &self.root));
         dropped
     }
 

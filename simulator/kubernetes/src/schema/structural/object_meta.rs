@@ -29,7 +29,7 @@ const OBJECT_META_FIELDS: &[&str] = &[
 /// Drops unknown fields from the `metadata` of `object` and of any resources embedded in it. Returns the paths of the
 /// dropped fields.
 pub(super) fn prune_all_metadata(object: &mut Value, root: &Schema) -> Vec<String> {
-    let mut pruned = prune_metadata(object, &FieldPath::root());
+    let mut pruned = prune_unknown_metadata_fields(object, &FieldPath::root());
     prune_embedded_resource_metadata(object, root, &FieldPath::root(), &mut pruned);
     pruned
 }
@@ -41,7 +41,7 @@ fn prune_embedded_resource_metadata(
     pruned: &mut Vec<String>,
 ) {
     if schema.embedded_resource {
-        pruned.extend(prune_metadata(value, path));
+        pruned.extend(prune_unknown_metadata_fields(value, path));
     }
     match value {
         Value::Object(fields) => {
@@ -61,7 +61,7 @@ fn prune_embedded_resource_metadata(
     }
 }
 
-fn prune_metadata(object: &mut Value, path: &FieldPath) -> Vec<String> {
+fn prune_unknown_metadata_fields(object: &mut Value, path: &FieldPath) -> Vec<String> {
     let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else {
         return Vec::new();
     };

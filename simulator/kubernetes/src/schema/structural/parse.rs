@@ -20,7 +20,7 @@ use super::schema::{AdditionalProperties, JsonType, Schema};
 
 /// The position of a schema within a CRD's `openAPIV3Schema`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SchemaPosition {
+enum SchemaPositionInCrd {
     /// The top-level schema.
     Root,
     /// The schema of a field or list item.
@@ -31,19 +31,23 @@ enum SchemaPosition {
 
 pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     let path = SchemaPath::root();
-    let parsed = parse_schema(schema, &path, SchemaPosition::Root)?;
+    let parsed = parse_schema(schema, &path, SchemaPositionInCrd::Root)?;
     match parsed.kind {
         Some(JsonType::Object) => Ok(parsed),
-        Some(other) => {
-            Err(path.child_field("type").invalid_error(other.name(), "must be object at the root"))
-        }
-        None => Err(path.child_field("type").required_error("must not be empty at the root")),
+        Some(other) => Err(path
+            .child_field("type")
+            .invalid_value_error(other.name(), "must be object at the root")),
+        None => Err(path.child_field("type").required_field_error("must not be empty at the root")),
     }
 }
 
-fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaPosition) -> SchemaResult<Schema> {
+fn parse_schema(
+    schema: &Value,
+    path: &SchemaPath,
+    level: SchemaPositionInCrd,
+) -> SchemaResult<Schema> {
     let Some(fields) = schema.as_object() else {
-        return Err(path.invalid_error(schema.clone(), "must be a schema"));
+        return Err(path.invalid_value_error(schema.clone(), "must be a schema"));
     };
     reject_forbidden_keywords(fields, path)?;
     let reader = KeywordReader { fields, path };
@@ -62,24 +66,27 @@ fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaPosition) -> Sch
         all_of: reader.parse_subschemas("allOf")?,
         any_of: reader.parse_subschemas("anyOf")?,
         one_of: reader.parse_subschemas("oneOf")?,
-        not: reader.parse_subschema("not", SchemaPosition::Limits)?,
+        not: reader.parse_subschema("not", SchemaPositionInCrd::Limits)?,
         rules: reader.parse_rules()?,
     };
     check_structure(&parsed, path, level)?;
-    if level != SchemaPosition::Limits {
+    if level != SchemaPositionInCrd::Limits {
         check_cel_rule_fields(&parsed, path, level)?;
     }
     Ok(parsed)
 }
 
 impl KeywordReader<'_> {
-    fn parse_properties(&self, level: SchemaPosition) -> SchemaResult<BTreeMap<String, Schema>> {
+    fn parse_properties(
+        &self,
+        level: SchemaPositionInCrd,
+    ) -> SchemaResult<BTreeMap<String, Schema>> {
         let path = self.path.child_field("properties");
         let properties = self.fields.get("properties").and_then(Value::as_object);
         let parsed = properties.into_iter().flatten().map(|(name, schema)| {
             // A schema may constrain the root `metadata`, but does not define its structure.
             let level = match (level, name.as_str()) {
-                (SchemaPosition::Root, "metadata") => SchemaPosition::Limits,
+                (SchemaPositionInCrd::Root, "metadata") => SchemaPositionInCrd::Limits,
                 _ => child_schema_position(level),
             };
             Ok((name.clone(), parse_schema(schema, &path.child_key(name), level)?))
@@ -89,7 +96,7 @@ impl KeywordReader<'_> {
 
     fn parse_additional_properties(
         &self,
-        level: SchemaPosition,
+        level: SchemaPositionInCrd,
     ) -> SchemaResult<AdditionalProperties> {
         Ok(match self.fields.get("additionalProperties") {
             None => AdditionalProperties::Unspecified,
@@ -109,7 +116,7 @@ impl KeywordReader<'_> {
     fn parse_subschema(
         &self,
         key: &str,
-        level: SchemaPosition,
+        level: SchemaPositionInCrd,
     ) -> SchemaResult<Option<Box<Schema>>> {
         let schema = self.fields.get(key).filter(|schema| !schema.is_null());
         let parsed = schema
@@ -120,10 +127,12 @@ impl KeywordReader<'_> {
     fn parse_subschemas(&self, keyword: &str) -> SchemaResult<Vec<Schema>> {
         let path = |i: usize| self.path.child_field(keyword).child_key(&i.to_string());
         let schemas = self.get_list(keyword).iter().enumerate();
-        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaPosition::Limits)).collect()
+        schemas
+            .map(|(i, schema)| parse_schema(schema, &path(i), SchemaPositionInCrd::Limits))
+            .collect()
     }
 }
 
-fn child_schema_position(level: SchemaPosition) -> SchemaPosition {
-    if level == SchemaPosition::Root { SchemaPosition::Structure } else { level }
+fn child_schema_position(level: SchemaPositionInCrd) -> SchemaPositionInCrd {
+    if level == SchemaPositionInCrd::Root { SchemaPositionInCrd::Structure } else { level }
 }

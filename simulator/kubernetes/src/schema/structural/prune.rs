@@ -11,19 +11,19 @@ use super::{field_error::FieldPath, schema::Schema};
 const ALWAYS_ALLOWED_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
 /// Removes unknown fields from an object and returns their sorted paths.
-pub(super) fn prune(object: &mut Value, root: &Schema) -> Vec<String> {
-    let mut pruner = Pruner::default();
+pub(super) fn prune_unknown_fields(object: &mut Value, root: &Schema) -> Vec<String> {
+    let mut pruner = UnknownFieldPruner::default();
     pruner.visit(object, Some(root), &FieldPath::root(), true);
     pruner.pruned.sort();
     pruner.pruned
 }
 
 #[derive(Default)]
-struct Pruner {
+struct UnknownFieldPruner {
     pruned: Vec<String>,
 }
 
-impl Pruner {
+impl UnknownFieldPruner {
     /// Prunes `value` recursively. `is_resource_root` is true if `value` is the whole object or an embedded resource.
     fn visit(
         &mut self,

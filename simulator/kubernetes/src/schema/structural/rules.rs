@@ -16,7 +16,7 @@ use serde_json::Value;
 
 pub(super) use rule::Rule;
 
-use self::rule::RuleInput;
+use self::rule::CelRuleInput;
 use super::{
     correlation,
     field_error::{FieldError, FieldPath},
@@ -60,7 +60,7 @@ fn evaluate_rules_recursively(
         return;
     }
     let old = old.filter(|old| !old.is_null());
-    let subject = RuleInput {
+    let subject = CelRuleInput {
         value,
         old,
         schema: context.types,

@@ -19,14 +19,14 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
 }
 
 #[derive(Debug, Default)]
-pub(super) struct CheckResults {
+pub(super) struct ValueValidationResults {
     errors: Vec<FieldError>,
     /// The number of checks that passed. Used when all branches of an `anyOf` or `oneOf` fail: the branch that passed
     /// the most checks is the closest match, so its errors are the ones reported.
     passed: usize,
 }
 
-impl CheckResults {
+impl ValueValidationResults {
     fn record_check_result(&mut self, error: Option<FieldError>) {
         match error {
             Some(error) => self.errors.push(error),
@@ -47,7 +47,7 @@ fn validate_value(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-) -> CheckResults {
+) -> ValueValidationResults {
     let mut outcome = validate_without_ratcheting(value, old, schema, path);
     if old == Some(value) {
         outcome.errors.clear();
@@ -63,14 +63,14 @@ fn validate_without_ratcheting(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-) -> CheckResults {
-    let mut outcome = CheckResults::default();
+) -> ValueValidationResults {
+    let mut outcome = ValueValidationResults::default();
     outcome.record_check_result(check_type(value, schema, path));
     if value.is_null() {
         outcome.record_check_result(schema.limits.check_enum(value, path));
         return outcome;
     }
-    check_combinators(value, old, schema, path, &mut outcome);
+    check_schema_combinators(value, old, schema, path, &mut outcome);
     match value {
         Value::String(text) => schema.limits.check_string(text, path, &mut outcome),
         Value::Number(number) => schema.limits.check_number(number, path, &mut outcome),
@@ -124,7 +124,7 @@ fn check_fields(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-    outcome: &mut CheckResults,
+    outcome: &mut ValueValidationResults,
 ) {
     schema.limits.check_property_count(fields.len() as u64, path, outcome);
     for (name, value) in fields {
@@ -141,12 +141,12 @@ fn check_fields(
     }
 }
 
-fn check_combinators(
+fn check_schema_combinators(
     value: &Value,
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-    outcome: &mut CheckResults,
+    outcome: &mut ValueValidationResults,
 ) {
     let violation = |what: String| {
         // These errors carry the field path only in their message.
@@ -155,14 +155,14 @@ fn check_combinators(
     };
     let check = |schema: &Schema| validate_without_ratcheting(value, old, schema, path);
     if !schema.any_of.is_empty() {
-        let outcomes: Vec<CheckResults> = schema.any_of.iter().map(check).collect();
+        let outcomes: Vec<ValueValidationResults> = schema.any_of.iter().map(check).collect();
         if !outcomes.iter().any(|outcome| outcome.errors.is_empty()) {
             outcome.errors.push(violation("validate at least one schema (anyOf)".into()));
             outcome.merge(closest_matching_branch(outcomes));
         }
     }
     if !schema.one_of.is_empty() {
-        let outcomes: Vec<CheckResults> = schema.one_of.iter().map(check).collect();
+        let outcomes: Vec<ValueValidationResults> = schema.one_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
         if valid != 1 {
             let found = match valid {
@@ -177,7 +177,7 @@ fn check_combinators(
         }
     }
     if !schema.all_of.is_empty() {
-        let outcomes: Vec<CheckResults> = schema.all_of.iter().map(check).collect();
+        let outcomes: Vec<ValueValidationResults> = schema.all_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
         let all = outcomes.len();
         outcomes.into_iter().for_each(|other| outcome.merge(other));
@@ -193,7 +193,7 @@ fn check_combinators(
 
 /// Returns the results of the `anyOf` or `oneOf` branch that passed the most checks. On a tie, the first branch wins.
 /// When no branch matches, this branch's errors are reported.
-fn closest_matching_branch(outcomes: Vec<CheckResults>) -> CheckResults {
+fn closest_matching_branch(outcomes: Vec<ValueValidationResults>) -> ValueValidationResults {
     let best = outcomes.into_iter().reduce(|a, b| if b.passed > a.passed { b } else { a });
     best.unwrap_or_default()
 }

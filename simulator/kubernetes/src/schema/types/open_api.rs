@@ -27,7 +27,7 @@ pub(super) fn custom_resource_type_schema(schema: &Value) -> TypeSchema {
     let preserve_unknown = preserves_unknown_fields(schema);
     let mut fields = build_property_types(schema, preserve_unknown);
     add_standard_object_fields(&mut fields);
-    let rest = additional_fields_policy(schema, preserve_unknown);
+    let rest = policy_for_undeclared_fields(schema, preserve_unknown);
     let root = TypeNode::new(MergeShape::Map { fields, rest });
     TypeSchema { root, zero: Value::Object(Map::new()), status_subresource: false }
 }
@@ -106,7 +106,7 @@ fn infer_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
 
 fn object_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
     let mut fields = build_property_types(schema, preserve_unknown);
-    let mut rest = additional_fields_policy(schema, preserve_unknown);
+    let mut rest = policy_for_undeclared_fields(schema, preserve_unknown);
     if schema.get("x-kubernetes-embedded-resource") == Some(&Value::Bool(true)) {
         if fields.is_empty() {
             rest = UndeclaredFieldPolicy::Entries(TypeNode::schemaless());
@@ -123,7 +123,7 @@ fn build_property_types(schema: &Value, preserve_unknown: bool) -> BTreeMap<Stri
         .collect()
 }
 
-fn additional_fields_policy(schema: &Value, preserve_unknown: bool) -> UndeclaredFieldPolicy {
+fn policy_for_undeclared_fields(schema: &Value, preserve_unknown: bool) -> UndeclaredFieldPolicy {
     use UndeclaredFieldPolicy::{Closed, Entries};
     match schema.get("additionalProperties") {
         Some(entries @ Value::Object(_)) => Entries(build_type_node(entries, preserve_unknown)),
@@ -140,7 +140,7 @@ fn array_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
     match string_keyword(schema, "x-kubernetes-list-type") {
         Some("set") => MergeShape::Set,
         Some("map") => {
-            let keys = list_map_keys(schema);
+            let keys = parse_list_map_keys(schema);
             let item = schema.get("items").map(|items| build_type_node(items, preserve_unknown));
             MergeShape::Keyed { keys, item: item.unwrap_or_else(TypeNode::schemaless) }
         }
@@ -148,7 +148,7 @@ fn array_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
     }
 }
 
-fn list_map_keys(schema: &Value) -> Vec<ListMapKey> {
+fn parse_list_map_keys(schema: &Value) -> Vec<ListMapKey> {
     let names = schema.get("x-kubernetes-list-map-keys").and_then(Value::as_array);
     let items = schema.get("items").map(resolve_ref);
     let default = |name: &str| items?.get("properties")?.get(name)?.get("default").cloned();

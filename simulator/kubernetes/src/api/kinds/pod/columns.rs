@@ -49,7 +49,7 @@ fn status_text(pod: &Value) -> String {
         let lost = status["reason"] == "NodeLost";
         return if lost { "Unknown" } else { "Terminating" }.to_owned();
     }
-    if let Some(reason) = init_status_text(pod) {
+    if let Some(reason) = status_text_for_init_containers(pod) {
         return reason;
     }
     let phase = non_empty_str_or(&status["reason"], non_empty_str_or(&status["phase"], "Unknown"));
@@ -77,7 +77,7 @@ fn status_text(pod: &Value) -> String {
 }
 
 /// Returns the `Init:...` status text, or `None` if all init containers have succeeded.
-fn init_status_text(pod: &Value) -> Option<String> {
+fn status_text_for_init_containers(pod: &Value) -> Option<String> {
     let total = array_items(&pod["spec"]["initContainers"]).count();
     for (index, container) in array_items(&pod["status"]["initContainerStatuses"]).enumerate() {
         let state = &container["state"];

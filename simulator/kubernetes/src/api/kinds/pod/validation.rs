@@ -17,7 +17,7 @@ const IMMUTABLE_SPEC_MESSAGE: &str = "pod updates may not change fields other th
 /// Validates a pod spec. Errors name their fields under `field_path`, such as `spec.template.spec`.
 pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
     let mut causes = Vec::new();
-    let volumes = check_volumes(spec, field_path, &mut causes);
+    let volumes = check_volumes_and_collect_names(spec, field_path, &mut causes);
     if array_items(&spec["containers"]).next().is_none() {
         causes.push(StatusCause::required(format!("{field_path}.containers"), ""));
     }
@@ -51,7 +51,7 @@ pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
     causes
 }
 
-fn check_volumes<'a>(
+fn check_volumes_and_collect_names<'a>(
     spec: &'a Value,
     field_path: &str,
     causes: &mut Vec<StatusCause>,

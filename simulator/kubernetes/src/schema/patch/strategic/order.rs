@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use crate::schema::{go_format::go_format, patch::PatchError};
+use crate::schema::{go_format::format_like_go, patch::PatchError};
 
 /// Checks that the list items in `patch` appear in the same order as in `order`, the patch's `$setElementOrder` list.
 pub(super) fn check_set_element_order(
@@ -16,19 +16,20 @@ pub(super) fn check_set_element_order(
     let kept: Vec<Value> =
         patch.iter().filter(|item| item.get(super::PATCH_DIRECTIVE).is_none()).cloned().collect();
     let mut rest = order.iter();
-    let in_order = |item: &Value| rest.any(|other| item_key(other, key) == item_key(item, key));
+    let in_order =
+        |item: &Value| rest.any(|other| merge_key_value(other, key) == merge_key_value(item, key));
     if kept.iter().all(in_order) {
         return Ok(());
     }
     super::unmergeable_error(format!(
         "The order in patch list:\n{}\n doesn't match $setElementOrder list:\n{}\n",
-        go_format(&Value::Array(kept.clone())),
-        go_format(&Value::from(order)),
+        format_like_go(&Value::Array(kept.clone())),
+        format_like_go(&Value::from(order)),
     ))
 }
 
 /// Returns what identifies a list item: its field named `key`, or the whole item if `key` is empty (a list of scalars).
-fn item_key<'a>(item: &'a Value, key: &str) -> &'a Value {
+fn merge_key_value<'a>(item: &'a Value, key: &str) -> &'a Value {
     if key.is_empty() { item } else { item.get(key).unwrap_or(&Value::Null) }
 }
 
@@ -45,7 +46,8 @@ pub(super) fn order_merged_items(
 ) -> Vec<Value> {
     let listed = order.and_then(Value::as_array).map_or(patch, Vec::as_slice);
     let position = |list: &[Value], item: &Value| {
-        list.iter().position(|other| item_key(other, merge_key) == item_key(item, merge_key))
+        list.iter()
+            .position(|other| merge_key_value(other, merge_key) == merge_key_value(item, merge_key))
     };
     let (mut ranked, server_only): (Vec<Value>, Vec<Value>) =
         merged.into_iter().partition(|item| position(listed, item).is_some());

@@ -48,7 +48,7 @@ impl SchemaPath {
         Self(self.0.child_key(name))
     }
 
-    pub(crate) fn invalid_error(
+    pub(crate) fn invalid_value_error(
         &self,
         value: impl Into<Value>,
         detail: impl Into<String>,
@@ -65,7 +65,7 @@ impl SchemaPath {
         FieldError::invalid_unquoted_value_error(&self.0, value, detail).into()
     }
 
-    pub(crate) fn required_error(&self, detail: &str) -> SchemaError {
+    pub(crate) fn required_field_error(&self, detail: &str) -> SchemaError {
         FieldError::new(&self.0, ErrorKind::Required, Value::Null, detail).into()
     }
 

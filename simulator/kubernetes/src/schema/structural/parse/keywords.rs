@@ -57,7 +57,7 @@ impl KeywordReader<'_> {
                 if keys.is_empty() {
                     let detail = "must not be empty if x-kubernetes-list-type is map";
                     let path = self.path.child_field("x-kubernetes-list-map-keys");
-                    return Err(path.required_error(detail));
+                    return Err(path.required_field_error(detail));
                 }
                 Ok(ListType::Map(keys))
             }
@@ -102,7 +102,7 @@ impl KeywordReader<'_> {
         let Some(pattern) = self.get_str("pattern") else { return Ok(None) };
         Regex::new(pattern).map(Some).map_err(|error| {
             let detail = format!("must be a valid regular expression, but isn't: {error}");
-            self.path.child_field("pattern").invalid_error(pattern, detail)
+            self.path.child_field("pattern").invalid_value_error(pattern, detail)
         })
     }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{SchemaPath, SchemaPosition, SchemaResult};
+use super::{SchemaPath, SchemaPositionInCrd, SchemaResult};
 use crate::schema::structural::{
     defaults,
     schema::{JsonType, ListType, Schema},
@@ -31,21 +31,21 @@ pub(super) fn reject_forbidden_keywords(
 pub(super) fn check_structure(
     schema: &Schema,
     path: &SchemaPath,
-    level: SchemaPosition,
+    level: SchemaPositionInCrd,
 ) -> SchemaResult<()> {
     let is_array = schema.kind == Some(JsonType::Array);
-    if is_array && schema.items.is_none() && level != SchemaPosition::Limits {
-        return Err(path.child_field("items").required_error("must be specified"));
+    if is_array && schema.items.is_none() && level != SchemaPositionInCrd::Limits {
+        return Err(path.child_field("items").required_field_error("must be specified"));
     }
     let any_type = schema.int_or_string || schema.preserves_unknown;
-    if level == SchemaPosition::Structure && schema.kind.is_none() && !any_type {
+    if level == SchemaPositionInCrd::Structure && schema.kind.is_none() && !any_type {
         let detail = "must not be empty for specified object fields";
-        return Err(path.child_field("type").required_error(detail));
+        return Err(path.child_field("type").required_field_error(detail));
     }
     if schema.embedded_resource && schema.properties.is_empty() && !schema.preserves_unknown {
         let detail = "must not be empty if x-kubernetes-embedded-resource is true without \
                       x-kubernetes-preserve-unknown-fields";
-        return Err(path.child_field("properties").required_error(detail));
+        return Err(path.child_field("properties").required_field_error(detail));
     }
     if let ListType::Map(keys) = &schema.list {
         check_list_map_keys(keys, schema.items.as_deref(), path)?;
@@ -57,10 +57,10 @@ pub(super) fn check_structure(
 pub(super) fn check_cel_rule_fields(
     schema: &Schema,
     path: &SchemaPath,
-    level: SchemaPosition,
+    level: SchemaPositionInCrd,
 ) -> SchemaResult<()> {
     let path = path.child_field("x-kubernetes-validations");
-    let is_object = level == SchemaPosition::Root || schema.embedded_resource;
+    let is_object = level == SchemaPositionInCrd::Root || schema.embedded_resource;
     let mut rules = schema.rules.iter().enumerate();
     rules.try_for_each(|(i, rule)| {
         rule.check_referenced_fields(schema, is_object, &path.child_key(&i.to_string()))
@@ -77,7 +77,7 @@ fn check_list_map_keys(
     if keys.iter().any(|key| property(key).is_none()) {
         let detail = "entries must all be names of item properties";
         let path = path.child_field("x-kubernetes-list-map-keys");
-        return Err(path.invalid_error(keys.to_vec(), detail));
+        return Err(path.invalid_value_error(keys.to_vec(), detail));
     }
     let required = |key: &String| item.is_some_and(|item| item.limits.required.contains(key));
     let missing = keys.iter().find(|key| {
@@ -88,7 +88,7 @@ fn check_list_map_keys(
     let detail = "this property is in x-kubernetes-list-map-keys, so it must have a default or be \
                   a required property";
     let key_path = path.child_field("items").child_field("properties").child_key(key);
-    Err(key_path.child_field("default").required_error(detail))
+    Err(key_path.child_field("default").required_field_error(detail))
 }
 
 fn check_default_is_valid(schema: &Schema, path: &SchemaPath) -> SchemaResult<()> {

@@ -14,7 +14,7 @@ use crate::schema::structural::schema::{JsonType, Schema};
 /// true for a whole Kubernetes object.
 ///
 /// Types are inferred only for `self`, `oldSelf` and their declared fields.
-type InferredType<'a> = Option<(&'a Schema, bool)>;
+type InferredCelType<'a> = Option<(&'a Schema, bool)>;
 
 /// Type-checks a CEL rule. `schema` describes the rule's `self` variable. `is_resource` is true if that variable holds
 /// a whole Kubernetes object, as opposed to one of its fields.
@@ -38,7 +38,7 @@ fn infer_expression_type<'a>(
     expr: &IdedExpr,
     root: &'a Schema,
     is_resource: bool,
-) -> Result<InferredType<'a>, String> {
+) -> Result<InferredCelType<'a>, String> {
     let visit = |expr| infer_expression_type(expr, root, is_resource);
     match &expr.expr {
         Expr::Ident(name) if name == "self" || name == "oldSelf" => {
@@ -69,7 +69,7 @@ fn infer_expression_type<'a>(
     Ok(None)
 }
 
-fn schema_to_inferred_type(schema: &Schema) -> InferredType<'_> {
+fn schema_to_inferred_type(schema: &Schema) -> InferredCelType<'_> {
     Some((schema, schema.embedded_resource))
 }
 
@@ -77,7 +77,7 @@ fn infer_selected_field_type<'a>(
     schema: &'a Schema,
     is_resource: bool,
     name: &str,
-) -> Result<InferredType<'a>, String> {
+) -> Result<InferredCelType<'a>, String> {
     if is_resource && ["apiVersion", "kind", "metadata"].contains(&name) {
         return Ok(None);
     }

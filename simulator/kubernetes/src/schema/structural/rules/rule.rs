@@ -32,7 +32,7 @@ pub(crate) struct Rule {
     source: Value,
 }
 
-pub(super) struct RuleInput<'a> {
+pub(super) struct CelRuleInput<'a> {
     pub(super) value: &'a Value,
     pub(super) old: Option<&'a Value>,
     pub(super) schema: &'a Schema,
@@ -42,8 +42,8 @@ pub(super) struct RuleInput<'a> {
     pub(super) converted: OnceCell<(CelValue, Option<CelValue>)>,
 }
 
-impl RuleInput<'_> {
-    fn cel_values(&self) -> &(CelValue, Option<CelValue>) {
+impl CelRuleInput<'_> {
+    fn new_and_old_cel_values(&self) -> &(CelValue, Option<CelValue>) {
         let convert = |value| {
             if self.is_object {
                 cel_value::resource_to_cel(value, self.schema)
@@ -65,7 +65,7 @@ impl Rule {
         let text = |name| rule.get(name).and_then(Value::as_str).unwrap_or_default().trim();
         let source = text("rule");
         if source.is_empty() {
-            return Err(path.child_field("rule").required_error("rule is not specified"));
+            return Err(path.child_field("rule").required_field_error("rule is not specified"));
         }
         let program = compile_cel_rule(source, rule, &path.child_field("rule"))?;
         let message_expression = match text("messageExpression") {
@@ -103,7 +103,7 @@ impl Rule {
         )
     }
 
-    pub(super) fn evaluate(&self, input: &RuleInput<'_>) -> Option<FieldError> {
+    pub(super) fn evaluate(&self, input: &CelRuleInput<'_>) -> Option<FieldError> {
         if self.uses_old_self && input.old.is_none() && !self.optional_old_self {
             return None;
         }
@@ -130,8 +130,8 @@ impl Rule {
         }
     }
 
-    fn bind_self_and_old_self(&self, input: &RuleInput<'_>) -> Context<'static> {
-        let (value, old) = input.cel_values().clone();
+    fn bind_self_and_old_self(&self, input: &CelRuleInput<'_>) -> Context<'static> {
+        let (value, old) = input.new_and_old_cel_values().clone();
         let mut context = CEL_FUNCTIONS_CONTEXT.new_inner_scope();
         context.add_variable_from_value("self", value);
         if self.optional_old_self {

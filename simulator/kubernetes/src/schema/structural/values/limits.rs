@@ -4,7 +4,7 @@
 
 use serde_json::{Number, Value};
 
-use super::CheckResults;
+use super::ValueValidationResults;
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
     schema::{NumericBound, ValueConstraints},
@@ -16,7 +16,12 @@ fn invalid_value_error(path: &FieldPath, value: impl Into<Value>, requirement: &
 }
 
 impl ValueConstraints {
-    pub(super) fn check_string(&self, text: &str, path: &FieldPath, outcome: &mut CheckResults) {
+    pub(super) fn check_string(
+        &self,
+        text: &str,
+        path: &FieldPath,
+        outcome: &mut ValueValidationResults,
+    ) {
         outcome.record_check_result(self.check_length_and_pattern(text, path));
         if let Some(format) = self.format {
             let error = || {
@@ -47,7 +52,7 @@ impl ValueConstraints {
         &self,
         number: &Number,
         path: &FieldPath,
-        outcome: &mut CheckResults,
+        outcome: &mut ValueValidationResults,
     ) {
         let value = number.as_f64().unwrap_or(f64::NAN);
         let error = |what: String| invalid_value_error(path, Value::Number(number.clone()), &what);
@@ -83,7 +88,12 @@ impl ValueConstraints {
         Some(FieldError::new(path, ErrorKind::NotSupported, value.clone(), detail))
     }
 
-    pub(super) fn check_item_count(&self, size: u64, path: &FieldPath, outcome: &mut CheckResults) {
+    pub(super) fn check_item_count(
+        &self,
+        size: u64,
+        path: &FieldPath,
+        outcome: &mut ValueValidationResults,
+    ) {
         if let Some(min) = self.min_items {
             let error = || invalid_value_error(path, size, &format!("have at least {min} items"));
             outcome.record_check_result((size < min).then(error));
@@ -98,7 +108,7 @@ impl ValueConstraints {
         &self,
         size: u64,
         path: &FieldPath,
-        outcome: &mut CheckResults,
+        outcome: &mut ValueValidationResults,
     ) {
         if let Some(min) = self.min_properties {
             let error =
