@@ -54,7 +54,6 @@ impl BenchApiServer {
         (0..count).map(|_| open()).collect()
     }
 
-    /// Polls `watch` and returns the number of events received.
     pub fn poll_and_count_events(&self, watch: &mut Watch) -> usize {
         watch.poll_events(&self.server, self.now).lines.len()
     }

@@ -8,7 +8,6 @@ use scenarios::cli::memory_usage::memory_kib;
 /// The unit of the CPU times in `/proc` (`USER_HZ`), which is 10 ms on all supported platforms.
 const PROC_CLOCK_TICK: Duration = Duration::from_millis(10);
 
-/// Runs `work` and returns its result and the CPU time used.
 pub fn measure_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
     let before = process_cpu_time();
     let done = work();

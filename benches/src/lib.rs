@@ -21,7 +21,6 @@ use operator::{
     validate::Desired,
 };
 
-/// Returns planner inputs for a healthy cluster with `voters` voting members and a desired size of `size`.
 #[must_use]
 pub fn planner_inputs_for_healthy_cluster(voters: u32, size: u32) -> (Desired, Observed) {
     let desired = desired_state(size);

@@ -96,7 +96,6 @@ fn measure_fuzz_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> 
     ])
 }
 
-/// Runs the scenarios and returns the total simulated time and CPU time.
 fn measure_simulated_and_cpu_time(
     seeded_scenarios: impl Iterator<Item = (u64, Scenario)>,
 ) -> (Duration, Duration) {

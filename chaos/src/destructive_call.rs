@@ -55,10 +55,8 @@ pub struct ClusterDataPlacement {
     pub volumes: Vec<VolumeWithMemberData>,
 }
 
-/// A volume and the member data on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeWithMemberData {
-    /// The name of the PVC.
     pub claim: String,
     /// Whether a member can still start on the volume. True if the PVC exists and a node can mount the volume.
     pub in_reach: bool,
@@ -68,7 +66,6 @@ pub struct VolumeWithMemberData {
     pub data: Vec<MemberDataDirState>,
 }
 
-/// One member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberDataDirState {
     pub member: u64,

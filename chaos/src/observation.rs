@@ -27,7 +27,6 @@ pub struct Observation {
     pub asked: bool,
     /// Whether a fault keeps the operator from working, so that the status may be stale.
     pub hindered: bool,
-    /// Whether a fault has suspended the operator process.
     pub is_operator_suspended: bool,
     /// The forbidden operator behaviour detected so far.
     pub forbidden_acts: Vec<ForbiddenBehavior>,
@@ -107,12 +106,10 @@ pub struct ObservedCluster {
     pub memory_limit: Option<String>,
     /// The desired volume size of each member, as a Kubernetes quantity.
     pub volume_size: Option<String>,
-    /// The name of the StorageClass, if known.
     pub storage_class: Option<String>,
     pub observed_generation: Option<i64>,
     /// The number of ready members according to the status.
     pub ready: u32,
-    /// The one-word phase from the status.
     pub phase: String,
     /// The status message, which explains why the cluster is not fully ready.
     pub message: String,
@@ -167,7 +164,6 @@ pub struct ObservedPod {
     pub memory_limit: Option<String>,
     /// The volume size, as a Kubernetes quantity; `None` if it could not be observed.
     pub volume_size: Option<String>,
-    /// The name of the StorageClass, if known.
     pub storage_class: Option<String>,
     /// Whether the pod's PVC is being deleted, so that its data will be lost with the pod.
     pub volume_going: bool,
@@ -187,9 +183,7 @@ pub struct MemberStatus {
     /// The leader's member ID; 0 if this member knows no leader.
     pub leader: u64,
     pub learner: bool,
-    /// The index of the last applied Raft log entry.
     pub applied: u64,
-    /// The current revision of the key-value store.
     pub revision: i64,
     /// The size of the database file in bytes.
     pub database: i64,
@@ -215,7 +209,6 @@ pub struct ListedMember {
 }
 
 impl ObservedPod {
-    /// Returns the StatefulSet ordinal at the end of the pod's name.
     #[must_use]
     pub fn ordinal(&self) -> Option<u32> {
         self.name.rsplit_once('-')?.1.parse().ok()
@@ -283,7 +276,6 @@ impl Observation {
         self.removed_voters = removed;
     }
 
-    /// Returns the applied index and member list of the most up-to-date member that reported a list.
     #[must_use]
     pub fn newest_applied_index_and_member_list(&self) -> Option<(u64, &MemberList)> {
         let lists = self.member_statuses().filter_map(|it| Some((it.applied, it.list.as_ref()?)));

@@ -15,7 +15,6 @@ pub enum TextFileReadError {
     Encoding { line: usize },
 }
 
-/// Reads and decodes a text file.
 pub fn read_file(path: &Path) -> Result<String, TextFileReadError> {
     decode_text(&fs::read(path)?)
 }
@@ -53,7 +52,6 @@ fn decode_utf8(bytes: &[u8]) -> Result<String, TextFileReadError> {
     Ok(text.to_owned())
 }
 
-/// Whether `c` is whitespace or a zero-width character.
 #[must_use]
 pub fn is_whitespace_or_zero_width(c: char) -> bool {
     c.is_whitespace() || is_invisible(c)
@@ -63,7 +61,6 @@ fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}')
 }
 
-/// Returns the ASCII quote that corresponds to `c`, or `None` if `c` is not a quote.
 #[must_use]
 pub fn to_ascii_quote(c: char) -> Option<char> {
     match c {

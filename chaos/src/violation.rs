@@ -10,7 +10,6 @@ pub struct Violation {
     /// When the violation was detected, relative to the start of the run.
     #[serde(rename = "at_ms", serialize_with = "serialize_as_millis")]
     pub at: Duration,
-    /// A description of the observed facts that violate the invariant.
     pub evidence: String,
 }
 

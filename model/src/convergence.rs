@@ -32,7 +32,6 @@ enum WorldOrOperatorFirst {
 pub struct ConvergenceFailure {
     /// The steps of the run, each with the state before it.
     pub taken: Vec<(Step, World)>,
-    /// The rule that the run breaks.
     pub broken: OperatorRuleViolation,
 }
 

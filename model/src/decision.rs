@@ -82,7 +82,6 @@ impl<'a> PlannerDecisionCache<'a> {
         self.all.len()
     }
 
-    /// Returns the maximum number of learners that this etcd version allows.
     pub fn learner_limit(&self) -> usize {
         self.learner_limit
     }

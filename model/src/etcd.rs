@@ -247,7 +247,6 @@ impl World {
 }
 
 impl MemberState {
-    /// Marks the member's data as lost, if it had any.
     pub fn lose_data(&mut self) {
         if self.data == Data::Here {
             self.data = Data::Lost;

@@ -10,7 +10,6 @@ use crate::{
     world::{KubeObjectsState, MAX_MEMBERS, MemberState, Pod, World, all_pod_ordinals},
 };
 
-/// The fixed time that every planner call receives.
 pub const FIXED_PLANNER_TIME: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
 /// How long ago the cluster last changed. The model has no clock, so it gives this same age to every past event, such

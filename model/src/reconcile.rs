@@ -17,7 +17,6 @@ use crate::{
     },
 };
 
-/// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReconcileOutcome {
     /// The reconcile pass runs to its end. A failed action needs no variant of its own: the operator does not remember
@@ -25,7 +24,6 @@ pub enum ReconcileOutcome {
     Whole,
     /// The API server rejects every write except the status.
     WritesRejected,
-    /// The operator crashes after applying the Kubernetes objects.
     CrashAfterApply,
     /// The operator crashes after its action, before writing the status.
     CrashBeforeStatus,

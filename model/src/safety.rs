@@ -11,7 +11,6 @@ use crate::{
     world::{Claim, Data, File, Role, World, all_pod_ordinals, ordinal_to_u8},
 };
 
-/// A safety or liveness rule that the operator broke.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OperatorRuleViolation {
     /// The operator's built-in safety check rejects the operator's own plan. Holds the reason.

@@ -35,10 +35,8 @@ pub enum Step {
     Freeze,
 }
 
-/// The model state after a step, or the correctness rule that the step violates.
 pub type ModelStepResult = Result<World, OperatorRuleViolation>;
 
-/// Calls `visit` with each step that is possible from `world`, and with that step's result.
 pub fn for_each_step(
     world: &World,
     max_cluster_size: u8,

@@ -22,7 +22,6 @@ const MEMBER_COUNT: usize = CERT_MOUNTING_PROCESS_COUNT - 1;
 /// How far the model backdates a CA change, to simulate that the operator has waited for clients to load the new CA.
 const CA_PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
-/// Identifies the CA that signed a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SigningCa {
     /// The cluster's own CA. The number counts how often the user has replaced the CAs.

@@ -49,7 +49,6 @@ states! {
 states! {
     /// Whether a member's data directory has never been created, exists, or has been lost.
     Data {
-        /// The member has never had data.
         Never,
         Here,
         Lost,
@@ -57,10 +56,8 @@ states! {
 }
 
 states! {
-    /// The state of a member's pod and its container.
     Pod {
         None,
-        /// Created, not running yet.
         Pending,
         /// The etcd process in the pod is running and responds to requests.
         Running,
@@ -116,7 +113,6 @@ states! {
     Volume { None, Same, Other }
 }
 
-/// A member's entry in the EtcdCluster status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberStatusEntry {
     pub member_ref: RecordedMember,
@@ -159,11 +155,9 @@ pub struct KubeObjectsState {
     pub size: u8,
     /// Whether the spec has a broken pod template, with which no member starts.
     pub bad: bool,
-    /// Whether the status has the cluster's ID.
     pub has_id: bool,
 }
 
-/// A stale cache, from which the operator reads an earlier Kubernetes state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StaleCache {
     pub kube: KubeObjectsState,
@@ -183,7 +177,6 @@ pub enum MembershipChange {
     Remove(u8),
 }
 
-/// The number of spec edits and faults that may still occur in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RemainingEditsAndFaults {
     pub edits: u8,
@@ -195,7 +188,6 @@ pub struct RemainingEditsAndFaults {
 pub struct World {
     pub members: [MemberState; MAX_MEMBERS],
     pub kube: KubeObjectsState,
-    /// The operator's cache, if it is stale.
     pub cache: Option<StaleCache>,
     /// Ordinal of the leader.
     pub leader: Option<u8>,
@@ -247,7 +239,6 @@ impl World {
         }
     }
 
-    /// Returns a copy of this state with `change` applied, or `None` if `is_enabled` is false.
     pub fn successor_if_enabled(
         &self,
         is_enabled: bool,
@@ -260,7 +251,6 @@ impl World {
         })
     }
 
-    /// Returns the Kubernetes state as the operator reads it through its caches.
     #[must_use]
     pub fn cached_kube_state(&self) -> &KubeObjectsState {
         self.cache.as_ref().map_or(&self.kube, |cache| &cache.kube)

@@ -110,7 +110,6 @@ struct AuthRequest {
 type GrantsByUserOrRoleName = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
 type GrpcResult<T> = Result<T, (Code, &'static str)>;
 
-/// The TLS and auth state that the mock members of one etcd cluster share.
 #[derive(Default)]
 pub(super) struct SharedTlsAndAuthState {
     /// The TLS configuration, and the version of the Secret that it was built from.

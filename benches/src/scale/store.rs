@@ -104,7 +104,6 @@ impl Store {
         self.resources.get(resource)?.objects.get(key).cloned()
     }
 
-    /// Returns the objects whose keys sort after `key`.
     pub(super) fn objects_after_key(
         &self,
         resource: &str,
@@ -162,7 +161,6 @@ pub(super) fn object_key(object: &Value) -> String {
     format!("{}/{}", str_or_empty(&metadata["namespace"]), str_or_empty(&metadata["name"]))
 }
 
-/// Returns `value` if it is a string, and `""` otherwise.
 pub(super) fn str_or_empty(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }

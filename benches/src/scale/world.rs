@@ -18,7 +18,6 @@ const FIRST_POD_IP: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 0);
 pub(super) struct ClusterIndex(pub(super) u32);
 
 impl ClusterIndex {
-    /// Parses the cluster's index from the name of one of its Kubernetes objects, such as a pod.
     pub(super) fn from_object_name(name: &str) -> Option<Self> {
         name.strip_prefix("etcd-")?.split('-').next()?.parse().ok().map(Self)
     }

@@ -113,7 +113,6 @@ impl FaultInjector {
         failed
     }
 
-    /// Whether a fault has suspended the operator process.
     #[must_use]
     pub fn is_operator_suspended(&self) -> bool {
         let active = self.active_faults.lock();

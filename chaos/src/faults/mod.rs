@@ -196,7 +196,6 @@ impl Fault {
         self.definition
     }
 
-    /// Returns the name of this kind of fault, as used in reports.
     #[must_use]
     pub fn kind_name(&self) -> String {
         self.definition.name()
@@ -225,7 +224,6 @@ impl Fault {
         self.definition.has_placeholder("<peer>").then_some(self.peer)
     }
 
-    /// Returns the factor by which the fault multiplies client traffic, if it does.
     #[must_use]
     pub fn client_traffic_multiplier(&self) -> Option<u32> {
         self.definition.has_placeholder("<factor>").then_some(self.factor)
@@ -294,7 +292,6 @@ impl Fault {
         run_seed.derive("faults").derive(&self.kind_name()).derive(&nth.to_string())
     }
 
-    /// Whether the fault keeps the operator from working normally while it lasts.
     #[must_use]
     pub fn impairs_operator(&self) -> bool {
         self.duration().is_some()

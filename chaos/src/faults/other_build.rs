@@ -52,7 +52,6 @@ impl OutgoingCallInterceptor for MimicOlderOperatorInterceptor {
     }
 }
 
-/// Whether `call` is a Kubernetes API request for StatefulSets or pods.
 fn is_pod_or_stateful_set_call(call: &OutgoingCall) -> bool {
     let resource = call.name.split(' ').next_back();
     call.to == CallDestination::Kubernetes && matches!(resource, Some("statefulsets" | "pods"))

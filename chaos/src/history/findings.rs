@@ -4,7 +4,6 @@ use std::{fmt, time::Duration};
 
 use crate::Violation;
 
-/// The invariant that is reported as violated when a check gives up without a pass or fail result.
 const UNDECIDED_CHECK_INVARIANT_NAME: &str = "every check reaches a decision";
 
 /// A check that could not decide whether its rule holds. This does not count as a pass.

@@ -32,7 +32,6 @@ pub struct RecordedPut {
     pub key: String,
     /// The value, unique in the whole history.
     pub value: String,
-    /// The time at which the client sent the request.
     pub began: Duration,
     /// The time at which the client received the response or gave up.
     pub ended: Duration,
@@ -44,9 +43,7 @@ pub struct RecordedPut {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedRead {
     pub key: String,
-    /// The time at which the client sent the request.
     pub began: Duration,
-    /// The time at which the client received the response.
     pub ended: Duration,
     /// The revision in the response header.
     pub revision: i64,
@@ -90,7 +87,6 @@ pub struct HistorySummary {
     /// counted in `acknowledged` or `reads`.
     #[serde(default)]
     pub shared: u64,
-    /// Operations on shared keys whose outcome is unknown.
     #[serde(default)]
     pub shared_unknown: u64,
 }
@@ -184,7 +180,6 @@ impl History {
         self.check_with_search_budget(SearchBudget::default()).into_violations()
     }
 
-    /// Runs every check on the history, with this budget for the linearizability search.
     #[must_use]
     pub fn check_with_search_budget(&self, budget: SearchBudget) -> HistoryCheckFindings {
         let searched = linearizable::check_operations_with_budget(&self.operations(), budget);

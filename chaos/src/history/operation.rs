@@ -12,7 +12,6 @@ use super::{RecordedPut, RecordedRead};
 pub struct Operation {
     /// The key that the request accesses. For a lease grant or revoke, this is the one key that uses the lease.
     pub key: String,
-    /// When the client sent the request.
     #[serde(rename = "call_ns", with = "nanoseconds")]
     pub began: Duration,
     /// When the client received the response or gave up.
@@ -52,13 +51,11 @@ pub enum OperationOutcome {
         /// The key's value before the request ran. Always `None` for `Put`, `Grant` and `Revoke` requests.
         found: Option<String>,
     },
-    /// The comparison of a transaction was false, so nothing was written.
     CompareFailed {
         /// The revision in the response header.
         revision: i64,
         found: Option<String>,
     },
-    /// etcd rejected the request because the lease does not exist.
     LeaseNotFound,
     /// A timeout or any other error: the request may take effect at any later time, or never.
     Unknown,

@@ -20,7 +20,6 @@ pub fn dynamic_api_for_clusters(
     Api::namespaced_with(kube, namespace, &api_resource_for_cluster_kind(adapter))
 }
 
-/// A parsed EtcdCluster and the client endpoint from its status, if there is one.
 pub type ObservedClusterWithEndpoint = (ObservedCluster, Option<ClientEndpoint>);
 
 /// The etcd client endpoint that a cluster's status advertises.

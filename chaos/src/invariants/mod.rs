@@ -53,7 +53,6 @@ use crate::{Observation, Violation, targeting::FaultDamageKind};
 
 /// A rule that is checked against each observation, and may keep state between them.
 pub trait Invariant {
-    /// Returns the rule's name, as it appears in reports.
     fn name(&self) -> &'static str;
 
     /// Returns a short citation of the rule's source: a noun phrase that completes "this rule is based on".
@@ -123,7 +122,6 @@ impl Violation {
     }
 }
 
-/// Runs all invariants on each observation and collects their violations.
 pub struct InvariantMonitor {
     invariants: Vec<Box<dyn Invariant>>,
     violations: Vec<Violation>,
@@ -159,7 +157,6 @@ impl Default for InvariantMonitor {
 }
 
 impl InvariantMonitor {
-    /// Checks the next observation against all invariants, and returns the new violations.
     pub fn check_observation(&mut self, observed: &Observation) -> Vec<Violation> {
         let mut new = Vec::new();
         for invariant in &mut self.invariants {

@@ -17,7 +17,6 @@ pub struct ClusterIsNotRecreatedEmpty {
     earlier: Option<LastClusterSeenServing>,
 }
 
-/// The last EtcdCluster that was seen serving clients.
 struct LastClusterSeenServing {
     uid: String,
     since: Duration,

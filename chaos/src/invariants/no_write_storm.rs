@@ -15,7 +15,6 @@ use super::Invariant;
 pub use crate::compat::invariants_no_write_storm::*;
 use crate::{Observation, observation::ForbiddenBehavior};
 
-/// The maximum number of writes to one object per [`WRITE_RATE_WINDOW`].
 pub const MAX_WRITES_TO_OBJECT_PER_WINDOW: usize = 20;
 /// The length of the sliding window in which writes are counted.
 pub const WRITE_RATE_WINDOW: Duration = Duration::from_secs(1);
@@ -39,7 +38,6 @@ impl Invariant for NoWriteStorm {
     }
 }
 
-/// Tracks the times of recent writes to each object.
 #[derive(Debug, Default)]
 pub struct WriteRateTracker {
     writes: BTreeMap<String, VecDeque<Duration>>,

@@ -226,7 +226,6 @@ impl QuorumIsKept {
         restarted
     }
 
-    /// Returns the members whose container has exited since the last observation.
     fn track_newly_exited_members(&mut self, observed: &Observation) -> BTreeSet<u64> {
         let running = observed.all_pods().filter(|pod| pod.running);
         let running = running.map(|pod| (pod.name.clone(), (pod.uid.clone(), pod.restarts)));

@@ -10,7 +10,6 @@ use std::time::Duration;
 use super::{GracePeriodTimer, Invariant};
 use crate::{Observation, observation::ObservedPod};
 
-/// How long the status may keep counting a stopped pod as ready.
 pub const READY_COUNT_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Default)]

@@ -10,7 +10,6 @@ use super::{
 
 const BACKUP_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdbackups/status"];
 const POD_CREATE_CALLS: &[&str] = &["POST pods"];
-/// JSON pointer to the arguments of a restore pod.
 const RESTORE_POD_ARGS_JSON_POINTER: &str = "/spec/initContainers/0/args";
 
 pub(super) static BACKUP_BUGS: &[PlantedBug] = &[

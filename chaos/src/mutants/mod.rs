@@ -99,7 +99,6 @@ impl PlantedBug {
 }
 
 impl PlantedBugInterceptor {
-    /// Wraps `inner` so that the bug applies to every call that passes through it.
     #[must_use]
     pub fn new(inner: Arc<dyn OutgoingCallInterceptor>, bug: &'static PlantedBug) -> Self {
         Self { inner, bug, memory: Mutex::new(0) }

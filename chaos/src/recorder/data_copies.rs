@@ -31,7 +31,6 @@ pub(super) struct EtcdClusterObjects {
     nodes: Vec<Arc<Value>>,
 }
 
-/// Whether `name` is that of a member's pod or PVC, such as `demo-1` or `data-demo-1`.
 fn is_member_pod_or_pvc_name(name: &str, cluster: &str) -> bool {
     let Some((rest, ordinal)) = name.rsplit_once('-') else { return false };
     let of_cluster = rest.strip_suffix(cluster);
@@ -113,7 +112,6 @@ impl EtcdClusterObjects {
         })
     }
 
-    /// Returns the PVCs in `claims` whose volumes have the reclaim policy `Delete`.
     pub(super) fn claims_with_reclaim_policy_delete<'a>(
         &self,
         claims: impl Iterator<Item = &'a str>,

@@ -63,7 +63,6 @@ impl CallRecorder {
         Self { inner, world, pods, adapter: None, state: Mutex::default() }
     }
 
-    /// Sets the adapter of the third-party operator whose calls are recorded.
     #[must_use]
     pub fn with_operator_adapter(self, adapter: Option<Arc<Adapter>>) -> Self {
         Self { adapter, ..self }
@@ -82,7 +81,6 @@ impl CallRecorder {
         })
     }
 
-    /// Returns and clears the calls recorded so far.
     #[must_use]
     pub fn take_recorded_calls(&self) -> Vec<DestructiveCall> {
         std::mem::take(&mut self.state.lock().done)

@@ -17,7 +17,6 @@ use super::{
     data_copies::{list_clusters, object_name},
 };
 
-/// The resource types in which a user's object can have the same name as an object that the operator wants to create.
 pub(super) const RESOURCES_PRONE_TO_NAME_CONFLICTS: [&str; 7] = [
     "configmaps",
     "services",

@@ -12,7 +12,6 @@ pub enum OperatorKillTiming {
     After,
 }
 
-/// A kind of call that the operator makes to Kubernetes or etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OperatorCall {
     /// Any call that changes something, in Kubernetes or etcd.

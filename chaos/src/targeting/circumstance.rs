@@ -5,18 +5,15 @@
 use super::{AwaitedClusterState, name_of_variant};
 use crate::Observation;
 
-/// The state of the cluster at the time a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClusterStateAtFault {
     NoCluster,
-    /// No member responds.
     NobodyAnswers,
     /// Members respond, but none has a leader.
     NoLeader,
     /// A member was added and has not started.
     Unstarted,
     Learner,
-    /// A pod is being deleted.
     PodGoing,
     /// The cluster has converged to its spec.
     Calm,

@@ -19,11 +19,9 @@ pub enum FaultTrigger {
 /// A cluster state that can trigger a fault. Each state can be recognized from a single observation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AwaitedClusterState {
-    /// The membership has a learner.
     Learner,
     /// A member was added and has not started yet.
     Unstarted,
-    /// A pod of the cluster is being deleted.
     PodGoing,
     /// Members respond, but none has a leader.
     NoLeader,

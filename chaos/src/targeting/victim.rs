@@ -15,7 +15,6 @@ pub enum FaultTarget {
     Follower,
     /// One learner: the first in pod order.
     Learner,
-    /// The member in the pod with this ordinal.
     Ordinal(u32),
     /// The given number of followers, taken in pod order.
     Followers(u32),
@@ -35,7 +34,6 @@ pub enum FaultTarget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TargetRole {
     Leader,
-    /// A voter that is not the leader.
     Follower,
     Learner,
     /// The leader and just enough followers to form a majority.
@@ -68,7 +66,6 @@ pub struct FaultVictim {
 }
 
 impl FaultTarget {
-    /// Whether the target selects several members.
     #[must_use]
     pub fn selects_multiple_members(self) -> bool {
         matches!(self, Self::Followers(_) | Self::Majority | Self::Zone | Self::All)

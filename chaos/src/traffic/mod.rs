@@ -38,7 +38,6 @@ pub use crate::compat::traffic::*;
 use crate::history::{History, RecordedPut, RecordedRead};
 use request_mix::RequestGenerator;
 
-/// Opens client connections to the etcd cluster under test.
 pub trait Connector: Send + Sync {
     /// Opens a new connection. `client` identifies the caller, so that clients can be spread across members.
     fn open(&self, client: u32) -> BoxFuture<Result<Client, String>>;
@@ -172,7 +171,6 @@ impl Traffic {
         while self.ended.recv().await.is_some() {}
     }
 
-    /// Locks and returns the history recorded so far.
     pub fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock()
     }

@@ -52,7 +52,6 @@ impl ActiveFault {
         }
     }
 
-    /// Registers `undo` to be run when the fault ends, to undo the fault.
     pub fn add_undo(&self, undo: impl Fn() + Send + Sync + 'static) {
         self.add_async_undo(move || {
             undo();
@@ -60,7 +59,6 @@ impl ActiveFault {
         });
     }
 
-    /// Registers an undo step that is asynchronous or may fail.
     pub fn add_async_undo<F>(&self, undo: impl Fn() -> F + Send + Sync + 'static)
     where
         F: Future<Output = WorldResult> + Send + 'static,

@@ -184,7 +184,6 @@ impl OutgoingCallInterceptor for OperatorInterceptor {
     }
 }
 
-/// The name of the coverage counter for operator reads that a stale API server answered.
 pub const STALE_READ_COUNTER_NAME: &str = "the operator read what was true no more";
 
 /// Returns the key under which fuzzing reports count this kind of operator kill, for example "the operator died before
@@ -270,7 +269,6 @@ impl InterceptorState {
     }
 }
 
-/// Returns a decision that rejects the call with an API server error.
 #[must_use]
 pub fn reject_call(code: u16, reason: &'static str, message: &str) -> InterceptDecision {
     InterceptDecision::Refuse(InjectedError { code, reason, message: message.to_owned() })

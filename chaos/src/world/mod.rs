@@ -208,7 +208,6 @@ pub enum WorldOperationError {
 }
 
 impl WorldOperationError {
-    /// Returns the error for a failed etcd request.
     #[must_use]
     pub fn etcd_request_failed(cause: impl std::fmt::Display) -> Self {
         Self::Etcd(format!("etcd request failed: {cause}"))

@@ -25,7 +25,6 @@ const BACKUP_BUCKET_NAME: &str = "backups";
 pub struct SimPods {
     pub runtime: SimRuntime,
     pub net: SimNet,
-    /// The active faults of the backup store.
     pub store: BackupStoreFaults,
     pub(super) world: Kubernetes,
     pub(super) s3: S3,
@@ -54,7 +53,6 @@ impl SimPods {
         bucket.objects().map(|(key, content)| (key.to_owned(), content.clone())).collect()
     }
 
-    /// Returns the disks behind the pod's PVCs.
     #[must_use]
     pub fn disks_of_pod(&self, member: &FaultVictim) -> Vec<Disk> {
         let volumes = pod_volume_names(&self.world, &member.pod);

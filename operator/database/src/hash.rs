@@ -18,7 +18,6 @@ use crate::{
 /// Maximum number of keys held in memory. Larger databases need several passes over the file.
 const MAX_KEYS_IN_MEMORY: usize = 1 << 20;
 
-/// The result of etcd's `HashKV` call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HashKvResult {
     /// The latest revision in the database.
@@ -47,7 +46,6 @@ impl KeyHasher {
         self.0.update(&row.value);
     }
 
-    /// Returns the hash of all rows added so far.
     #[must_use]
     pub fn finish(&self) -> u32 {
         // The CRC-32 is in the low half of the 64-bit result.

@@ -34,7 +34,6 @@ pub enum ReadError {
     Row(&'static str),
 }
 
-/// A key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     pub key: Bytes,
@@ -116,14 +115,12 @@ pub(super) struct MetaPage {
     pub(super) page_size: u32,
     /// Root page of the tree that lists all buckets.
     pub(super) page: u64,
-    /// Total number of pages in the file.
     pub(super) pages: u64,
     /// ID of the transaction that wrote this meta page.
     pub(super) transaction: u64,
 }
 
 impl MetaPage {
-    /// Decodes a meta record. Returns `None` if it is invalid.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let is_valid = u32_at(bytes, 0)? == BBOLT_MAGIC
             && u32_at(bytes, 4)? == FORMAT_VERSION

@@ -156,7 +156,6 @@ struct BTreeCursorLevel {
 }
 
 impl RowCursor<'_> {
-    /// Returns the next row, or `None` at the end of the bucket.
     pub async fn next(&mut self) -> Result<Option<Row>, ReadError> {
         match self.next_row_with_bucket_flag().await? {
             Some((_, true)) => {

@@ -34,7 +34,6 @@ const MAX_TRACKED_LEASES: usize = 4 << 20;
 /// `begin_at` can be too low because it is derived from the clock, which may be wrong.
 const FALLBACK_REVISION_BUMP: i64 = 1_000_000_000;
 
-/// The changes to make when rewriting a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RewriteOptions {
     /// The last revision to keep. `None` keeps all.
@@ -84,7 +83,6 @@ pub enum DatabaseRewriteError {
     /// The changes to replay cannot be read.
     #[error("failed to read the writes made after the backup")]
     Later(#[source] Box<dyn Error + Send + Sync>),
-    /// The object store failed to write the output.
     #[error("failed to write the database")]
     Write(#[source] object_store::Error),
 }

@@ -7,19 +7,13 @@ use prost::Message as _;
 
 use crate::{Database, ReadError, Row};
 
-/// Name of the bucket that stores key versions by revision.
 pub const KEY_BUCKET: &str = "key";
-/// Name of the bucket that stores etcd's metadata, such as the compaction revisions.
 pub const META_BUCKET: &str = "meta";
 pub const LEASE_BUCKET: &str = "lease";
-/// Name of the bucket that stores the authentication settings.
 pub const AUTH_BUCKET: &str = "auth";
 
-/// Key in the `meta` bucket for the revision of the last scheduled compaction.
 pub const SCHEDULED_COMPACTION_KEY: &str = "scheduledCompactRev";
-/// Key in the `meta` bucket for the revision of the last finished compaction.
 pub const FINISHED_COMPACTION_KEY: &str = "finishedCompactRev";
-/// Name of the bucket that stores cluster-wide settings.
 pub const CLUSTER_BUCKET: &str = "cluster";
 /// Key in the `cluster` bucket for the cluster version, which is the lowest minor release among the members.
 pub const CLUSTER_VERSION_KEY: &str = "clusterVersion";
@@ -147,7 +141,6 @@ impl Lease {
 pub struct DatabaseMetadata {
     /// The revision of the last scheduled or finished compaction, or -1 if there was none.
     pub compacted: i64,
-    /// Whether etcd authentication is enabled.
     pub authentication: bool,
     /// The cluster version, such as `3.6.0`. `None` until the members have agreed on one.
     pub version: Option<String>,

@@ -38,7 +38,6 @@ const MEMBER_LABEL_SELECTOR: &str = "app.kubernetes.io/name=etcd";
 
 #[derive(Debug, thiserror::Error)]
 pub enum PluginError {
-    /// The EtcdCluster does not exist.
     #[error(
         "there is no EtcdCluster {name} in namespace {namespace}; use -n to select another \
          namespace"

@@ -30,7 +30,6 @@ pub use stream::ForwardedStream;
 /// Timeout for opening a port-forward stream. A distant API server needs several hundred milliseconds per member.
 const PORT_FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Opens port-forward connections to the pods of one namespace.
 #[derive(Clone)]
 pub struct PortForwarder {
     pods: Api<Pod>,

@@ -202,7 +202,6 @@ fn involved_object_name(event: &Event) -> &str {
     event.involved_object.name.as_deref().unwrap_or_default()
 }
 
-/// Whether `object` is the name of the cluster, one of its pods or one of its PVCs.
 pub(crate) fn names_cluster_or_its_pod_or_pvc(object: &str, cluster: &str) -> bool {
     let is_pod = |name: &str| {
         let rest = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));

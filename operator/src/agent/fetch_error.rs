@@ -23,7 +23,6 @@ use crate::{
     restorable::RevisionGap,
 };
 
-/// An error while fetching a backup for a restore.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupFetchError {
     #[error(transparent)]
@@ -227,7 +226,6 @@ fn describe_restore_target(target: RestoreTarget) -> String {
     }
 }
 
-/// The nearest restorable revisions before and after a restore target that cannot be reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NearestRestorableRevisions {
     pub(super) before: Option<i64>,
@@ -294,7 +292,6 @@ impl fmt::Display for LatestStateNotRestorableError {
     }
 }
 
-/// The reason why a raw snapshot or data directory cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RawSnapshotError {
     #[error(

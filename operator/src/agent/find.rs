@@ -42,7 +42,6 @@ pub(super) struct BackupQuery<'a> {
     /// If true, `from` is always a literal name: `latest` then means a backup called "latest", not the newest backup.
     pub(super) by_name: bool,
     pub(super) to: Option<RestoreTarget>,
-    /// The path prefix of all objects in the store.
     pub(super) prefix: &'a str,
     /// The etcd version that will restore the backup. Backups from a later minor version are skipped.
     pub(super) reader: Option<EtcdVersion>,

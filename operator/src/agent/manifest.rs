@@ -25,7 +25,6 @@ pub(super) fn snapshot_suffix(compressed: bool, recipients: &[String]) -> &'stat
     SNAPSHOT_SUFFIXES[usize::from(compressed) + 2 * usize::from(!recipients.is_empty())]
 }
 
-/// Returns the manifest path for the snapshot `file`, or `None` if `file` is not a snapshot.
 pub(super) fn manifest_path_for(file: &Path) -> Option<Path> {
     let suffix = SNAPSHOT_SUFFIXES.into_iter().find(|it| file.as_ref().ends_with(it))?;
     Some(replace_suffix(file, suffix, MANIFEST_SUFFIX))

@@ -20,7 +20,6 @@ pub(crate) const RESTORE_NEEDS_CLIENT_CERTS_MESSAGE: &str = "was taken with etcd
      enabled. The operator supports authentication only on clusters that require client \
      certificates. Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
 
-/// Error message for backups and restores when the operator has no image for agent pods.
 pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "no container image is configured for backup and \
     restore pods. Start the operator with --agent-image set to the operator's own image";
 
@@ -30,21 +29,16 @@ pub const STAGING_DIR: &str = "/staging";
 pub const STORE_MOUNT: &str = "/backups";
 /// The mount path of the Secret that holds the `age` secret keys.
 pub const KEYS_MOUNT: &str = "/keys";
-/// The name of the snapshot file in the staging directory.
 pub const SNAPSHOT_FILE: &str = "snapshot.db";
-/// The name of the copied data directory in the staging directory.
 pub const COPIED_DATA_DIR_NAME: &str = "copied";
-/// Exit code of a log archiver that needs a new full backup before it can continue.
 pub const EXIT_CODE_NEEDS_FULL_BACKUP: u8 = 3;
 /// Exit code that asks the operator to recreate the agent's pod. A container restart cannot fix a missing or outdated
 /// cloud identity, because the identity is injected only when a pod is created.
 pub const EXIT_NEEDS_NEW_POD: u8 = 4;
-/// The alias that selects the newest backup.
 pub const LATEST_BACKUP: &str = "latest";
 /// In a restore request, selects the newest revision in the backup store. The `@` avoids clashes with EtcdBackup names.
 pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";
 
-/// The name of the log archiver's metric that reports the last revision saved to the backup store.
 pub(crate) const LAST_ARCHIVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
 
 /// The environment variable with the CA bundle that an agent uses to verify etcd's server certificate.

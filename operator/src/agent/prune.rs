@@ -28,7 +28,6 @@ use crate::{
     restorable::{RestorableRevisions, RevisionsInBackupsAndVolumes},
 };
 
-/// A snapshot without a manifest is deleted once it is this old.
 const ORPHANED_SNAPSHOT_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(24);
 
 /// The size limit for the agent's termination message; the kubelet allows 4096 bytes. The message must list every

@@ -18,7 +18,6 @@ use super::{
     staging::MAX_CONCURRENT_DOWNLOADS,
 };
 
-/// A full backup, with the log files and target revision needed to restore the requested state.
 #[derive(Clone, Debug)]
 pub(super) struct BackupAndLogToRestore {
     pub(super) stored: StoredBackup,
@@ -35,7 +34,6 @@ pub(super) struct BackupAndLogToRestore {
 }
 
 impl BackupAndLogToRestore {
-    /// Returns a selection that restores `backup`, then replays the change log `files` up to `target_revision`.
     pub(super) fn with_log_files(
         backup: StoredBackup,
         files: Vec<LogFileRangeAndPath>,

@@ -40,7 +40,6 @@ const UNSUPPORTED_FILE_FORMATS: [(&[u8], &str); 8] = [
 
 const TAR_MAGIC_OFFSET: usize = 257;
 
-/// The maximum number of change log files that are downloaded at the same time.
 pub(super) const MAX_CONCURRENT_DOWNLOADS: usize = 8;
 const DOWNLOAD_BUFFER_BYTES: usize = 1 << 20;
 

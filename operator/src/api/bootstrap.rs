@@ -90,7 +90,6 @@ impl Default for Restore {
 }
 
 impl Restore {
-    /// Whether no restore is configured: every field has its default value.
     #[must_use]
     pub fn is_unset(&self) -> bool {
         *self == Self::default()

@@ -31,7 +31,6 @@ pub struct ClientService {
 }
 
 impl ClientService {
-    /// Whether the user has set neither metadata nor spec fields.
     pub(crate) fn is_default(&self) -> bool {
         self.metadata.is_empty() && self.spec.is_empty()
     }

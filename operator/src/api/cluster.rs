@@ -237,7 +237,6 @@ pub struct DesiredStateFingerprint {
     pub generation: Option<i64>,
     /// Whether the cluster has a deletion timestamp.
     pub deleting: bool,
-    /// Whether the `paused` annotation is in effect.
     pub paused: bool,
 }
 

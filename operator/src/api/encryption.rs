@@ -25,7 +25,6 @@ pub struct Encryption {
 
 pub(crate) type EncryptionRecipient = Box<dyn age::Recipient + Send + Sync>;
 
-/// The reason why a list of `age` recipients is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidRecipients {
     /// The list is empty or has too many keys. Holds the number of keys.
@@ -51,7 +50,6 @@ pub enum InvalidRecipients {
     Mixed,
 }
 
-/// Parses a list of `age` public keys. Fails if any of them is invalid.
 pub(crate) fn parse_recipients(
     public_keys: &[String],
 ) -> Result<Vec<EncryptionRecipient>, InvalidRecipients> {

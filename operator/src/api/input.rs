@@ -24,7 +24,6 @@ const FIELDS_THAT_KEEP_WHITESPACE: [&str; 3] = ["key", "prefix", "subPath"];
 /// Fields that users may set by giving a scalar to the parent object: `storage: 8Gi` means `storage: {size: 8Gi}`.
 const FIELDS_WITH_SCALAR_SHORTHAND: [&str; 2] = ["name", "size"];
 
-/// The largest edit distance at which a field name is taken for a misspelling of another.
 const MAX_TYPO_EDIT_DISTANCE: usize = 2;
 
 pub(super) const QUANTITY_FORMAT: &str = "quantity";

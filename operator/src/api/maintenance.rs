@@ -121,7 +121,6 @@ impl MaintenanceWindow {
 }
 
 impl Maintenance {
-    /// Returns a warning for each window whose cron schedule never fires.
     pub(crate) fn warnings_for_impossible_schedules(&self) -> impl Iterator<Item = String> {
         let schedules = self.windows.iter().map(|window| &window.schedule);
         let never = schedules.filter(|it| it.parse::<Schedule>().is_ok_and(|it| it.never_fires()));

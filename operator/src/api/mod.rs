@@ -105,13 +105,11 @@ pub(crate) fn crd_schema_revision(crd: &impl ResourceExt) -> u32 {
     written.and_then(|it| it.parse().ok()).unwrap_or(1)
 }
 
-/// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]
 pub fn cluster_crd() -> CustomResourceDefinition {
     prepare_crd_for_installation(EtcdCluster::crd())
 }
 
-/// Every CustomResourceDefinition that the operator needs.
 #[must_use]
 pub fn crds() -> [CustomResourceDefinition; 3] {
     [cluster_crd(), backup_crd(), user_crd()]

@@ -95,13 +95,11 @@ pub struct PodMetadata {
 }
 
 impl PodMetadata {
-    /// Whether there are no labels and no annotations.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.annotations.is_empty()
     }
 
-    /// Returns the first label or annotation key that is reserved for the operator or Kubernetes.
     #[must_use]
     pub fn first_reserved_key(&self) -> Option<&str> {
         let is_ours = |key: &str| key.starts_with(OPERATOR_METADATA_KEY_PREFIX);

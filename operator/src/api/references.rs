@@ -32,7 +32,6 @@ const CONTAINER_REFERENCE_FIELDS: [&str; 4] = [
     "envFrom[].secretRef.name",
 ];
 
-/// A spec field that refers to a Kubernetes object, as (field path, object name).
 pub(super) type FieldPathAndObjectName<'a> = (String, &'a str);
 
 /// Returns an error for each reference whose name is not a valid Kubernetes object name. Empty names are skipped,
@@ -105,7 +104,6 @@ impl EtcdClusterSpec {
         object_name_errors(all.chain(self.pod_template.references()))
     }
 
-    /// Returns every store in the spec, with its path.
     pub(super) fn backup_stores_with_field_paths(
         &self,
     ) -> impl Iterator<Item = (&'static str, &Store)> {

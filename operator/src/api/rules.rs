@@ -165,7 +165,6 @@ impl BackupOptions {
     }
 }
 
-/// Returns an error message if `identitySecretRef` contains a private key instead of the name of a Secret.
 fn error_if_secret_name_is_private_key(
     secret: Option<&SecretReference>,
     path: &str,

@@ -8,7 +8,6 @@ use serde_json::Value;
 
 use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_SCHEMA_FORMAT};
 
-/// Schema of a Kubernetes quantity, such as `8Gi`.
 pub(super) fn quantity_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "string", "maxLength": 32, "format": QUANTITY_FORMAT})
 }
@@ -43,7 +42,6 @@ pub(super) fn free_form_object_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }
 
-/// Schema of a string map, such as labels or annotations.
 pub(super) fn string_map_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string"}})
 }

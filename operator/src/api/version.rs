@@ -59,7 +59,6 @@ pub const SUPPORTED_VERSIONS: &str = "3.5, 3.6 or 3.7";
 /// Version used when `spec.version` is unset: the latest patch of a minor release with a long production record.
 pub const DEFAULT_VERSION: &str = "3.6.17";
 
-/// The reason why a cluster cannot move to the requested etcd version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VersionChangeError {
     /// The downgrade would skip a minor release.
@@ -170,7 +169,6 @@ impl RunningVersionRange {
     }
 }
 
-/// Error for a string that is not a `MAJOR.MINOR.PATCH` version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("version {text:?} is not of the form MAJOR.MINOR.PATCH, such as 3.6.17")]
 pub struct ParseVersionError {

@@ -2,7 +2,6 @@
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GoogleTokenAudiences {
-    /// The audience of the projected ServiceAccount token.
     pub(crate) of_token: String,
     /// The `audience` to send to Google's Security Token Service when exchanging the ServiceAccount token.
     pub(crate) of_exchange: String,

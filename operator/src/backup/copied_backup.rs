@@ -13,7 +13,6 @@ use crate::{
     observe::{PRE_UPGRADE_BACKUP_ANNOTATION, ParsedBeforeRestoreAnnotation},
 };
 
-/// The label that Velero puts on every object that it restores.
 const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
 /// The largest offset by which a time zone is behind UTC. The timestamp in a backup's name has no time zone. Adding

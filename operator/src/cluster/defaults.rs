@@ -75,7 +75,6 @@ impl EtcdDefaultsProfile {
         }
     }
 
-    /// Returns `options` with the defaults filled in, for volumes of `volume_bytes`.
     #[must_use]
     pub fn fill_in_etcd_options(self, options: &EtcdOptions, volume_bytes: i128) -> EtcdOptions {
         let mut options = options.clone();

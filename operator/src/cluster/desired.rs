@@ -21,7 +21,6 @@ pub struct Desired {
     pub identity: ClusterIdentity,
     /// The number of members. 0 means that the cluster is stopped.
     pub size: u32,
-    /// The etcd version that every member should run.
     pub version: EtcdVersion,
     /// Why the operator rejected `spec.version`, if it did. In that case, [`Self::version`] differs from the spec.
     pub version_refused: Option<VersionChangeError>,
@@ -73,7 +72,6 @@ pub struct Desired {
     pub client_service: ClientService,
     /// Labels and annotations of the PVCs.
     pub claims: PodMetadata,
-    /// The user's customizations of the member pods.
     pub pod_template: PodTemplate,
     /// Hash of all settings that a member reads at startup. A pod with a different hash is outdated.
     pub template_hash: String,
@@ -86,7 +84,6 @@ pub struct Desired {
 }
 
 impl Desired {
-    /// Whether clients may connect without TLS.
     #[must_use]
     pub fn allows_plaintext(&self) -> bool {
         self.tls.as_ref().is_none_or(|tls| tls.mode != TlsMode::Required)
@@ -113,7 +110,6 @@ pub struct DowngradeTarget {
     pub image: String,
 }
 
-/// Identifies the backup to restore, and how to restore it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RestoreSource {
     pub store: Store,
@@ -171,17 +167,14 @@ pub struct DesiredTls {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerListenerTlsMode {
-    /// Plaintext only.
     #[default]
     Plain,
     /// Plaintext and TLS, during a migration between them.
     Both,
-    /// TLS only.
     Secure,
 }
 
 impl PeerListenerTlsMode {
-    /// Returns the listeners that members need, given how `peers` connect now and whether TLS is desired (`wants_tls`).
     #[must_use]
     pub fn for_tls_migration(peers: PeerConnections, wants_tls: bool) -> Self {
         match (wants_tls, peers) {

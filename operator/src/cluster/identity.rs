@@ -17,7 +17,6 @@ pub use crate::api::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUN
 pub const CLIENT_PORT: u16 = 2379;
 /// Port for peer traffic without TLS.
 pub const PEER_PORT: u16 = 2380;
-/// Port for peer traffic over TLS.
 pub const SECURE_PEER_PORT: u16 = 2382;
 /// Plain HTTP port for probes and metrics. It responds even if etcd's gRPC server is stuck.
 pub const METRICS_PORT: u16 = 2381;
@@ -242,14 +241,12 @@ impl ClusterIdentity {
         format!("{}-{}", self.data_volume_name(), self.member_name(ordinal))
     }
 
-    /// The member's stable DNS name.
     #[must_use]
     pub fn member_dns_name(&self, ordinal: u32) -> String {
         let (member, service) = (self.member_name(ordinal), self.peer_service_name());
         [&member, ".", &service, ".", &self.namespace, ".svc.", &self.domain].concat()
     }
 
-    /// The URL by which the other members reach this one.
     #[must_use]
     pub fn peer_url(&self, ordinal: u32) -> String {
         self.peer_url_for_tls_mode(ordinal, self.secure_peers)

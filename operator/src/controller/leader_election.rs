@@ -75,7 +75,6 @@ const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Upper limit on the duration read from a Lease, in case it was manually set to an absurd value.
 const MAX_LEASE_DURATION: Duration = Duration::from_secs(60);
 
-/// Leader election settings: the Lease to use and this operator's identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderElectionConfig {
     pub namespace: String,

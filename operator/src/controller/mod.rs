@@ -66,7 +66,6 @@ pub use shard::ShardSelectors;
 pub(crate) use watches::MANAGED_BY_SELECTOR;
 use worker::SharedControllerState;
 
-/// Runtime configuration of the operator.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Comma-separated namespaces to watch, or `None` for all namespaces.
@@ -92,7 +91,6 @@ pub struct Options {
     /// Makes this operator one of several shards. Each shard needs its own Lease name in `leadership`.
     pub shard: Option<ShardSelectors>,
     pub rollout: RolloutLimits,
-    /// The maximum number of scheduled backups that run at the same time.
     pub max_concurrent_backups: usize,
 }
 

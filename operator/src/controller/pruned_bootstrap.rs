@@ -59,7 +59,6 @@ async fn was_bootstrap_spec_pruned(
     Ok(is_certain || does_installed_crd_prune_bootstrap(&context.backend.kube).await?)
 }
 
-/// Whether `current` sets every field that `earlier` sets, to any value.
 fn sets_all_earlier_fields(current: &Value, earlier: &Value) -> bool {
     match earlier {
         Value::Null => true,

@@ -7,7 +7,6 @@ use crate::{
     plan::audit::AuditFinding, validate::InvalidSpec,
 };
 
-/// An error that ends a cluster reconcile early.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileFailed {
     #[error(transparent)]

@@ -73,7 +73,6 @@ fn is_status_equal_to(cluster: &EtcdCluster, status: &EtcdClusterStatus) -> bool
     cluster.status.as_ref().unwrap_or(&EtcdClusterStatus::default()) == status
 }
 
-/// Reads `cluster` from the API server and remembers the response. Returns `None` if the cluster has been deleted.
 pub(super) async fn read_live_cluster(
     context: &ReconcileContext,
     cluster: &EtcdCluster,

@@ -71,7 +71,6 @@ pub(super) async fn report_stopped_members(
     }
 }
 
-/// Updates a cluster's status until it reflects the state of its pods.
 async fn sync_status_with_pods(
     context: &ReconcileContext,
     slots: &Semaphore,

@@ -25,7 +25,6 @@ pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(4);
 pub(crate) enum LoginOutcome {
     /// The login succeeded, or authentication is disabled.
     Admitted,
-    /// The user name or the password is wrong.
     Rejected,
     /// The login timed out, because the member is overloaded or has no quorum.
     TimedOut,
@@ -74,10 +73,8 @@ impl KeyRange {
     }
 }
 
-/// The access that a role grants, by key range.
 pub type Permissions = BTreeMap<KeyRange, Access>;
 
-/// A single change to etcd's users, roles or authentication setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessChange {
     /// Adds a role without permissions.
@@ -91,7 +88,6 @@ pub enum AccessChange {
     /// Adds a user without a password.
     AddUser(String),
     DeleteUser(String),
-    /// Grants a role to a user.
     GiveRole {
         user: String,
         role: String,

@@ -20,9 +20,7 @@ pub enum ExitCause {
     LogLost,
     /// The write-ahead log is unreadable.
     LogCorrupt,
-    /// The database cannot be read.
     DatabaseCorrupt,
-    /// The member's configuration file was missing.
     NoConfiguration,
     /// The member is fenced: its configuration file deliberately prevents it from starting. See
     /// `member_config::config_with_startup_blocked`.

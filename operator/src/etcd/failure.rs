@@ -30,7 +30,6 @@ pub enum EtcdCallError {
     NotALearner,
     #[error("etcd already has a member with the same peer URL")]
     PeerUrlExists,
-    /// The member to remove or promote does not exist.
     #[error("the member is not in etcd's member list")]
     MemberNotFound,
     /// The called member is shutting down. A leader that is asked to remove itself returns this error even though the

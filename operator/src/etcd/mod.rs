@@ -45,19 +45,15 @@ pub struct KvHash {
     pub hash: u32,
 }
 
-/// A member's response to etcd's `Status` call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatusResponse {
     pub member_id: u64,
     /// ID of the cluster that the member believes it belongs to.
     pub cluster_id: u64,
-    /// ID of the leader, if the member knows one.
     pub leader: Option<u64>,
     /// Raft term of the last entry that the member applied.
     pub term: u64,
-    /// The member's Raft index (`raftIndex` in the status response).
     pub raft_index: u64,
-    /// Last Raft index that the member applied.
     pub applied_index: u64,
     pub learner: bool,
     pub version: String,
@@ -137,11 +133,9 @@ pub struct DatabaseStatus {
     pub back_to: Option<EtcdVersion>,
     /// The backend quota in bytes, or 0 before etcd 3.6, which does not report it.
     pub quota: i64,
-    /// The current revision of the member's key-value store.
     pub revision: i64,
 }
 
-/// One entry of etcd's member list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub id: u64,
@@ -281,7 +275,6 @@ impl MemberClient {
         }
     }
 
-    /// Whether history has been compacted beyond `compact_revision`.
     pub async fn has_compacted_since(&self, compact_revision: i64) -> Result<bool, EtcdCallError> {
         let mut client = self.client.clone();
         let revision = compact_revision.max(1);
@@ -392,7 +385,6 @@ async fn call_with_timeout<T>(
 // Size limits for a member's responses, which the operator copies into the status and takes URLs from. Responses are
 // untrusted, because a tenant can point `spec.bootstrap.join` at any server.
 
-/// The maximum length of the version string that the operator keeps from a member's status response.
 const MAX_VERSION_CHARS: usize = 64;
 const MAX_STATUS_ERRORS: usize = 32;
 const MAX_ERROR_CHARS: usize = 512;

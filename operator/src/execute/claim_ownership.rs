@@ -29,7 +29,6 @@ fn is_annotated_with_peer_tls(claim: &PersistentVolumeClaim) -> bool {
     data.is_some_and(|it| it.parse::<PvcMemberAnnotation>().is_ok_and(|it| it.over_tls))
 }
 
-/// Returns the etcd version in the StatefulSet's pod template, if the image tag names one.
 fn etcd_version_in_pod_template(live: &LiveObjects) -> Option<String> {
     let pod = live.stateful_set.as_ref()?.spec.as_ref()?.template.spec.as_ref()?;
     let etcd = pod.containers.iter().find(|it| it.name == ETCD_CONTAINER)?;

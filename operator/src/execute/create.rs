@@ -33,7 +33,6 @@ pub(crate) async fn create_if_missing<K: NamespacedResource>(
     }
 }
 
-/// Creates an object from its JSON form unless it exists, and returns whether it was created.
 pub(crate) async fn create_from_json_if_missing<K: NamespacedResource>(
     objects: &Api<K>,
     object: Value,

@@ -12,7 +12,6 @@ use crate::{
     plan::{Action, Waiting},
 };
 
-/// Result of executing the plan's action.
 #[derive(Debug)]
 pub enum ActionOutcome {
     /// The plan had no action.

@@ -22,7 +22,6 @@ use crate::{
 pub struct TlsSummary {
     /// Issuer of the member's server certificate. `None` if it presents none or is unreachable.
     pub signer: Option<String>,
-    /// Expiry time of the member's server certificate.
     pub not_after: Option<Timestamp>,
     /// Name of the ConfigMap with the CAs that the member trusts.
     pub trusts: Option<String>,

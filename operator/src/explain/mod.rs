@@ -106,7 +106,6 @@ pub struct QuorumSummary {
     pub quorum: usize,
 }
 
-/// The reason why the operator is waiting, with a message for users.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WaitReason {

@@ -41,11 +41,9 @@ pub struct RequestTimedOut;
 )]
 pub struct WriteTimedOut;
 
-/// Tower layer that puts a timeout on every API request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RequestTimeoutLayer;
 
-/// Tower service that fails API requests that exceed their timeout.
 #[derive(Clone, Debug)]
 pub struct RequestTimeoutService<S>(S);
 
@@ -87,7 +85,6 @@ where
     }
 }
 
-/// A response body that fails if it has not ended by a deadline.
 struct BodyWithDeadline<B> {
     body: B,
     deadline: Option<Pin<Box<Sleep>>>,

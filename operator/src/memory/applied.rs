@@ -144,7 +144,6 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records that the API server has a newer `resourceVersion` of `object` than `version`.
     pub fn record_stale_resource_version(
         &self,
         cluster: &EtcdCluster,

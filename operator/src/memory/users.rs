@@ -21,7 +21,6 @@ pub(super) struct LastUserSync {
     until: Instant,
 }
 
-/// The result of reconciling a cluster's etcd users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UserSyncOutcome {
     /// There are no EtcdUsers, and etcd has no users.

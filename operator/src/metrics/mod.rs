@@ -159,7 +159,6 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Encodes all series in the Prometheus text format.
     pub fn encode_text(&self) -> Result<String, std::fmt::Error> {
         let mut text = String::new();
         prometheus_text::encode(&mut text, &self.0.registry)?;

@@ -9,7 +9,6 @@ use tower::{Layer, Service};
 
 use super::{Metrics, RequestLabels};
 
-/// Tower layer that counts a Kubernetes client's requests.
 #[derive(Clone, Debug)]
 pub struct CountRequestsLayer(Metrics);
 
@@ -20,7 +19,6 @@ pub struct CountRequestsService<S> {
 }
 
 impl Metrics {
-    /// Returns a layer that counts a Kubernetes client's requests in these metrics.
     #[must_use]
     pub fn request_counter_layer(&self) -> CountRequestsLayer {
         CountRequestsLayer(self.clone())

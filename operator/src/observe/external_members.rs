@@ -32,10 +32,8 @@ use crate::{
     etcd::{LoginOutcome, Member, MemberStatusResponse},
 };
 
-/// The observed state of the members that this operator does not run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ExternalMembers {
-    /// Client URLs of the external members.
     pub urls: BTreeSet<String>,
     /// Status report or error, by client URL.
     pub answers: BTreeMap<String, Result<MemberStatusResponse, String>>,
@@ -105,7 +103,6 @@ impl ExternalMembers {
         }
     }
 
-    /// Returns the status reports of the external members that responded.
     pub fn reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
         self.answers.values().flatten()
     }

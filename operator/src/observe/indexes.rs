@@ -15,7 +15,6 @@ use crate::{
 
 pub(crate) type PvcIndex = IndexedStore<CompressedObject<PersistentVolumeClaim>>;
 
-/// Indexes of [`ObjectCaches`](super::ObjectCaches), by namespace and cluster name.
 #[derive(Clone)]
 pub(crate) struct ClusterIndexes {
     pub(crate) claims: PvcIndex,

@@ -20,12 +20,10 @@ pub struct JoinTargetCluster {
     pub members: Vec<Member>,
     /// Status or error of each member, by member ID.
     pub says: BTreeMap<u64, Result<MemberOfClusterToJoin, String>>,
-    /// Whether etcd authentication is enabled.
     pub authenticates: bool,
     pub access: JoinTargetAuthAndTlsFindings,
 }
 
-/// The observed state of one member of a cluster that is to be joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberOfClusterToJoin {
     pub report: MemberStatusResponse,
@@ -50,7 +48,6 @@ pub struct JoinTargetAuthAndTlsFindings {
     pub peer_problems: BTreeMap<u64, PeerTlsProblem>,
 }
 
-/// Why a TLS connection to a peer URL failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerTlsProblem {
     /// The member's certificate fails verification, for the given reason.

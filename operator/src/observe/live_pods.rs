@@ -11,7 +11,6 @@ use kube::{Api, Client, ResourceExt, api::ListParams};
 use super::{PodView, views};
 use crate::cluster::identity::ClusterIdentity;
 
-/// Lists the member pods from the API server, by ordinal.
 pub async fn list_live_pods(
     kube: &Client,
     identity: &ClusterIdentity,

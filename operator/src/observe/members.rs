@@ -227,7 +227,6 @@ async fn fetch_all_statuses(
     reports
 }
 
-/// Whether the pod is running and its member was healthy in the last observation.
 fn is_running_and_was_last_healthy(
     identity: &ClusterIdentity,
     observed: &Observed,

@@ -103,11 +103,9 @@ pub use volume_topology::{
 /// A snapshot of one cluster's observed state.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
-    /// Member pods by ordinal.
     pub pods: BTreeMap<u32, PodView>,
     /// The pods that create the data directories of a new cluster, by ordinal.
     pub seeds: BTreeMap<u32, DataDirSeedPodView>,
-    /// PVCs by ordinal.
     pub claims: BTreeMap<u32, ClaimView>,
     /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
     pub left: BTreeMap<u32, ClaimView>,
@@ -119,7 +117,6 @@ pub struct Observed {
     /// The ID of a member in split brain: it lost its data and then bootstrapped a separate, empty cluster. Read from
     /// `status.members[].beganAgain`. In `reports`, the operator replaces this member's status response with an error.
     pub second_cluster: Option<u64>,
-    /// Database status of each responding member, by ordinal.
     pub databases: BTreeMap<u32, DatabaseStatus>,
     /// Whether a compaction appears to be running, because a database's in-use size is shrinking.
     pub is_compacting: bool,
@@ -195,7 +192,6 @@ pub struct LiveObjects {
     pub budget: Option<PodDisruptionBudget>,
     /// The NetworkPolicy: `None` if its cache has not synced, `Some(None)` if the cluster has no policy.
     pub policy: Option<Option<NetworkPolicy>>,
-    /// PVCs by ordinal.
     pub claims: BTreeMap<u32, PersistentVolumeClaim>,
     /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
     pub left: BTreeMap<u32, PersistentVolumeClaim>,
@@ -209,7 +205,6 @@ pub struct PodView {
     pub uid: String,
     /// The pod's `resourceVersion`.
     pub revision: String,
-    /// The pod's IP address, once assigned.
     pub ip: Option<String>,
     pub created: Option<Timestamp>,
     pub terminating: bool,
@@ -232,9 +227,7 @@ pub struct PodView {
     /// Whether the operator has annotated the pod to make the kubelet update the mounted etcd configuration file.
     pub refreshed: bool,
     pub node: Option<String>,
-    /// The etcd container's restart count.
     pub restarts: u32,
-    /// The etcd container's last termination, if any.
     pub last_exit: Option<ContainerExit>,
     /// The template hash that the operator recorded in the pod.
     pub template: Option<String>,
@@ -259,7 +252,6 @@ pub struct PodView {
 }
 
 impl PodView {
-    /// Whether the etcd container is running and the pod is not being deleted.
     #[must_use]
     pub fn is_running_and_not_deleted(&self) -> bool {
         self.running && !self.terminating
@@ -298,7 +290,6 @@ pub struct ClaimView {
     pub capacity: Option<Quantity>,
     /// Name of the PersistentVolume, once assigned.
     pub volume: Option<String>,
-    /// Name of the StorageClass.
     pub class: Option<String>,
     /// Whether any node can mount the volume.
     pub home: VolumeReachability,
@@ -373,7 +364,6 @@ pub struct StatefulSetView {
     /// Whether the pod template has the `etcd.etcd.io/serving` label, which controls whether the client Service selects
     /// a pod.
     pub has_serving_label: bool,
-    /// The volume claim template.
     pub claim_template: Option<ClaimView>,
 }
 
@@ -434,7 +424,6 @@ impl Observed {
         i64::try_from(*self.revisions.get(&ordinal)?).ok()
     }
 
-    /// Returns the status response that carries this member ID, if any.
     #[must_use]
     pub fn status_response_by_member_id(&self, id: u64) -> Option<&MemberStatusResponse> {
         self.all_reports().find(|report| report.member_id == id)
@@ -473,7 +462,6 @@ impl Observed {
         all
     }
 
-    /// Returns the entry of `status.members` for this member ID.
     #[must_use]
     pub fn member_status_by_id(&self, id: u64) -> Option<&MemberStatus> {
         let id = format!("{id:x}");

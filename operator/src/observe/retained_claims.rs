@@ -55,7 +55,6 @@ pub(super) fn belongs_to_other_cluster(
     claim.labels().get(CLUSTER_UID_LABEL).is_some_and(|uid| *uid != identity.uid)
 }
 
-/// Returns when the PVC was adopted by its current cluster, or else when it was created.
 pub(super) fn adoption_or_creation_time(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
     let taken = claim.annotations().get(ADOPTED_AT_ANNOTATION).and_then(|it| it.parse().ok());
     taken.or_else(|| claim.creation_timestamp().map(|created| created.0))

@@ -179,7 +179,6 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
     }
 }
 
-/// Builds the [`ClaimView`] of a PVC that another cluster left behind.
 pub(super) fn view_of_pvc_left_by_other_cluster(
     claim: &PersistentVolumeClaim,
     identity: &ClusterIdentity,

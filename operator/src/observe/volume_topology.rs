@@ -32,7 +32,6 @@ pub async fn observe_volume_reachability(kube: &Client, observed: &mut Observed)
     }
 }
 
-/// Whether the pod has no node and the scheduler's message mentions a volume.
 fn is_unschedulable_due_to_volume(pod: &PodView) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
     pod.node.is_none() && problem.to_lowercase().contains("volume")

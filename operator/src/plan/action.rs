@@ -137,7 +137,6 @@ pub enum RestartReason {
     SecondCluster,
 }
 
-/// Why a member is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemovalReason {
     /// The cluster has more members than `spec.size` asks for.
@@ -157,7 +156,6 @@ pub enum RemovalReason {
 }
 
 impl Action {
-    /// Returns the reason of the Kubernetes event for this action.
     #[must_use]
     pub fn event_reason(&self) -> &'static str {
         match self {
@@ -214,7 +212,6 @@ impl RestartReason {
         matches!(self, Self::Outdated | Self::Requested | Self::Fenced)
     }
 
-    /// Returns the reason of the Kubernetes event for this restart.
     #[must_use]
     pub fn event_reason(self) -> &'static str {
         match self {
@@ -282,7 +279,6 @@ impl Action {
         text
     }
 
-    /// Describes the action after it has succeeded.
     pub(crate) fn describe_as_finished(&self, identity: &ClusterIdentity) -> String {
         format!("the operator finished this step: {}", self.describe(identity))
     }

@@ -100,7 +100,6 @@ fn may_return_to_service(desired: &Desired, observed: &Observed, ordinal: u32) -
     voters.any(|it| desired.identity.ordinal_of_member(&it.peer_urls) == Some(ordinal))
 }
 
-/// Whether the pod with this ordinal is the only one that can serve clients.
 pub(super) fn is_only_serving_pod(observed: &Observed, ordinal: u32) -> bool {
     let serving = observed.pods.iter().filter(|(_, pod)| is_receiving_service_traffic(pod));
     serving.map(|(it, _)| *it).eq([ordinal])
@@ -145,7 +144,6 @@ fn is_receiving_service_traffic(pod: &PodView) -> bool {
     pod.is_served && !pod.terminating
 }
 
-/// Whether `pod` serves clients and is not being drained.
 fn is_serving_and_not_draining(pod: &PodView) -> bool {
     is_receiving_service_traffic(pod) && pod.serving_label != Some(false)
 }

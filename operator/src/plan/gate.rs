@@ -10,7 +10,6 @@ use crate::{
     observe::Observed,
 };
 
-/// The error returned when a step would leave too few healthy voters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("only {healthy} of {voters} voters would be healthy, and the operator requires {needed}")]
 pub struct TooFewHealthyVotersError {
@@ -146,7 +145,6 @@ impl QuorumSafetyChecker {
     }
 }
 
-/// Whether the member reports the same leader as the rest of the cluster.
 fn agrees_on_leader(report: &MemberStatusResponse, leader: Option<u64>) -> bool {
     report.leader.is_some() && report.leader == leader
 }

@@ -29,39 +29,80 @@ const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
 const DISABLE_RESTARTS_HINT: &str = "Leave the external members running, but disable their \
     automatic restart, because a restarted member could form a second cluster";
 
-/// The reason why the planner cannot make progress right now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
     /// The volumes of the initial members are being seeded, or those members are starting.
-    FirstMembers { answering: usize, wanted: u32, trouble: Option<String> },
+    FirstMembers {
+        answering: usize,
+        wanted: u32,
+        trouble: Option<String>,
+    },
     /// A backup is being restored onto the first member's volume. `fault` is set if the restore has a problem.
-    Restoring { trouble: Option<String>, fault: bool },
+    Restoring {
+        trouble: Option<String>,
+        fault: bool,
+    },
     /// A requested in-place restore cannot start yet. `fault` is set if the user has to act.
-    RestorePending { why: String, fault: bool },
+    RestorePending {
+        why: String,
+        fault: bool,
+    },
     /// No majority of members responds. `advice` is set once the outage has lasted for a while.
-    MembershipUnknown { why: String, trouble: Option<String>, advice: Option<String> },
+    MembershipUnknown {
+        why: String,
+        trouble: Option<String>,
+        advice: Option<String>,
+    },
     /// Quorum is permanently lost.
-    QuorumLost { loss: QuorumLoss, advice: String },
+    QuorumLost {
+        loss: QuorumLoss,
+        advice: String,
+    },
     /// The cluster is being rebuilt from one surviving member.
-    Recovering { member: String, trouble: Option<String> },
+    Recovering {
+        member: String,
+        trouble: Option<String>,
+    },
     /// A learner cannot be promoted yet, because its pod is still starting or the leader seems unable to reach it.
-    LearnerStarting { member: String, trouble: Option<String> },
+    LearnerStarting {
+        member: String,
+        trouble: Option<String>,
+    },
     /// A learner has not caught up with the leader's log.
-    LearnerBehind { member: String, entries: u64 },
+    LearnerBehind {
+        member: String,
+        entries: u64,
+    },
     /// The next step is on hold, because it would endanger quorum.
-    QuorumAtRisk { step: String, refusal: TooFewHealthyVotersError },
+    QuorumAtRisk {
+        step: String,
+        refusal: TooFewHealthyVotersError,
+    },
     /// The pod or volume of a removed member must be deleted first.
-    Leftovers { member: String, what: &'static str },
+    Leftovers {
+        member: String,
+        what: &'static str,
+    },
     /// A member's PVC is Terminating, and still exists only because the pod uses it. Deleting the pod would complete
     /// the PVC's deletion and destroy the data, so the pod is left alone.
-    VolumeGoing { member: String },
-    /// A voter is unhealthy.
-    VoterUnhealthy { member: String, why: String },
+    VolumeGoing {
+        member: String,
+    },
+    VoterUnhealthy {
+        member: String,
+        why: String,
+    },
     /// The user stopped `member` with the `fenced` annotation. Scaling is on hold, because it could delete that
     /// member's volume.
-    Fenced { member: String, is_resized: bool },
+    Fenced {
+        member: String,
+        is_resized: bool,
+    },
     /// The user asked to fence (stop) a member, but it is kept running.
-    NotFenced { member: String, why: String },
+    NotFenced {
+        member: String,
+        why: String,
+    },
     /// A rolling restart is waiting to restart the next member.
     Rollout {
         /// The current and desired etcd versions, if they differ.
@@ -84,13 +125,21 @@ pub enum Waiting {
         is_edited: bool,
     },
     /// A member needs defragmentation, but a precondition is not met yet.
-    Defragmentation { member: String, why: String },
+    Defragmentation {
+        member: String,
+        why: String,
+    },
     /// etcd cannot be upgraded or downgraded to `spec.version`.
     VersionRefused(VersionChangeError),
     /// The spec is invalid, and no more specific variant applies. `why` describes the problem.
-    SpecRefused { why: String },
+    SpecRefused {
+        why: String,
+    },
     /// Members are being replaced to give them new volumes. `left` counts the members that still have an old volume.
-    VolumeReplacement { left: usize, why: String },
+    VolumeReplacement {
+        left: usize,
+        why: String,
+    },
     /// The spec asks for smaller volumes. Shrinking requires replacing the existing volumes, which the operator refuses
     /// to do.
     VolumeShrinkRefused {
@@ -100,17 +149,28 @@ pub enum Waiting {
         database: Option<i64>,
     },
     /// The operator refuses to migrate the volumes from their StorageClass (`has`) to the one in the spec (`wanted`).
-    StorageClassRefused { wanted: String, has: String },
+    StorageClassRefused {
+        wanted: String,
+        has: String,
+    },
     /// A newer operator release rendered this cluster's pod template.
     NewerOperator,
     /// Pods are stopping because `spec.size` is 0.
     Stopping,
     /// A managed member has a peer URL that this operator did not assign.
-    ForeignMember { peer_urls: Vec<String> },
+    ForeignMember {
+        peer_urls: Vec<String>,
+    },
     /// The existing cluster in `spec.bootstrap.join` cannot be joined.
-    JoinRefused { endpoints: String, why: String },
+    JoinRefused {
+        endpoints: String,
+        why: String,
+    },
     /// The operator is starting to join an existing cluster.
-    Joining { cluster: u64, others: String },
+    Joining {
+        cluster: u64,
+        others: String,
+    },
     /// The managed members have joined an existing cluster, whose external members have not been removed yet.
     OthersStay {
         others: String,
@@ -121,14 +181,27 @@ pub enum Waiting {
         alone: bool,
     },
     /// The removal of the external members waits for a backup. The user can run `command` to skip that backup.
-    BackupBeforeRemoval { backup: Option<String>, trouble: Option<String>, command: String },
+    BackupBeforeRemoval {
+        backup: Option<String>,
+        trouble: Option<String>,
+        command: String,
+    },
     /// The cluster has external members that were added outside the operator.
-    OtherMembers { others: String, word: String },
+    OtherMembers {
+        others: String,
+        word: String,
+    },
     /// Scaling to 0 is on hold, because it would hand the cluster over to too few external voters. There must be at
     /// least as many external voters (`others`) as managed voters (`ours`).
-    OthersTooFew { others: usize, ours: usize },
+    OthersTooFew {
+        others: usize,
+        ours: usize,
+    },
     /// The pods belong to another etcd cluster than the one in the status.
-    OtherCluster { expected: String, found: String },
+    OtherCluster {
+        expected: String,
+        found: String,
+    },
     /// An object that the cluster needs already exists and has another owner.
     NotOurs(UnownedObject),
     /// Volumes of one or more earlier clusters with this name exist, and the user must choose whether to use them.
@@ -140,22 +213,34 @@ pub enum Waiting {
         size: u32,
     },
     /// The user chose to adopt the volumes of an earlier cluster, and the adoption is not complete.
-    VolumesNotTaken { name: String, why: String },
+    VolumesNotTaken {
+        name: String,
+        why: String,
+    },
     /// etcd authentication is enabled, and the operator has no credentials.
     LoginRequired,
     /// The API server rejected a write that the spec requires.
-    KubernetesRefuses { what: String, why: String },
+    KubernetesRefuses {
+        what: String,
+        why: String,
+    },
     /// A rolling restart waits until the external `members` are removed, because they run a different etcd minor
     /// version than the spec asks for. `command` is the kubectl command that approves the removal. It is set only if
     /// this cluster joined those members and the user has not approved yet.
-    RemovalBeforeRollout { members: String, command: Option<String> },
+    RemovalBeforeRollout {
+        members: String,
+        command: Option<String>,
+    },
     /// Members are not added or removed while etcd has a `CORRUPT` alarm.
     CorruptAlarm,
     /// The external members lost their data and bootstrapped a new cluster with the same ID.
     ExternalClusterRecreated,
     /// The removal of `member` must wait, because its pod is the only endpoint of the client Service. `unready` names
     /// the member whose pod must become ready first.
-    OnlyEndpoint { member: String, unready: String },
+    OnlyEndpoint {
+        member: String,
+        unready: String,
+    },
 }
 
 /// The category of a wait, which decides how it is reported in the conditions.

@@ -88,13 +88,11 @@ pub(super) fn has_joined_external_cluster(
     has_external && (observed.status.guest || !ours)
 }
 
-/// Counts the managed members, including learners.
 pub(super) fn managed_member_count(desired: &Desired, members: &[Member]) -> u32 {
     let ours = members.iter().filter(|it| is_operator_managed(desired, it));
     u32::try_from(ours.count()).unwrap_or(u32::MAX)
 }
 
-/// Returns the number of managed voters, and how many of them are healthy.
 pub(super) fn count_all_and_healthy_managed_voters(
     desired: &Desired,
     observed: &Observed,

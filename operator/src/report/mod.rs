@@ -294,7 +294,6 @@ pub fn is_equal_ignoring_progressing_text(
     })
 }
 
-/// Whether two statuses differ, but only in their message texts.
 #[must_use]
 pub fn differ_only_in_messages(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     let leave_out = |status: &mut EtcdClusterStatus| {

@@ -28,7 +28,6 @@ pub struct PvcMemberAnnotation {
     pub claim: String,
     /// The etcd version that the member ran.
     pub version: String,
-    /// Whether the cluster uses peer TLS.
     pub over_tls: bool,
 }
 

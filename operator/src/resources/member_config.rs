@@ -253,7 +253,6 @@ pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
     identity.ordinal_of_name(name.strip_suffix(".yaml")?)
 }
 
-/// Whether an etcd config `file` has `initial-cluster-state: existing`.
 #[must_use]
 pub fn is_config_for_existing_cluster(file: &str) -> bool {
     file.lines().any(|line| line == INITIAL_CLUSTER_STATE_EXISTING_LINE)

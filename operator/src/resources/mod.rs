@@ -24,7 +24,6 @@ use serde_json::{Value, json};
 pub use crate::compat::resources::*;
 use crate::{api::PodMetadata, cluster::desired::Desired};
 
-/// The operator's field manager name for server-side apply.
 pub const FIELD_MANAGER: &str = "etcd-operator";
 
 /// Returns the metadata of an object that the cluster owns and that is garbage collected with it.

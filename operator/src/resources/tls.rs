@@ -200,7 +200,6 @@ pub(super) fn agent_tls_env_vars(secret: &str) -> Vec<Value> {
     all.map(|(name, key)| json!({"name": name, "valueFrom": source(key)})).into()
 }
 
-/// The Secret annotation with the time of the last certificate change.
 const CERTS_CHANGED_AT_ANNOTATION: &str = "etcd.etcd.io/changed";
 
 /// Reads the active certificates from their Secret. Returns `None` if it is incomplete or damaged.
@@ -348,7 +347,6 @@ pub(crate) fn ca_bundle_config_map(desired: &Desired, name: &str, data: &CaBundl
     })
 }
 
-/// The `data` of a CA bundle ConfigMap.
 pub(crate) type CaBundleData = BTreeMap<String, String>;
 /// CA bundles by ConfigMap name.
 pub(crate) type CaBundles = BTreeMap<String, CaBundleData>;

@@ -47,7 +47,6 @@ impl fmt::Debug for CertKeyPair {
     }
 }
 
-/// An error in issuing, parsing or validating a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// The operating system failed to provide random numbers.

@@ -28,7 +28,6 @@ pub struct Certificates {
 /// Certificate details reported in the cluster's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificatesState {
-    /// Expiry time of the members' server certificate.
     pub not_after: Option<Timestamp>,
     /// The reason why the requested certificates cannot be used.
     pub trouble: Option<String>,

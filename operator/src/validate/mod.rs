@@ -46,7 +46,6 @@ use crate::{
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidSpec {
-    /// One or more fields have invalid values.
     #[error("{0}")]
     Fields(String),
     /// `spec.size` exceeds the maximum.

@@ -24,7 +24,6 @@ const PREDICATE_METHODS: [&str; 10] = [
     "take_while",
 ];
 
-/// The position of a Boolean condition in its source file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionSpan {
     pub line: usize,

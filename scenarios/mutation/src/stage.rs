@@ -19,7 +19,6 @@ use crate::{error::Error, results::MutationStageResult};
 const SIGKILL: i32 = 9;
 
 pub struct MutationStageLimits {
-    /// The number of commands to run concurrently.
     pub jobs: usize,
     /// The maximum number of commands to try per mutant.
     pub tries: usize,

@@ -14,7 +14,6 @@ pub fn incomplete_backup_violations(volume: &Disk) -> Vec<ForbiddenBehavior> {
     find_incomplete_backups(&*volume.non_etcd_files()).now_or_never().unwrap_or_default()
 }
 
-/// Whether `path` exists on the volume.
 #[must_use]
 pub fn has_file(volume: &Disk, path: &str) -> bool {
     let Ok(path) = Path::parse(path) else { return false };

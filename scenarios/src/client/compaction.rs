@@ -11,7 +11,6 @@ use etcd_client::{Client, DeleteOptions, Error};
 use super::User;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Part of etcd's error text when the revision is already compacted.
 const REVISION_COMPACTED_ERROR_TEXT: &str = "compacted";
 
 impl User {

@@ -60,7 +60,6 @@ impl EtcdEndpointConnector {
         *self.reported.lock() = endpoint;
     }
 
-    /// Makes the next connection read the client Secret again.
     pub(super) fn forget_cached_client_secret(&self) {
         self.dialer.clear_cache();
     }

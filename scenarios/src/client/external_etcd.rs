@@ -29,7 +29,6 @@ use super::{
 /// The first etcd release with the `--max-learners` flag.
 const FIRST_VERSION_WITH_MAX_LEARNERS: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
 
-/// How long to wait for `status.members` to list manually added external members as voters.
 const EXTERNAL_VOTERS_IN_STATUS_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl User {

@@ -17,7 +17,6 @@ use super::{User, UserResult};
 /// The value size of each put: 1 MiB, which is below etcd's request limit of 1.5 MiB.
 const FILLER_VALUE_BYTES: usize = 1 << 20;
 const FILLER_KEY_PREFIX: &str = "scenarios/filling/";
-/// etcd's error text when the quota is exceeded.
 const NO_SPACE_ERROR: &str = "database space exceeded";
 /// How long to wait for restarting members to accept writes.
 const MEMBER_WRITABLE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -18,7 +18,6 @@ const WRITE_LEDGER_KEY: &str = "scenarios/ledger";
 const LOST_WRITE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
-    /// Starts a background client that detects lost writes. The client stops when the returned ledger is dropped.
     pub(crate) fn start_lost_write_detector(&self) -> Arc<Mutex<ClientWriteLedger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());

@@ -45,7 +45,6 @@ impl SavedValuesForPlaceholders {
 }
 
 impl User {
-    /// Creates the scenario's EtcdCluster, with `patch` merged into its spec.
     pub(crate) async fn create_patched_cluster(
         &self,
         cluster: &Cluster,
@@ -98,7 +97,6 @@ impl User {
         self.world.kube().request_text(request).await.map(drop).context(&doing)
     }
 
-    /// Looks up the URL path of a kind through API discovery.
     async fn discover_url_path_for_kind(
         &self,
         types: &TypeMeta,

@@ -22,7 +22,6 @@ pub struct UserOwnedObject {
 }
 
 impl UserOwnedObject {
-    /// Whether the object restricts which pods or PVCs can be created in the namespace.
     #[must_use]
     pub fn restricts_pod_or_pvc_creation(&self) -> bool {
         matches!(self.kind, UserObjectKind::ResourceQuota | UserObjectKind::LimitRange)

@@ -113,7 +113,6 @@ impl User {
         Ok(left)
     }
 
-    /// Describes each user-owned object that was modified or deleted.
     pub(crate) async fn describe_changed_user_objects(&self) -> UserResult<Vec<String>> {
         let created = self.user_objects.lock().clone();
         let mut changes = Vec::new();

@@ -14,7 +14,6 @@ use super::{
     objects::UserObjectKind,
 };
 
-/// A user-owned object as it was right after creation.
 #[derive(Clone, Debug)]
 pub(super) struct UserObjectAsCreated {
     own: UserOwnedObject,

@@ -32,7 +32,6 @@ const UNTESTABLE_WAIT_REASONS: &[(&str, &str)] = &[
     ),
 ];
 
-/// How often the operator's planner used each of its rules, actions and reasons for waiting.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannerCoverage {
     rules: BTreeMap<String, u64>,
@@ -40,7 +39,6 @@ pub struct PlannerCoverage {
     waiting_reasons: BTreeMap<String, u64>,
 }
 
-/// Coverage of one category: planner rules, actions or waiting reasons.
 #[derive(Debug, Serialize)]
 pub(crate) struct CoverageOfPlannerCategory<'a> {
     #[serde(skip)]

@@ -27,7 +27,6 @@ pub struct FaultCounts {
 }
 
 impl FaultCounts {
-    /// Returns the number of injected faults divided by the number that were due, or `None` if none were due.
     #[must_use]
     pub fn fraction_of_due_faults_injected(&self) -> Option<f64> {
         let due = self.landed + self.missed;
@@ -43,7 +42,6 @@ impl AddAssign for FaultCounts {
     }
 }
 
-/// Tracks which scenario instructions a run has executed and which faults it has injected.
 pub(super) struct FaultInjectionTracker<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,

@@ -55,7 +55,6 @@ const USER_ERROR_PROBABILITY: f64 = 0.06;
 /// The probability of adding scheduled backups and restore tests to a scenario that mainly tests another feature.
 const SCHEDULED_BACKUP_PROBABILITY: f64 = 0.03;
 
-/// The probability that a service mesh injects a sidecar into every pod.
 const SERVICE_MESH_PROBABILITY: f64 = 0.05;
 const REJECT_UNOWNED_PODS_PROBABILITY: f64 = 0.1;
 

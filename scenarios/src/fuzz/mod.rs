@@ -63,12 +63,10 @@ use crate::{
     worlds::sim,
 };
 
-/// The result of running one scenario with one seed in the simulator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FuzzRunResult {
     pub seed: u64,
     pub symptom: FailureSymptom,
-    /// The failure message, if the run did not pass.
     pub reason: Option<String>,
     /// Details of the failure: the violated invariant and the cluster's status messages.
     pub explanation: Vec<String>,
@@ -140,7 +138,6 @@ pub fn run_fuzz_scenario(scenario: &Scenario, seed: u64) -> FuzzRunResult {
     run_with_planted_bug(scenario, seed, None)
 }
 
-/// Like [`run_fuzz_scenario`], with an optional bug planted in the operator.
 #[must_use]
 pub fn run_with_planted_bug(
     scenario: &Scenario,
@@ -195,7 +192,6 @@ pub fn run_scenario_with_event_sink(
     (attempt, ran)
 }
 
-/// Formats a panic payload as the failure reason of a run.
 #[must_use]
 pub fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());

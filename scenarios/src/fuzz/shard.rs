@@ -94,7 +94,6 @@ impl ScenarioSuiteResult {
 /// results of the scenario files.
 #[derive(Debug, Default)]
 pub struct ShardMergeSummary {
-    /// The number of shards whose results were merged.
     pub joined: usize,
     pub shards: u64,
     /// Reasons why the report is incomplete. A report with any such reason never passes.

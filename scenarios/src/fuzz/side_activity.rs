@@ -32,7 +32,6 @@ pub(super) enum BackgroundActivityKind {
     Drills,
 }
 
-/// The probability that a TLS change switches to certificates issued by cert-manager.
 const SWITCH_TO_CERT_MANAGER_PROBABILITY: f64 = 0.3;
 
 /// The probability that the user pauses reconciliation while faults are active.

@@ -28,7 +28,6 @@ pub fn fault_combinations_to_cover(kinds: &[Fault]) -> BTreeSet<String> {
     all
 }
 
-/// Whether full coverage requires injecting `fault` while the cluster is in state `circumstance`.
 fn is_required_for_full_coverage(fault: &Fault, circumstance: ClusterStateAtFault) -> bool {
     // A fault cannot target a member while no cluster exists.
     let is_hit = fault.target().is_none() || circumstance != ClusterStateAtFault::NoCluster;

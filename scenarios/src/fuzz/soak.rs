@@ -31,7 +31,6 @@ pub struct SoakEpisodeGenerator {
     pub goes_back: bool,
 }
 
-/// The probability that a soak episode fills the database up to its quota.
 const FULL_DATABASE_PROBABILITY: f64 = 0.1;
 const RESTORE_PROBABILITY: f64 = 0.2;
 

@@ -13,12 +13,10 @@ use super::{
     fault_counts::FaultCounts,
 };
 
-/// The accumulated run counts and coverage of a fuzzing campaign.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CampaignStats {
     /// The number of finished runs, whatever their verdict.
     pub runs: u64,
-    /// The number of runs that did not pass.
     pub failed: u64,
     /// The number of failed runs with the same cause as a scenario marked `known to fail`.
     pub known: u64,

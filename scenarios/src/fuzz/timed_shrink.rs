@@ -24,7 +24,6 @@ pub struct ShrinkLimits {
     pub run: Duration,
 }
 
-/// The smallest failing scenario found within the limits.
 #[derive(Clone, Debug)]
 pub struct SmallestFailingScenario {
     pub scenario: Scenario,

@@ -18,7 +18,6 @@ use simulator::determinism::real_monotonic_time;
 use super::FuzzRunResult;
 pub use crate::compat::fuzz_worker::*;
 
-/// A request for a worker process to run one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FuzzWorkerTask {
     pub seed: u64,
@@ -38,7 +37,6 @@ impl FuzzWorkerTask {
     }
 }
 
-/// A worker's result for one [`FuzzWorkerTask`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WorkerTaskResult {
     pub attempt: FuzzRunResult,
@@ -51,7 +49,6 @@ pub struct WorkerTaskResult {
     pub cpu_ms: u64,
 }
 
-/// The reason why a worker returned no result for a task.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
     #[error("the run did not end within {0} s of wall-clock time. A hung run counts as a crash")]

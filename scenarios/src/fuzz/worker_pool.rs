@@ -22,10 +22,8 @@ use super::{
 };
 use crate::report::Verdict;
 
-/// Runs fuzzing tasks in parallel worker processes.
 #[derive(Clone, Debug)]
 pub struct WorkerPool {
-    /// The number of concurrent worker processes.
     pub jobs: u32,
     /// Command-line arguments that start this executable as a [`Worker`].
     pub arguments: Vec<String>,

@@ -158,7 +158,6 @@ impl ScenarioInputTable {
             && !self.fields_set_in_spec(spec).any(|(_, field)| field.unreachable)
     }
 
-    /// Whether the members' pods tolerate the taint of dedicated nodes.
     pub(crate) fn tolerates_dedicated_node_taint(&self, spec: &Value) -> bool {
         self.fields_set_in_spec(spec).any(|(_, field)| field.tolerates)
     }

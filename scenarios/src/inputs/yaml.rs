@@ -13,7 +13,6 @@ pub struct YamlFlowMapping {
     value: Value,
 }
 
-/// The error for text that cannot be parsed as a YAML patch or manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid YAML mapping: {0}")]
 pub struct InvalidYaml(String);

@@ -28,7 +28,6 @@ pub(crate) const RUN_TIME_AFTER_VIOLATION: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// All expectations were met.
     Pass,
     /// An invariant was violated, or data was wrong or lost.
     Safety,
@@ -120,7 +119,6 @@ pub struct RunParameters {
 pub struct Report {
     pub subject: RunParameters,
     pub verdict: Verdict,
-    /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
     /// The text of the scenario's `known to fail` line, if it applies to this run. A failure then counts as a pass.
     pub known: Option<String>,
@@ -228,7 +226,6 @@ pub fn explain_failure(violations: &[Violation], status_lines: &[String]) -> Vec
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct SimulationCost {
     pub polls: u64,
-    /// Number of packets sent on the simulated network.
     pub packets: u64,
 }
 
@@ -250,7 +247,6 @@ pub struct StepReport {
     pub failed: Option<String>,
 }
 
-/// A timestamped line in a step's timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TimelineEntry {
     /// Time since the start of the run.

@@ -7,7 +7,6 @@ use serde::Serialize;
 /// A fault that never triggered or whose effect was never checked, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct UntestedFault {
-    /// The fault's scenario line.
     pub fault: String,
     pub why: UntestedFaultReason,
 }

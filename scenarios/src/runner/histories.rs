@@ -72,7 +72,6 @@ impl ScenarioRun<'_> {
         findings
     }
 
-    /// Checks the request log of test clients that have stopped, and records the result.
     pub(super) fn check_finished_history(&mut self, history: &History) {
         let HistoryCheckFindings { violations, undecided } =
             self.check_client_request_history(history);

@@ -175,9 +175,7 @@ struct ScenarioRun<'a> {
     summary: HistorySummary,
     last: Option<Observation>,
     split_brain: split_brain::SplitBrainDetector,
-    /// When the user last deleted the cluster.
     cluster_deleted_at: Option<Duration>,
-    /// When a fault last destroyed data.
     data_destroyed_at: Option<Duration>,
     /// When the user last changed the size, and the previous size.
     last_resize: Option<(Duration, u32)>,
@@ -370,7 +368,6 @@ impl ScenarioRun<'_> {
         self.start_traffic(self.history_number);
     }
 
-    /// Observes the cluster once, updates the timeline and checks all invariants.
     async fn observe_and_check_invariants(&mut self) -> StepResult {
         if let Some(reason) = self.user.world.crashed() {
             self.handle_operator_exit(reason)?;

@@ -39,7 +39,6 @@ impl FaultStartCondition {
     }
 }
 
-/// An injected fault that has not been healed yet.
 #[derive(Debug)]
 pub struct UnhealedFault {
     /// Injection time, relative to the start of the run.
@@ -224,7 +223,6 @@ fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Optio
     Some(ends)
 }
 
-/// Returns the next occurrence of a repeating fault that has just fired, if any.
 fn next_occurrence_of_repeating_fault(
     fired: ScheduledFault,
     now: Duration,

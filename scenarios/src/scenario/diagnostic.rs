@@ -10,12 +10,10 @@ pub struct Diagnostic {
     pub column: usize,
     /// Number of characters to underline.
     pub length: usize,
-    /// The source line.
     pub text: String,
     pub message: String,
     /// Text shown next to the carets.
     pub label: String,
-    /// A suggested fix.
     pub help: Option<String>,
     /// The sentence patterns that are valid at this position.
     pub allowed: Vec<String>,

@@ -61,7 +61,6 @@ pub struct Scenario {
     /// Run options set in the file, used unless the command line overrides them.
     pub run_as: ScenarioOptions,
     pub cluster: Cluster,
-    /// Client traffic during the run, if any.
     pub traffic: Option<Traffic>,
     /// The Kubernetes environment: topology, installed add-ons and existing objects.
     pub surroundings: KubernetesSetup,

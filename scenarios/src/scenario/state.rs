@@ -79,7 +79,6 @@ pub struct ScenarioState {
 }
 
 impl ScenarioState {
-    /// Creates the state before the first step.
     #[must_use]
     pub fn new(cluster: &Cluster, traffic: bool, own: &[UserOwnedObject]) -> Self {
         Self {
@@ -148,7 +147,6 @@ impl ScenarioState {
         self.least = self.least.min(size);
     }
 
-    /// Whether Kubernetes rejects new pods or new PVCs.
     #[must_use]
     pub fn are_new_pods_or_pvcs_rejected(&self) -> bool {
         self.fits || self.own.iter().any(UserOwnedObject::restricts_pod_or_pvc_creation)
@@ -162,7 +160,6 @@ impl ScenarioState {
         self.created
     }
 
-    /// Returns the desired size, or an error if the cluster does not exist.
     pub(super) fn require_cluster_and_get_size(&self) -> Result<u32, String> {
         self.size.ok_or_else(|| {
             let what = if self.created { "was deleted before" } else { "is not created yet at" };

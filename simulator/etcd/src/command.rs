@@ -10,7 +10,6 @@ use etcd_client::proto::{
 
 use super::auth::{AuthChange, AuthInfo, AuthStore};
 
-/// A command that is replicated as one Raft entry.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ReplicatedCommand {
     /// The ID of the originating request, unique across members.
@@ -90,7 +89,6 @@ impl Op {
     }
 }
 
-/// The payload in the `context` field of a Raft `ConfChange`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ConfChangeContext {
     #[prost(uint64, tag = "1")]

@@ -35,7 +35,6 @@ impl fmt::Display for EtcdPanic {
 }
 
 impl EtcdPanic {
-    /// Returns the lines that etcd `version` prints for this panic.
     pub(super) fn output_lines(&self, version: Version, time: impl fmt::Display) -> Vec<String> {
         let old = version < Version::new(3, 6, 0);
         let (template, path) = match self {

@@ -210,7 +210,6 @@ impl Disk {
     }
 }
 
-/// A handle to one data directory on a disk.
 #[derive(Clone, Debug)]
 pub(super) struct DataDirHandle {
     disk: Disk,

@@ -26,7 +26,6 @@ use crate::{state::ALARM_CORRUPT, status_snapshot::StatusSnapshot};
 const MAX_LOG_LINES: usize = 200;
 const MAX_EXIT_LOG_LINES: usize = 40;
 
-/// The exit code and final log output of an etcd process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessExit {
     pub code: i32,
@@ -335,7 +334,6 @@ impl ProcessEnvironment {
         self.net.is_at_rest()
     }
 
-    /// Returns the bandwidth of a connection in bytes per second.
     pub(super) fn bandwidth_bytes_per_second(&self) -> u64 {
         self.net.bandwidth()
     }
@@ -366,7 +364,6 @@ impl ProcessEnvironment {
         Ok(stream)
     }
 
-    /// Resolves `name` to its first IP address.
     pub(super) fn resolve_to_first_ip(&self, name: &str) -> Option<String> {
         if let Ok(ip) = name.parse::<std::net::IpAddr>() {
             return Some(ip.to_string());

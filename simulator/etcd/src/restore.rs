@@ -30,10 +30,8 @@ pub enum RestoreError {
     NotEmpty(String),
     #[error("expected sha256 does not match the database")]
     Checksum,
-    /// The snapshot does not contain a valid database.
     #[error("{0}")]
     Database(String),
-    /// The command-line arguments are missing or invalid.
     #[error("{0}")]
     Arguments(String),
 }

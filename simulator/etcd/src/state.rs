@@ -19,7 +19,6 @@ use super::{
     version::{Quirks, Version},
 };
 
-/// Value of etcd's `AlarmType` for the NOSPACE alarm.
 pub(super) const ALARM_NO_SPACE: i32 = 1;
 pub(super) const ALARM_CORRUPT: i32 = 2;
 

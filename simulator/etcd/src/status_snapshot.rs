@@ -14,9 +14,7 @@ pub struct StatusSnapshot {
     pub leader: u64,
     pub term: u64,
     pub learner: bool,
-    /// The index of the last applied log entry.
     pub applied: u64,
-    /// The current revision of the key-value store.
     pub revision: i64,
     /// The size of the database file in bytes.
     pub database: i64,

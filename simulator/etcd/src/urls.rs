@@ -12,7 +12,6 @@ pub struct Url {
     port: u16,
 }
 
-/// Error for a URL that etcd would reject.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidUrl(String);
@@ -48,7 +47,6 @@ impl Url {
         Ok(Self { text: text.to_owned(), host, port })
     }
 
-    /// Whether the scheme is `https`.
     #[must_use]
     pub fn is_secure(&self) -> bool {
         self.text.starts_with("https")

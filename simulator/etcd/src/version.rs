@@ -29,7 +29,6 @@ impl Version {
         Self { patch: 0, ..self }
     }
 
-    /// Returns the version-dependent behaviour of this etcd release.
     #[must_use]
     pub fn quirks(self) -> Quirks {
         let since_36 = self >= Self::new(3, 6, 0);

@@ -38,10 +38,8 @@ impl std::fmt::Display for ObjectKey {
     }
 }
 
-/// One entry of `metadata.ownerReferences`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
-    /// The owner's `group/version`.
     pub api_version: String,
     pub kind: String,
     /// The owner's name. The owner is in the dependent's namespace or is cluster-scoped.
@@ -64,18 +62,13 @@ pub trait Meta {
     fn finalizers(&self) -> Vec<&str>;
     fn label(&self, key: &str) -> Option<&str>;
     fn annotation(&self, key: &str) -> Option<&str>;
-    /// Returns `metadata.creationTimestamp`.
     fn created_at(&self) -> Option<Timestamp>;
-    /// Whether `metadata.deletionTimestamp` is set.
     fn is_terminating(&self) -> bool;
     /// Returns `metadata.deletionTimestamp`, which for a pod is the end of its grace period.
     fn deletion_time(&self) -> Option<Timestamp>;
     fn has_finalizer(&self, finalizer: &str) -> bool;
-    /// Returns `metadata.ownerReferences`.
     fn owners(&self) -> Vec<Owner>;
-    /// Returns the owner reference that has `controller: true`.
     fn controller(&self) -> Option<Owner>;
-    /// Returns the UID of the object's controlling owner.
     fn controller_uid(&self) -> Option<&str>;
     fn condition(&self, kind: &str) -> Option<&Value>;
     fn condition_is_true(&self, kind: &str) -> bool;

@@ -23,7 +23,6 @@ pub enum Route {
     Direct,
     /// Refuse the connection: the Service has no such port or no ready endpoints.
     Refused,
-    /// Forward the connection to this endpoint.
     To(SocketAddr),
 }
 

@@ -16,7 +16,6 @@ pub struct Sandbox {
     pub name: String,
     /// The pod's UID. A recreated pod of the same name gets a new sandbox.
     pub uid: String,
-    /// Host name inside the pod.
     pub hostname: String,
     /// The pod's FQDN, if the pod sets `spec.subdomain`. The kubelet writes this name to the pod's hosts file, so the
     /// pod can resolve its own name even before cluster DNS has a record for it.
@@ -44,7 +43,6 @@ pub struct Container {
     pub image: String,
     /// The container's `command`. If it is empty, the image's entry point is used.
     pub command: Vec<String>,
-    /// Arguments after the entry point.
     pub args: Vec<String>,
     pub env: BTreeMap<String, String>,
     /// Mounted volumes, by mount path.
@@ -60,7 +58,6 @@ pub struct HttpProbe {
     pub port: u16,
     /// The request path and query. Empty for a probe that only opens a TCP connection.
     pub path: String,
-    /// Seconds until the attempt counts as failed.
     pub timeout_seconds: u32,
 }
 
@@ -81,19 +78,15 @@ pub struct StartFailed {
     pub message: String,
 }
 
-/// An event that the container runtime reports to the kubelet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RuntimeEvent {
-    /// The container's process ended.
     Exited {
         container: ContainerId,
         /// Exit code; 128 + signal when killed.
         code: i32,
-        /// Whether the kernel killed the process for exceeding its memory limit.
         out_of_memory: bool,
         at: Timestamp,
     },
-    /// A probe attempt finished.
     Probed {
         container: ContainerId,
         /// The token given to [`ContainerRuntime::probe`].
@@ -105,9 +98,7 @@ pub enum RuntimeEvent {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
-    /// SIGTERM, which requests a graceful shutdown.
     Terminate,
-    /// SIGKILL.
     Kill,
 }
 

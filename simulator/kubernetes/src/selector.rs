@@ -5,7 +5,6 @@
 pub use crate::compat::selector::*;
 use serde_json::Value;
 
-/// Whether `selector` (with `matchLabels` and `matchExpressions`) selects `labels`.
 #[must_use]
 pub fn selects(selector: &Value, labels: &Value) -> bool {
     let mut expressions = selector["matchExpressions"].as_array().into_iter().flatten();
@@ -20,7 +19,6 @@ pub fn has_all_labels(required: &Value, labels: &Value) -> bool {
     required.as_object().is_none_or(|pairs| pairs.iter().all(|(key, value)| labels[key] == *value))
 }
 
-/// Whether `labels` satisfies one `matchExpressions` entry of a label selector or node selector.
 #[must_use]
 pub fn matches_expression(expression: &Value, labels: &Value) -> bool {
     let found = labels[expression["key"].as_str().unwrap_or_default()].as_str();

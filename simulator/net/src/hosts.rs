@@ -30,7 +30,6 @@ pub(super) struct HostBootId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HostRunState {
     Open,
-    /// The host is paused. Its tasks wait until it resumes.
     Paused,
     /// The host has been killed. Tasks and sockets from before the kill never run again.
     Dead,

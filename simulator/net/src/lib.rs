@@ -51,13 +51,10 @@ pub use real_time::run_in_real_time;
 pub use sim::{Latency, LeakedTasks, SimNet, SimNetOptions};
 pub use stream::{Io, Stream};
 
-/// 1 Gbit/s, in bytes per second.
 pub const GIGABIT_BYTES_PER_SEC: u64 = 125_000_000;
 
-/// A boxed future that a [`Net`] can move between tasks.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// The future returned by [`Listener::accept`]. Yields the connection and the peer's address.
 pub type AcceptFuture<'a> =
     Pin<Box<dyn Future<Output = io::Result<(Stream, SocketAddr)>> + Send + 'a>>;
 
@@ -65,7 +62,6 @@ pub type AcceptFuture<'a> =
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostId(pub u32);
 
-/// The way in which a host is killed, which determines what its peers see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KillMode {
     /// The process is killed: peers get a RST, and new connections are refused.
@@ -74,9 +70,7 @@ pub enum KillMode {
     Node,
 }
 
-/// A listening TCP socket.
 pub trait Listener: Send {
-    /// Waits for the next connection and returns it with the peer's address.
     fn accept(&mut self) -> AcceptFuture<'_>;
 }
 
@@ -145,7 +139,6 @@ pub trait Net: Send + Sync {
 /// A predicate that decides whether a source IP may connect to a destination address.
 pub type ConnectionFilter = Arc<dyn Fn(IpAddr, SocketAddr) -> bool + Send + Sync>;
 
-/// A DNS resolver, as seen by a process on a simulated host.
 pub trait Resolve: Send + Sync {
     /// Returns the addresses for `name`, or an empty list if it does not resolve.
     fn resolve(&self, name: &str) -> Vec<IpAddr>;

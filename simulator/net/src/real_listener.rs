@@ -6,7 +6,6 @@ use tokio::net::TcpListener;
 
 use super::{AcceptFuture, Listener, Stream};
 
-/// A [`Listener`] on a real TCP address of this machine.
 pub struct RealListener(TcpListener);
 
 impl RealListener {

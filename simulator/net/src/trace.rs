@@ -18,7 +18,6 @@ pub struct TraceLine {
     pub at: Duration,
     /// The component that recorded the line, such as `api`, `kubelet`, `etcd/demo-0`, `net` or `fault`.
     pub who: String,
-    /// A one-line description of the event.
     pub what: String,
 }
 
@@ -79,7 +78,6 @@ impl Trace {
         record.lines.iter().filter(|line| line.ordinal >= first_index).cloned().collect()
     }
 
-    /// Returns the position of the next line to be recorded.
     #[must_use]
     pub fn next_line_index(&self) -> u64 {
         self.inner.lock().next

@@ -31,10 +31,8 @@ pub trait Images: Send {
 /// Provides the images `REGISTRY/etcd:vX.Y.Z`, each of which runs a simulated etcd of that version.
 pub struct EtcdImages {
     pub net: Arc<dyn Net>,
-    /// The DNS resolver with which the simulated etcd members look up names in the cluster.
     pub resolver: Arc<dyn Resolve>,
     pub clock: Clock,
-    /// The trace to which the members log.
     pub trace: Trace,
     /// The base random seed. Each etcd process that starts gets its own seed, derived from this one.
     pub seed: Seed,
@@ -68,7 +66,6 @@ impl Images for EtcdImages {
 
 const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 
-/// The simulated time that `etcdutl` takes to restore a snapshot.
 const SNAPSHOT_RESTORE_DURATION: Duration = Duration::from_millis(80);
 
 impl EtcdImages {

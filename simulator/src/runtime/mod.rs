@@ -46,7 +46,6 @@ use crate::{
     net::{HostId, KillMode, Net},
 };
 
-/// Exit code of a process that was killed: 128 + SIGKILL.
 const SIGKILL_EXIT_CODE: i32 = 137;
 
 /// The delay between a process's exit and the closing of its sockets, which lets its last writes be sent.
@@ -213,7 +212,6 @@ impl SimRuntime {
         self.try_on_main_container_process(namespace, pod, |process| process.damage_database())
     }
 
-    /// Whether the pod's etcd member reports a CORRUPT alarm.
     #[must_use]
     pub fn has_corrupt_alarm(&self, namespace: &str, pod: &str) -> bool {
         self.try_on_main_container_process(namespace, pod, |process| process.has_corrupt_alarm())

@@ -9,7 +9,6 @@ use tokio::sync::{Notify, watch};
 use super::Process;
 use crate::net::{BoxFuture, HostId, Net};
 
-/// Exit code of a process that ended by SIGTERM: 128 + 15.
 const SIGTERM_EXIT_CODE: i32 = 143;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,14 +18,12 @@ pub struct OneShotProcessResult {
     pub words: String,
 }
 
-/// A simulated process that runs one task and exits.
 pub struct OneShotProcess {
     ended: watch::Receiver<Option<OneShotProcessResult>>,
     terminate: Arc<Notify>,
 }
 
 impl OneShotProcess {
-    /// Spawns `work` on `host` as a process.
     pub fn start(net: &dyn Net, host: HostId, work: BoxFuture<OneShotProcessResult>) -> Self {
         let (sender, ended) = watch::channel(None);
         let terminate = Arc::new(Notify::new());

@@ -8,7 +8,6 @@ use crate::{
     net::{BoxFuture, HostId},
 };
 
-/// The image, command line, environment and mounts of a container.
 #[derive(Clone, Debug)]
 pub struct ContainerLaunchSpec {
     pub image: String,

@@ -3,16 +3,13 @@
 
 use super::Images;
 
-/// The behavior of containers whose image is not simulated.
 pub enum UnsimulatedImageBehavior {
-    /// The container idles until it is terminated.
     Idles,
     /// The container runs a replacement program, for example to act as an init container. The program can leave files
     /// in `emptyDir` volumes for the pod's later containers. It cannot mount persistent volumes.
     Prepares(Box<dyn Images>),
 }
 
-/// Returns the image name without tag or digest: `busybox` for `busybox:1.35`.
 pub(super) fn image_repository(image: &str) -> &str {
     let name = image.split('@').next().unwrap_or(image);
     name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)

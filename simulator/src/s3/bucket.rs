@@ -81,7 +81,6 @@ impl Bucket {
         Self { name: name.to_owned(), ..Self::default() }
     }
 
-    /// Sets the rules that later uploads must satisfy.
     pub fn set_upload_rules(&mut self, rules: &[UploadRequirement]) {
         self.rules = rules.to_vec();
     }
@@ -95,7 +94,6 @@ impl Bucket {
         self.objects.iter().map(|(key, object)| (key.as_str(), &object.content))
     }
 
-    /// Returns the time at which the object was last written.
     #[must_use]
     pub fn last_modified(&self, key: &str) -> Option<Timestamp> {
         self.objects.get(key).map(|object| object.modified)

@@ -22,7 +22,6 @@ use crate::{clock::Clock, net::Listener};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum S3Fault {
-    /// The server works normally.
     #[default]
     None,
     /// Every request is rejected with 503 `SlowDown`.
@@ -53,7 +52,6 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// Creates a server with one empty bucket.
     #[must_use]
     pub fn new(bucket: &str, clock: Clock) -> Self {
         let bucket = Arc::new(Mutex::new(Bucket::new(bucket)));

@@ -26,7 +26,6 @@ pub struct StandaloneEtcdSpec {
     pub version: Version,
 }
 
-/// The error for a string that is not a valid [`StandaloneEtcdSpec`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot parse {0:?} as SIZE or SIZE@VERSION (for example 3@3.5.21). \

@@ -47,7 +47,6 @@ pub fn write_kubeconfig(path: &Path, address: SocketAddr) -> Result<(), Kubeconf
     fs::write(path, render_kubeconfig(address)).map_err(failed)
 }
 
-/// Removes the kubeconfig at `path` if this program wrote it.
 pub fn remove_generated_kubeconfig(path: &Path) {
     if fs::read_to_string(path).is_ok_and(|present| present.starts_with(GENERATED_FILE_HEADER)) {
         // A leftover file is harmless: clients just fail to connect.

@@ -44,12 +44,9 @@ const OUTPUT_REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
 pub struct ServeOptions {
-    /// The address on which the API server listens.
     pub listen: SocketAddr,
-    /// The path of the kubeconfig to write.
     pub kubeconfig: PathBuf,
     pub nodes: usize,
-    /// The standalone etcd clusters to run outside Kubernetes.
     pub etcd: Vec<StandaloneEtcdSpec>,
     pub seed: u64,
     /// Whether to print the trace.

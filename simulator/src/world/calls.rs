@@ -19,7 +19,6 @@ use super::RbacRequestAttributes;
 pub const ETCD_READ_METHODS: [&str; 7] =
     ["Range", "MemberList", "Status", "Hash", "HashKV", "Watch", "Alarm"];
 
-/// The number of Kubernetes and etcd calls that a client has made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientCallCounts {
     /// Requests to the API server, by verb and resource: `PATCH statefulsets/scale`.

@@ -27,7 +27,6 @@ pub(super) struct KubeClientParams<'a> {
     pub(super) connector: Connector,
     /// `HOST:PORT` of the API server.
     pub(super) server: &'a str,
-    /// The client's `User-Agent` header.
     pub(super) agent: &'static str,
     pub(super) counter: &'a CallCounter,
 }

@@ -266,7 +266,6 @@ fn stall_watch(
     })
 }
 
-/// Applies `rewriter` to every line of a watch response.
 fn rewrite_watch(
     response: Response<BoxedResponseBody>,
     rewriter: Option<WatchRewriter>,

@@ -11,7 +11,6 @@ use tokio::sync::watch;
 
 use super::calls::{ETCD_READ_METHODS, is_watch, kubernetes_call_name};
 
-/// A Kubernetes or etcd call that is about to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingCall {
     pub to: CallDestination,
@@ -19,7 +18,6 @@ pub struct OutgoingCall {
     pub name: String,
     /// The path and query string of the request URI.
     pub path: String,
-    /// Whether the call modifies state.
     pub writes: bool,
     pub watches: bool,
 }
@@ -30,10 +28,8 @@ pub enum CallDestination {
     Etcd,
 }
 
-/// An interceptor's decision about one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InterceptDecision {
-    /// Send the call normally.
     Pass,
     /// Send the call after this delay.
     Late(Duration),
@@ -49,12 +45,10 @@ pub enum InterceptDecision {
     DieAfter,
 }
 
-/// An error response that an interceptor returns in place of the server's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InjectedError {
     /// The HTTP status code. Ignored for etcd calls, which always fail with `UNAVAILABLE`.
     pub code: u16,
-    /// The reason in the Kubernetes `Status`, such as `Conflict`.
     pub reason: &'static str,
     pub message: String,
 }

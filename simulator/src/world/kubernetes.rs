@@ -41,7 +41,6 @@ pub(super) fn sign_certificate(
     Ok(PemKeyPair { certificate: signed.certificate, key: signed.key })
 }
 
-/// Creates the resolver for the control plane's DNS records and Services.
 pub(super) fn cluster_resolver(plane: &ControlPlane, clock: Clock) -> SimulatedNameResolver {
     let dns = ClusterDns::new(plane.dns_zone(), clock);
     SimulatedNameResolver::new(Arc::new(dns), Arc::new(KubeProxy { proxy: plane.proxy(), clock }))

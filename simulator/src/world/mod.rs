@@ -69,20 +69,16 @@ pub use interceptor::{
 pub use rbac_access::RbacRequestAttributes;
 pub use resolver::{ServiceRouter, SimulatedNameResolver};
 
-/// The DNS name of the API server.
 pub const API_SERVER_DNS_NAME: &str = "kubernetes.default.svc";
 pub const API_PORT: u16 = 6443;
 
 #[derive(Clone, Debug)]
 pub struct WorldOptions {
-    /// The seed from which all randomness in the simulated cluster is derived.
     pub seed: Seed,
     pub nodes: usize,
-    /// The delays of the simulated control plane.
     pub timings: Timings,
     /// The cluster's layout: which nodes can attach each volume, and whether the control plane has its own node.
     pub places: ClusterTopology,
-    /// The taint and clock skew settings of the worker nodes.
     pub workers: WorkerNodeOptions,
 }
 
@@ -212,7 +208,6 @@ impl World {
         Ok(world)
     }
 
-    /// Waits until the control plane task ends unexpectedly, which indicates a bug.
     pub async fn wait_for_control_plane_crash(&self) {
         let mut control_plane_alive = self.inner.control_plane_alive.clone();
         while control_plane_alive.changed().await.is_ok() {}
@@ -265,7 +260,6 @@ impl World {
         Connector::new(Arc::clone(self.net()), self.inner.names.clone(), from)
     }
 
-    /// Creates a Kubernetes client on the host `from`. `counter` counts its requests.
     #[must_use]
     pub fn kube_client(
         &self,

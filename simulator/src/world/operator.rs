@@ -26,7 +26,6 @@ use crate::{
 
 pub(super) const OPERATOR_USER_AGENT: &str = "operator";
 
-/// The way in which the operator's process ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperatorExit {
     /// The operator shut down gracefully on request.
@@ -174,7 +173,6 @@ impl Operator {
         &self.counter
     }
 
-    /// Returns how the operator exited, or `None` if it is still running.
     #[must_use]
     pub fn exit_status(&self) -> Option<OperatorExit> {
         self.ended.lock().clone()

@@ -9,7 +9,6 @@ use serde_json::Value;
 use super::{World, operator::OPERATOR_USER_AGENT};
 use crate::kubernetes::object::Meta;
 
-/// The manifest has no ServiceAccount for the operator to run as.
 #[derive(Debug, thiserror::Error)]
 #[error("the operator's manifest has no ServiceAccount. Add one for the operator to run as")]
 pub struct MissingServiceAccount;

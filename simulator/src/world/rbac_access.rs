@@ -6,10 +6,8 @@ use http::{Method, StatusCode, Uri};
 
 use super::calls::is_watch;
 
-/// The RBAC attributes of an API request: verb, group, resource and namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RbacRequestAttributes {
-    /// The RBAC verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
     pub verb: &'static str,
     /// API group; empty for the core group.
     pub group: String,

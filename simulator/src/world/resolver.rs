@@ -36,7 +36,6 @@ pub struct SimulatedNameResolver {
 }
 
 impl SimulatedNameResolver {
-    /// Creates a resolver that looks names up in `dns` and routes Service addresses with `services`.
     pub fn new(dns: Arc<dyn Resolve>, services: Arc<dyn ServiceRouter>) -> Self {
         Self { own: Arc::default(), dns, services, dns_fails: Arc::default() }
     }

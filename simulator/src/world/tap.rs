@@ -14,7 +14,6 @@ use super::{
     interceptor::{CallDestination, OutgoingCallInterceptor},
 };
 
-/// Counts and intercepts the Kubernetes and etcd calls of one process.
 #[derive(Clone)]
 pub struct CallCounterAndInterceptor {
     pub(super) counter: CallCounter,
@@ -32,7 +31,6 @@ impl CallCounterAndInterceptor {
         Self { counter, hook: InterceptorWithKillHook { interceptor, die: Arc::new(kill_process) } }
     }
 
-    /// Wraps `client` so that its requests are counted and intercepted.
     #[must_use]
     pub fn wrap_kube_client(&self, client: &kube::Client) -> kube::Client {
         let (client, namespace) = (client.clone(), client.default_namespace().to_owned());

@@ -14,7 +14,6 @@ use std::{
 
 use crate::history::{Operation, OperationOutcome, Request};
 
-/// The input of the linearizability search: the operations on one key.
 pub(super) struct LinearizabilitySearchInput<'a> {
     /// The operations that must have taken effect, sorted by call time.
     pub(super) required: Vec<OperationKnownToBeApplied<'a>>,

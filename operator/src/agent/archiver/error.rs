@@ -78,7 +78,6 @@ pub enum ArchiverError {
 }
 
 impl ArchiverError {
-    /// Whether a new full backup would let the archiver continue.
     pub(in super::super) fn needs_full_backup(&self) -> bool {
         matches!(self, Self::NoBackup(_) | Self::Damaged(..))
     }
@@ -116,7 +115,6 @@ impl ConnectionError {
     }
 }
 
-/// An error that ends either the current connection or the whole archiver.
 pub(super) enum ConnectionOrFatalError {
     Connection(ConnectionError),
     Fatal(ArchiverError),

@@ -6,7 +6,6 @@ use super::LogFileRange;
 
 pub(in super::super) type LogFileRangeAndPath = (LogFileRange, Path);
 
-/// A sequence of log files without missing revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) struct ContiguousLogFiles {
     pub(in super::super) files: Vec<LogFileRangeAndPath>,

@@ -45,7 +45,6 @@ const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RevisionHistoryId {
     pub cluster: u64,
-    /// The number of quorum recoveries so far.
     pub recoveries: u32,
 }
 

@@ -24,10 +24,8 @@ pub(in super::super) enum ReplayError {
     Gap { file: String, found: i64, last: i64 },
 }
 
-/// A change log file that has been downloaded to the staging directory.
 #[derive(Clone, Debug)]
 pub(in super::super) struct StagedLogFile {
-    /// The path of the copy in the staging directory.
     pub(in super::super) staged: Path,
     /// The path of the original in the backup store. Errors name this path.
     pub(in super::super) source: Path,

@@ -25,7 +25,6 @@ use super::{
 pub(in super::super) const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 pub(in super::super) const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 
-/// The size of one read of a zip archive from the store.
 const ZIP_READ_BUFFER_BYTES: usize = 8 << 20;
 
 /// Streams the snapshot in `file`, decrypting and decompressing it as needed. `header` holds the file's first bytes,

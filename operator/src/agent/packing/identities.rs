@@ -21,7 +21,6 @@ pub enum KeyFileError {
     Pasted,
 }
 
-/// The reason why an encrypted file cannot be decrypted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecryptionKeyError {
     #[error(

@@ -43,7 +43,6 @@ use FlagType::{
 const GO_INT_FLAG_TYPE: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
 const GO_UINT32_FLAG_TYPE: FlagType = NumberUpTo(u32::MAX as u64);
 
-/// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
 const MAX_TRACING_SAMPLES_PER_MILLION: u64 = 1_000_000;
 
 /// The message that explains why the `initial-corrupt-check` flag is rejected. The flag has its own message because

@@ -51,7 +51,6 @@ impl BackupContext {
         Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
     }
 
-    /// Returns the cached pod of the attempt with this number.
     pub(super) fn cached_pod_for_attempt(
         &self,
         backup: &EtcdBackup,
@@ -210,7 +209,6 @@ impl BackupContext {
     }
 }
 
-/// Returns the two possible pod names for a backup attempt: in the current format and in the legacy format.
 fn current_and_legacy_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
     let name = backup.name_any();
     [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]

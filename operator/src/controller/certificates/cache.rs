@@ -26,7 +26,6 @@ const TLS_SECRETS_PER_CLUSTER: usize = 3;
 /// per Secret. This limits the load on the API server, because each retry reads every Secret.
 const MAX_SECRETS_FOR_FAST_RETRY: usize = 10;
 
-/// How soon the certificates need another reconcile.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CertRecheckUrgency {
     /// A rotation is in progress, or there is a problem.
@@ -79,7 +78,6 @@ pub(super) fn is_initial_ca_bundle_missing(
         && stores.ca_bundle_name_in_pod_template(identity).is_none()
 }
 
-/// Hashes the inputs of the certificate reconcile. A different hash invalidates the cached certificates.
 pub(super) fn hash_certificate_inputs(
     cluster: &EtcdCluster,
     context: &ReconcileContext,

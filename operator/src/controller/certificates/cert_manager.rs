@@ -68,7 +68,6 @@ pub(super) struct CertificateIssuanceResult {
 }
 
 impl CertificateIssuanceResult {
-    /// Builds the result for a certificate that the user supplied in a Secret. cert-manager is not involved.
     pub(super) fn from_user_secret(certificate: Result<ExternalCertificate, String>) -> Self {
         Self { own: certificate, is_awaited: false, problem: None }
     }

@@ -138,7 +138,6 @@ async fn reconcile_certs_unless_cached(
 
 enum CertificateError {
     Retry(kube::Error),
-    /// The named object changed since it was read.
     Changed(String),
     /// A certificate problem that only the user can fix. Holds the message for the user.
     Refused(String),
@@ -274,7 +273,6 @@ impl CertificateReconciler<'_> {
         Ok((certificates, self.decide_how_soon_to_recheck(settled, &next, &target, policy)))
     }
 
-    /// Decides how soon the certificates need another reconcile.
     fn decide_how_soon_to_recheck(
         &self,
         is_settled: bool,
@@ -293,7 +291,6 @@ impl CertificateReconciler<'_> {
         }
     }
 
-    /// Returns `spec.tls.trustIssuerForClients`.
     fn trust_issuer_for_clients_setting(&self) -> Option<bool> {
         self.cluster.spec.tls.as_ref()?.trust_issuer_for_clients
     }

@@ -99,7 +99,6 @@ impl CertificateReconciler<'_> {
         Ok(live.is_some_and(|live| memory.record_live_and_check_cached_spec(self.cluster, &live)))
     }
 
-    /// Writes a Secret if its data differs, and returns whether it did.
     pub(super) async fn write_secret_if_changed(
         &self,
         seen: Option<&Secret>,

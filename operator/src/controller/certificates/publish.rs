@@ -113,7 +113,6 @@ impl CertificateReconciler<'_> {
         bundles
     }
 
-    /// Writes the Secret with a user's client certificate, and returns whether it changed.
     async fn write_user_cert_secret_if_changed(
         &self,
         user: &EtcdUser,

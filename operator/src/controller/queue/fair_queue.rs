@@ -40,7 +40,6 @@ pub(in crate::controller) enum ReconcilePriority {
 const PRIORITIES: [ReconcilePriority; 3] =
     [ReconcilePriority::Background, ReconcilePriority::Urgent, ReconcilePriority::Edit];
 
-/// A number that orders requests by their arrival.
 type ArrivalSequenceNumber = u64;
 
 #[derive(Clone, Copy)]

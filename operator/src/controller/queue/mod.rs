@@ -44,7 +44,6 @@ impl Requeue {
     }
 }
 
-/// A handle to the queue. Clones share it.
 #[derive(Clone, Default)]
 pub(super) struct WorkQueue {
     queue: Arc<Mutex<FairQueue>>,

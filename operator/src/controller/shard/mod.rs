@@ -51,13 +51,11 @@ const OUTDATED_CRD_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Selects the clusters of one shard. A cluster must match both selectors.
 #[derive(Clone, Debug, Default)]
 pub struct ShardSelectors {
-    /// Matches the labels of the EtcdCluster.
     pub clusters: Selector,
     /// Matches the labels of the EtcdCluster's namespace.
     pub namespaces: Option<Selector>,
 }
 
-/// Whether this operator shard should manage, claim, release or ignore a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ShardOwnershipDecision {
     Manage,

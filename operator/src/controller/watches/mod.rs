@@ -235,7 +235,6 @@ impl<'a> WatchBuilder<'a> {
         events.map(|event| event.modify(trim::trim_custom_resource)).boxed()
     }
 
-    /// Watches EtcdClusters and returns their cache, indexed by namespace.
     fn watch_etcd_clusters(&mut self) -> IndexedStore<EtcdCluster> {
         // All clusters of a namespace share one index group, whose key is "".
         let (store, mut writer) = IndexedStore::new_store_and_writer(|_| String::new());
@@ -380,7 +379,6 @@ impl<'a> WatchBuilder<'a> {
     }
 }
 
-/// Returns the temporary cluster of a drill (restore test) of `cluster`, if there is one.
 fn find_restore_drill_cluster(
     cluster: &EtcdCluster,
     cached: &Store<EtcdCluster>,

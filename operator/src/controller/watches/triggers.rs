@@ -16,7 +16,6 @@ use crate::{
 
 const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
-/// Turns the events of one Kubernetes watch into reconcile requests on the work queue.
 pub(super) struct ReconcileTriggers {
     queue: WorkQueue,
     /// The queue priority of a reconcile that follows a change to an object. Relists use background priority instead.

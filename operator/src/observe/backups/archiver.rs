@@ -78,7 +78,6 @@ impl LogArchiverPodView {
     }
 }
 
-/// The observed state of a cluster's continuous backup.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ContinuousBackupView {
     /// The log archiver pod, if it exists.

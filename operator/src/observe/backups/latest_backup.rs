@@ -30,7 +30,6 @@ pub const PRE_UPGRADE_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
 /// of an existing etcd cluster that is being migrated with `spec.bootstrap.join`.
 pub const PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-removal";
 
-/// Returns the name of the cluster that `pod` backs up, or an empty string if the pod names none.
 pub(crate) fn cluster_name_of_backup_pod(pod: &Pod) -> String {
     source_cluster_of_backup_pod(pod).cloned().unwrap_or_default()
 }
@@ -171,10 +170,8 @@ impl BackupStateByCluster {
     }
 }
 
-/// The state of a pre-upgrade backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PreUpgradeBackup {
-    /// Creation time of the EtcdBackup.
     pub created: Timestamp,
     pub is_complete: bool,
 }
@@ -200,7 +197,6 @@ pub struct LatestBackup {
     pub completed: Option<Timestamp>,
     /// Name and attempt count of the most recently started backup. `None` once that backup has finished.
     pub begun: Option<(String, u32)>,
-    /// Pre-upgrade backups, by name.
     pub upgrades: BTreeMap<String, PreUpgradeBackup>,
     /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
     /// may hold partial data under it.

@@ -20,7 +20,6 @@ use crate::{
     cluster::{desired::Desired, identity::ClusterIdentity},
 };
 
-/// The observed state of a cluster's backups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ObservedBackupState {
     /// The cluster's `spec.backup`.

@@ -42,7 +42,6 @@ pub(crate) fn annotation_value_for_pre_restore_backup(source: &RestoreSource) ->
     format!("{replaces}/{}", source.backup)
 }
 
-/// The parsed value of [`PRE_RESTORE_BACKUP_ANNOTATION`].
 pub(crate) struct ParsedBeforeRestoreAnnotation<'a> {
     /// ID of the etcd cluster whose data the restore replaces.
     pub(crate) cluster_id: &'a str,

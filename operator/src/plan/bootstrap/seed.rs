@@ -39,7 +39,6 @@ const SEED_POD_EXTRA_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(1);
 /// operator assumes that the pod's node is unreachable, and force-deletes the pod.
 const SEED_POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
-/// The next step in the bootstrap of an empty cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EmptyClusterBootstrapStep {
     /// Create the missing objects for these ordinals: first the PVC, then the seed pod.
@@ -54,10 +53,8 @@ pub enum EmptyClusterBootstrapStep {
     Delete { pods: BTreeMap<u32, String>, how: SeedPodDeletionMode },
 }
 
-/// The mode in which seed pods are deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SeedPodDeletionMode {
-    /// Delete with a grace period.
     Graceful,
     /// Delete with a grace period, and remove the seed pods' labels. With those labels, pod anti-affinity would keep
     /// member pods off a node until its seed pod has terminated.

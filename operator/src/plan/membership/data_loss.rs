@@ -19,7 +19,6 @@ use crate::{
 /// because the volume's node may come back under the same name.
 const VOLUME_MOUNT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// The evidence that a member's data is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataLossEvidence {
     /// The PVC is missing, or is not the one on which the member last responded.

@@ -29,7 +29,6 @@ fn pre_removal_backup_name(desired: &Desired, observed: &Observed) -> Option<Str
     Some(format!("{}-joined-{}", desired.identity.name, time.strftime("%Y%m%d-%H%M%S")))
 }
 
-/// Returns whether the backup is complete, or `None` if its EtcdBackup has not been seen.
 fn is_backup_complete_if_observed(observed: &Observed, name: &str) -> Option<bool> {
     observed.backups.as_ref()?.latest.as_ref()?.before_removal.get(name).copied()
 }

@@ -23,7 +23,6 @@ const RESTART_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_sec
 /// How old a scheduled pod without an IP address must be before the operator assumes that the kubelet is backing off
 /// from mounting its volume. Includes a margin, because creation times have a resolution of one second.
 const MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF: SignedDuration = SignedDuration::from_secs(2);
-/// Exit codes of a process killed by SIGKILL or SIGTERM.
 const SIGKILL_SIGTERM_EXIT_CODES: [i32; 2] = [137, 143];
 
 /// Recreates a pod whose container was killed and now waits in the kubelet's restart back-off. This skips the wait,

@@ -17,7 +17,6 @@ pub(in crate::plan) fn differs_from_stateful_set_template(
     stateful_set_if_generation_observed(observed).is_some_and(|set| set.template != pod.template)
 }
 
-/// Returns the StatefulSet if it is not being deleted and the StatefulSet controller has observed its latest spec.
 pub(super) fn stateful_set_if_generation_observed(observed: &Observed) -> Option<&StatefulSetView> {
     observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
 }

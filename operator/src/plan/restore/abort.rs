@@ -12,7 +12,6 @@ use crate::{
     validate::Desired,
 };
 
-/// Plans the next step of aborting the restore. Returns `None` unless the restore is being aborted.
 pub(in crate::plan) fn plan_restore_abort(desired: &Desired, observed: &Observed) -> Option<Plan> {
     if !is_restore_being_aborted(desired, observed) {
         return None;

@@ -131,7 +131,6 @@ fn is_waiting_for_restored_member(desired: &Desired, observed: &Observed) -> boo
         && !observed.membership.is_quorum_confirmed()
 }
 
-/// Stops all members for an in-place restore.
 fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     // If an earlier attempt failed to start the restored member, put back the old cluster's configuration files. The
     // user can then still cancel the restore.
@@ -183,7 +182,6 @@ pub(in crate::plan) fn backup_to_restore_if_ready<'a>(
     (is_for_this && may).then_some(source)
 }
 
-/// Returns why the in-place restore cannot proceed, if anything blocks it.
 fn why_restore_is_blocked(
     desired: &Desired,
     observed: &Observed,

@@ -243,7 +243,6 @@ pub(super) fn delete_restore_pod(pod: &AgentPod, now: Timestamp) -> Plan {
     plan_for_restore_in_progress(step, None, false)
 }
 
-/// Returns the cluster ID and member ID for the restored data on the first member's volume.
 pub(super) fn restored_cluster_and_member_ids(
     desired: &Desired,
     observed: &Observed,

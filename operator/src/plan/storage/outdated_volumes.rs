@@ -18,7 +18,6 @@ fn is_pvc_replacement_allowed(desired: &Desired) -> bool {
     desired.claims.annotations.contains_key(PVC_REPLACEMENT_ALLOWED_ANNOTATION)
 }
 
-/// Whether `claim` must be replaced to match the spec.
 pub(in crate::plan) fn needs_pvc_replacement(desired: &Desired, claim: &ClaimView) -> bool {
     // A retained PVC is never deleted, so a new member would get it again.
     claim.kept != Some(DroppedMemberDataRetention::Claim)
@@ -33,7 +32,6 @@ pub(in crate::plan) fn has_outdated_volume(
     claim.is_some_and(|claim| needs_pvc_replacement(cluster.desired, claim))
 }
 
-/// Whether `claim` must be replaced with a PVC of another StorageClass.
 pub(in crate::plan) fn needs_storage_class_change(desired: &Desired, claim: &ClaimView) -> bool {
     claim.class.is_some()
         && desired.storage_class.is_some()

@@ -40,7 +40,6 @@ pub enum ExternalCaClientCertPolicy {
     Refused,
 }
 
-/// Returns the certificates of the current and the next CA.
 fn current_and_next_ca_certificates(signers: &RotatingCa) -> Vec<String> {
     let RotatingCa { current, next } = signers;
     vec![current.certificate.clone(), next.certificate.clone()]
@@ -76,19 +75,16 @@ impl DesiredCertificates<'_> {
         self.joined?.peer_signer.as_ref()
     }
 
-    /// Returns the CA that signs peer certificates.
     pub(super) fn peer_signing_ca(&self) -> &CertKeyPair {
         self.peer_ca_of_joined_cluster().unwrap_or(&self.signers.peers.current)
     }
 
-    /// Returns the CAs that members must trust to verify peer certificates.
     pub(super) fn cas_for_verifying_peers(&self) -> Vec<String> {
         let mut all = current_and_next_ca_certificates(&self.signers.peers);
         extend_without_duplicates(&mut all, self.joined.map_or(&[], |it| &it.peers));
         all
     }
 
-    /// Returns the CAs that clients must trust to verify the server certificate.
     pub(super) fn ca_certs_for_verifying_server(&self) -> Vec<String> {
         match self.own {
             Some(own) => own.authorities.clone(),
@@ -96,7 +92,6 @@ impl DesiredCertificates<'_> {
         }
     }
 
-    /// Returns the CAs that members must trust to verify client certificates.
     pub(super) fn cas_for_verifying_clients(
         &self,
         policy: ExternalCaClientCertPolicy,

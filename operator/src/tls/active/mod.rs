@@ -71,7 +71,6 @@ impl ActiveCertificates {
         })
     }
 
-    /// Returns whether members accept client certificates from external CAs.
     #[must_use]
     pub fn external_ca_policy(&self, signers: &ClusterCas) -> ExternalCaClientCertPolicy {
         let are_all_ours = self.accepted.iter().all(|it| signers.clients.is_own_ca(it));

@@ -25,7 +25,6 @@ const CLIENT_COMMON_NAME: &str = "client";
 const PEER_COMMON_NAME: &str = "peer";
 
 impl ActiveCertificates {
-    /// Issues the initial certificates of a new cluster.
     pub fn issue_for_new_cluster(desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
         Self::issue_initial_with_external_ca_policy(desired, ExternalCaClientCertPolicy::Accepted)
     }

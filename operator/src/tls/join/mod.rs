@@ -17,7 +17,6 @@ use super::{
 const MAX_BUNDLE_CERTIFICATES: usize = 16;
 const MAX_CERTIFICATE_BUNDLE_BYTES: usize = 64 << 10;
 
-/// The name and password of an etcd user.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PasswordLogin {
     pub username: String,
@@ -34,9 +33,7 @@ impl fmt::Debug for PasswordLogin {
 /// CAs in addition to the EtcdCluster's own CAs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CaCertsOfJoinedCluster {
-    /// The CAs of the joined cluster's client certificates.
     pub clients: Vec<String>,
-    /// The CAs of the external members' peer certificates.
     pub peers: Vec<String>,
     /// The joined cluster's peer CA and its key, used to sign peer certificates. `None` without `peer-ca.key`.
     pub peer_signer: Option<CertKeyPair>,

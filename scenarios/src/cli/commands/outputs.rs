@@ -80,7 +80,6 @@ impl<'a> RunOutputWriter<'a> {
         index.map_or(Ok(()), |path| write_output_file("html", path, &index::render_html(&[])))
     }
 
-    /// Appends the client histories of a run to the `--history` file.
     pub(super) fn append_client_histories(
         &mut self,
         subject: &RunParameters,

@@ -9,7 +9,6 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Prints runs as text on stdout.
 pub struct ConsoleReporter {
     paint: Colorizer,
     progress: ProgressSpinner,

@@ -23,7 +23,6 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Displays the progress and results of scenario runs.
 pub trait RunReporter: Send {
     fn begin(&mut self, parameters: &RunParameters, scenario: &Scenario);
 

@@ -51,7 +51,6 @@ const LAGGING_MEMBER_PROBABILITY: f64 = 0.7;
 /// The probability that a scenario recreates its EtcdBackups without their status, as a migration tool would.
 const BACKUP_STATUS_LOSS_PROBABILITY: f64 = 0.2;
 
-/// The probability that a ResourceQuota temporarily blocks the backup pod.
 const QUOTA_BLOCKS_BACKUP_POD_PROBABILITY: f64 = 0.2;
 
 impl ScenarioGenerator {
@@ -294,7 +293,6 @@ impl ScenarioGenerator {
     }
 }
 
-/// Builds an expectation that `text` appears in a reason or message of the cluster's status.
 pub(super) fn expect_status_contains(text: &str) -> Option<Instruction> {
     expect_within_convergence_timeout(|within| Expectation::StatusNames {
         text: text.to_owned(),

@@ -114,7 +114,6 @@ pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut 
     has_tls || has_password
 }
 
-/// Returns the position and the numeric argument of the first action of this `kind`.
 fn find_action_index_and_number_arg(
     lines: &[Instruction],
     kind: &'static ActionDefinition,

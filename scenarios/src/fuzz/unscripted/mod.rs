@@ -89,9 +89,7 @@ struct UnscriptedScenarioGenerator {
     is_narrow: bool,
     /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
-    /// How many seconds it takes to transfer one snapshot to the backup store.
     snapshot_transfer_secs: u64,
-    /// The number of EtcdBackups that the scenario has created so far.
     requested_backups: u64,
     /// How many more times the generator must pick a wait of only a few seconds. Short waits make the next operations
     /// run while the cluster is still starting.
@@ -170,7 +168,6 @@ impl UnscriptedScenarioGenerator {
         line.is_some_and(|line| self.push_if_valid(line))
     }
 
-    /// Creates the objects that the spec refers to, and that do not exist yet.
     fn create_objects_referenced_by_spec(&mut self) {
         let fields = INPUT_TABLE.fields_set_in_spec(self.spec.valid_spec());
         let names: Vec<_> = fields.flat_map(|(_, it)| &it.prepare).collect();

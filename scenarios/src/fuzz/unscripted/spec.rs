@@ -42,7 +42,6 @@ pub(super) struct SpecGenerator {
     rows: Vec<FieldPathAndInputs>,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
     needs_toleration: bool,
-    /// Whether the scenario has deleted the cluster and created it again.
     was_recreated: bool,
 }
 

@@ -181,7 +181,6 @@ impl PendingRecoveryRequests {
         self.0.iter().any(RecoveryRequest::may_still_take_effect)
     }
 
-    /// Whether the user has requested an in-place restore that the operator may still carry out.
     pub(crate) fn has_pending_restore(&self) -> bool {
         let mut restores = self.0.iter().filter(|it| it.kind == DataRecoveryRequestKind::Restore);
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())

@@ -50,7 +50,6 @@ const OPERATOR_INDEPENDENT_ACTIONS: [(&str, Option<ChangeableClusterSetting>); 2
     ("delete all PVCs", None),
 ];
 
-/// A scenario without the lines that the operator under test does not support. Also lists the removed lines.
 #[derive(Debug)]
 pub struct ScenarioReducedToSupportedLines {
     pub scenario: Scenario,

@@ -11,7 +11,6 @@ use serde_json::Value;
 use crate::report::AdapterNotes;
 pub use crate::report::ScoreCardFailureCategory;
 
-/// The result of running one scenario with one seed.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct ScoredRun {
     pub story: String,

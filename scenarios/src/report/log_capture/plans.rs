@@ -47,7 +47,6 @@ struct LoggedPlanBuffer {
 /// A logged decision of the operator's planner: the rule that applied, and the action taken or the reason to wait.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedPlannerDecision {
-    /// The name of the EtcdCluster.
     pub cluster: String,
     pub rule: Option<String>,
     pub action: Option<String>,

@@ -69,7 +69,6 @@ pub struct Episode {
     pub step: Step,
 }
 
-/// Statistics of a soak run so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SoakProgress {
     /// Time since the start of the run: simulated time, or real time on a real cluster.

@@ -14,7 +14,6 @@ use crate::report::{AdapterNotes, SimulationCost, UntestedFault, Verdict};
 #[derive(Clone, Debug)]
 pub struct RunOutcome {
     pub verdict: Verdict,
-    /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
     /// Describes what the run was still waiting for when an expectation timed out. `None` if the run ended otherwise.
     pub unmet: Option<String>,
@@ -38,7 +37,6 @@ pub struct RunOutcome {
     pub took: Duration,
 }
 
-/// A run's outcome, together with its event trace and the work that the simulator did.
 #[derive(Clone, Debug)]
 pub struct RunOutcomeWithTrace {
     pub outcome: RunOutcome,

@@ -11,7 +11,6 @@ use crate::report::log_capture::{LoggedReconcilePlans, take_logged_plans};
 pub struct ClusterSnapshot {
     /// Time since the start of the run.
     pub at: Duration,
-    /// The role of each pod, by name.
     pub pods: BTreeMap<String, PodRole>,
     /// How many more voters can fail before quorum is lost; negative if it is lost. `None` if the membership is
     /// unknown.
@@ -71,7 +70,6 @@ impl ClusterSnapshot {
         }
     }
 
-    /// Whether two snapshots are equal, ignoring their timestamps and the operator's logged reconcile plans.
     #[must_use]
     pub fn equals_ignoring_time_and_plans(&self, other: &Self) -> bool {
         *self == Self { at: self.at, plans: self.plans.clone(), ..other.clone() }

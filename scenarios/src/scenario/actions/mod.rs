@@ -35,7 +35,6 @@ use crate::{
     inputs::YamlFlowMapping,
 };
 
-/// The syntax, validation and implementation of one kind of user action.
 #[derive(Debug)]
 pub struct ActionDefinition {
     /// The syntax of the scenario line, with a placeholder for each argument, such as `scale to <size>`.

@@ -75,7 +75,6 @@ impl HostFaultCommand {
     }
 }
 
-/// The shell command for each [`HostFaultCommand`], as read from the `--commands` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ConfiguredHostShellCommands(BTreeMap<HostFaultCommand, String>);

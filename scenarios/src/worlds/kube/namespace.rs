@@ -26,12 +26,10 @@ pub(crate) struct ScenarioNamespace {
     kube: Client,
     pub(crate) name: String,
     is_temporary: bool,
-    /// The UIDs of the PVCs that existed before the run.
     preexisting_pvc_uids: BTreeSet<String>,
 }
 
 impl ScenarioNamespace {
-    /// Uses the namespace `existing_name`, or creates a temporary one if that is `None`.
     pub(crate) async fn use_existing_or_create_temp(
         kube: &Client,
         existing_name: Option<&str>,
@@ -147,7 +145,6 @@ impl ScenarioNamespace {
         Ok(())
     }
 
-    /// Returns the UID and name of each PVC in the namespace.
     async fn list_pvc_uids_and_names(&self) -> Result<Vec<(String, String)>, kube::Error> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
         let found = claims.list(&ListParams::default()).await?.into_iter();

@@ -25,7 +25,6 @@ impl fmt::Display for EtcdBinary {
     }
 }
 
-/// No usable etcd executable was found.
 #[derive(Debug, thiserror::Error)]
 pub enum FindEtcdError {
     /// No path was given, and etcd is not on the `PATH`.

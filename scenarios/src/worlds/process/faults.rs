@@ -125,7 +125,6 @@ impl ProcessFaultInjector {
     }
 }
 
-/// An active one-way network partition between two pod IPs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OneWayPartition {
     from: Ipv4Addr,

@@ -29,7 +29,6 @@ const POD_RESOLV_CONF_PATH: &str = "/var/run/resolv.conf";
 #[derive(Clone)]
 pub(super) struct OperatorPod {
     pub(super) name: String,
-    /// Command line passed to `sh -c`.
     pub(super) command: String,
     pub(super) environment: BTreeMap<String, String>,
     pub(super) api_server: SocketAddr,

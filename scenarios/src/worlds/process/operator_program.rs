@@ -41,7 +41,6 @@ const MAX_LOG_LINES: usize = 200;
 /// expire, and tries to acquire it about every 2 s.
 const LEASE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Shell commands and environment for starting the operator under test.
 #[derive(Clone, Debug)]
 pub struct OperatorLaunchCommands {
     pub operator: String,

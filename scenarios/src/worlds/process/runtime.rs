@@ -35,7 +35,6 @@ use super::{
     sandbox::{NamespaceSandbox, resolv_conf},
 };
 
-/// Runs containers as real processes.
 pub struct ProcessRuntime {
     pub(super) pods: Arc<Mutex<PodRegistry>>,
     images: ImageRegistry,

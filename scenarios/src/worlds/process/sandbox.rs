@@ -51,7 +51,6 @@ impl NamespaceSandbox {
         set_up_sandbox().map(Some)
     }
 
-    /// Sets the resolver that the sandbox's DNS server uses to answer queries.
     pub fn set_resolver(&self, resolver: Arc<dyn Resolve>) {
         self.dns.set_resolver(resolver);
     }

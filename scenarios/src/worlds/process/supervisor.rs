@@ -35,7 +35,6 @@ const KILL_GRACE_PERIOD_SECONDS: u32 = 3;
 const FORWARDED_SIGNALS: [Signal; 4] =
     [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
 
-/// Whether this process is the sandboxed command or its supervisor.
 pub enum SandboxProcessRole {
     /// The re-executed command, inside the sandbox.
     Inside(NamespaceSandbox),

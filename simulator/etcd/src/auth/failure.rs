@@ -2,7 +2,6 @@
 
 use tonic::{Code, Status};
 
-/// An etcd authentication or authorization error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthFailure {
     #[error("etcdserver: root user does not exist")]

@@ -77,9 +77,7 @@ pub(super) struct Config {
     /// configuration file. Without a mode, etcd accepts only an integer as `--auto-compaction-retention`, and rejects a
     /// duration such as `1h`.
     has_compaction_mode: bool,
-    /// `--max-request-bytes`: the maximum size of a request.
     pub(super) max_request_bytes: usize,
-    /// `--max-txn-ops`: the maximum number of operations in a transaction.
     pub(super) max_txn_ops: usize,
     pub(super) snapshot_count: u64,
     pub(super) first_compaction: u64,

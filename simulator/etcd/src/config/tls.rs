@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use super::{ConfigError, FlagValues};
 
-/// The paths of the files for TLS between members.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerTls {
     /// The paths of the certificate, key and CA for incoming peer connections.

@@ -92,19 +92,16 @@ pub(super) struct PendingSideEffects {
     /// Whether the membership or a member's URLs changed.
     pub(super) members_changed: bool,
     pub(super) leader_changed: bool,
-    /// Whether the store has a new revision.
     pub(super) has_new_revision: bool,
     /// The duration of the fsync that has just started, if any. After this time, the `Server` must call
     /// [`Member::on_sync_finished`].
     pub(super) sync: Option<Duration>,
     /// Whether the server must raise a NOSPACE alarm: a write has reached this member's quota, and no alarm is active.
     pub(super) full: bool,
-    /// The reason why the process must exit, if any.
     pub(super) end: Option<MemberExitReason>,
     pub(super) lines: Vec<String>,
 }
 
-/// The reason why a running member exits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum MemberExitReason {
     Removed,

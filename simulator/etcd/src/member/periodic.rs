@@ -14,7 +14,6 @@ pub(super) const VERSION_CHECK_INTERVAL: Duration = Duration::from_secs(4);
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Cluster version assumed until the versions of all members are known.
 const MIN_CLUSTER_VERSION: Version = Version::new(3, 0, 0);
-/// The oldest storage version that a database can have.
 const MIN_STORAGE_VERSION: Version = Version::new(3, 5, 0);
 
 impl Member {
@@ -66,7 +65,6 @@ impl Member {
         (self.allocate_request_id() >> 1).cast_signed()
     }
 
-    /// Returns the minimum lease TTL in seconds.
     pub(crate) fn min_lease_ttl_seconds(&self) -> i64 {
         self.leases.min_ttl
     }

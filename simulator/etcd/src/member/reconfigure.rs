@@ -14,7 +14,6 @@ use crate::{
 
 /// How long a peer must have been connected to count as healthy when a membership change is checked.
 const MIN_HEALTHY_CONNECTION_AGE: Duration = Duration::from_secs(5);
-/// Percentage of the leader's log that a learner must have before it can be promoted.
 const MIN_LOG_PERCENT_FOR_PROMOTION: u64 = 90;
 
 impl Member {

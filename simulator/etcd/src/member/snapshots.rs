@@ -45,7 +45,6 @@ impl Member {
         self.effects.lines.push(format!("took a snapshot at index {}", self.applied));
     }
 
-    /// Replaces the applied state with a snapshot received from the leader.
     pub(super) fn install_snapshot(&mut self, snapshot: &Snapshot, now: Duration) {
         let index = snapshot_index_and_term(snapshot).0;
         self.state = decode_snapshot(snapshot);

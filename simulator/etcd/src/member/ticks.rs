@@ -66,7 +66,6 @@ impl TickSchedule {
         self.last_unstable_at = now;
     }
 
-    /// Whether a task that runs every `interval` is due at this tick.
     pub(super) fn is_due(&self, interval: Duration) -> bool {
         self.count.is_multiple_of(self.duration_to_ticks(interval))
     }
@@ -76,7 +75,6 @@ impl TickSchedule {
         u64::try_from(ticks).unwrap_or(u64::MAX).max(1)
     }
 
-    /// Returns the ticks until a task that runs every `interval` is next due.
     fn ticks_until_due(&self, interval: Duration) -> u64 {
         let interval = self.duration_to_ticks(interval);
         interval - self.count % interval

@@ -48,7 +48,6 @@ async fn accept_tls(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> 
     Ok(stream)
 }
 
-/// How a peer connection is used after the reply has been sent.
 enum ConnectionUseAfterReply {
     Nothing,
     /// Send this member's Raft messages to the peer.

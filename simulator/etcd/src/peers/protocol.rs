@@ -13,7 +13,6 @@ use crate::failure::Failure;
 /// Maximum size of a frame body. Larger frames are rejected as malformed.
 const MAX_FRAME_BYTES: u32 = 1 << 30;
 
-/// The operation that a member requests when it connects to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerOperation {
     /// Asks the peer to stream its Raft messages on this connection.

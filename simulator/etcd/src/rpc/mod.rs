@@ -30,7 +30,6 @@ use super::{failure::Failure, member::Member, server::Server};
 type RpcResult<T> = Result<tonic::Response<T>, Status>;
 type ResponseStream<T> = Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
 
-/// Implements etcd's gRPC services for one member.
 #[derive(Clone)]
 pub(super) struct GrpcApi {
     server: Arc<Server>,

@@ -54,7 +54,6 @@ impl PbWatchService for GrpcApi {
     }
 }
 
-/// One client's Watch stream and the watchers created on it.
 struct WatchSession {
     api: GrpcApi,
     credentials: Credentials,
@@ -158,7 +157,6 @@ impl WatchSession {
         }
     }
 
-    /// Validates a request to create a watch. Returns etcd's error text if the request is invalid, or else `None`.
     fn why_watch_request_is_invalid(
         &self,
         watch_id: i64,

@@ -22,7 +22,6 @@ pub(super) use txn::{check_put, check_txn, has_puts as txn_puts, has_writes as t
 const EMPTY_DATABASE_BYTES: i64 = 20_480;
 const KEY_OVERHEAD_BYTES: usize = 64;
 
-/// Position of a change in history: its revision and its index within that transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct RevisionAndSubRevision {
     revision: i64,
@@ -103,7 +102,6 @@ impl Store {
         self.bytes
     }
 
-    /// Returns how many fake bytes were added to the reported size to simulate a large database.
     pub(super) fn fake_database_size_padding_bytes(&self) -> i64 {
         self.synthetic
     }

@@ -8,7 +8,6 @@ use etcd_client::proto::{PbKeyValue, PbRangeRequest, PbRangeResponse};
 
 use super::{Failure, Store, WriteTxn};
 
-/// A key range, as given by a request's `key` and `range_end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyRange {
     from: Vec<u8>,

@@ -59,7 +59,6 @@ impl Store {
     }
 }
 
-/// Decodes a database row. Returns the key-value pair, and whether the row is marked with simulated corruption.
 pub(crate) fn decode_key_value_and_corruption_flag(
     revision: Revision,
     row: &Row,

@@ -87,7 +87,6 @@ pub(crate) fn predict_http_status_on_metrics_port(
     page.now_or_never().map(|page| page.status())
 }
 
-/// Whether a health check performs its linearizable read or skips it.
 #[derive(Clone, Copy)]
 enum HealthCheckReadMode {
     ReadIndex,

@@ -20,7 +20,6 @@ pub(crate) struct CustomResourceKind {
 pub(crate) struct ServedCrdVersion {
     pub(crate) resource: Arc<Resource>,
     pub(crate) is_storage: bool,
-    /// The version's OpenAPI schema, as written in the CRD.
     pub(crate) openapi: Value,
     /// The structural schema used for defaulting, pruning and validation.
     pub(crate) schema: StructuralSchema,
@@ -43,7 +42,6 @@ pub(crate) struct PrinterColumn {
     pub(crate) path: JsonPath,
 }
 
-/// The JSON paths at which a custom resource keeps the replica counts and selector for its `scale` subresource.
 #[derive(Clone, Debug)]
 pub(crate) struct ScaleSubresourcePaths {
     pub(crate) spec: String,
@@ -68,7 +66,6 @@ impl CustomResourceKind {
             && names(&self.definition) == names(definition)
     }
 
-    /// Returns a stored object pruned and defaulted according to the current CRD schema.
     pub(crate) fn prune_and_default(&self, resource: &Resource, stored: Arc<Value>) -> Arc<Value> {
         let Some(version) = self.served_version_for(resource) else { return stored };
         let mut shaped = (*stored).clone();

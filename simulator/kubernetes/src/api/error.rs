@@ -15,7 +15,6 @@ pub struct ApiError {
     pub reason: &'static str,
     pub message: String,
     details: Option<Box<Value>>,
-    /// Warnings to send to the client along with the error.
     pub(super) warnings: Vec<String>,
 }
 
@@ -26,7 +25,6 @@ pub(crate) type ApiResult<T = ()> = Result<T, ApiError>;
 pub struct StatusCause {
     /// Machine-readable reason, for example `FieldValueInvalid`.
     pub reason: &'static str,
-    /// Path of the invalid field.
     pub field: String,
     /// Description of the error, without the field path.
     pub message: String,
@@ -57,7 +55,6 @@ impl StatusCause {
         Self::new("FieldValueNotSupported", field, message)
     }
 
-    /// Creates a cause for a field that must not be set or changed.
     pub fn forbidden(field: impl Into<String>, detail: impl Display) -> Self {
         Self::new("FieldValueForbidden", field, append_detail_to_message("Forbidden", detail))
     }
@@ -231,7 +228,6 @@ impl ApiError {
         self.details.as_deref()
     }
 
-    /// Creates the plain-text 404 error for a path without a handler.
     pub(super) fn plain_text_not_found() -> Self {
         Self::new(404, "", "404 page not found")
     }

@@ -6,7 +6,6 @@
 
 use std::{cmp::Ordering, fmt};
 
-/// Parses a quantity into billionths of a unit. Returns `None` if it is invalid.
 pub(crate) fn parse_quantity_as_nanos(text: &str) -> Option<i128> {
     let split = text.find(|c: char| !c.is_ascii_digit() && !"+-.".contains(c));
     let (number, suffix) = text.split_at(split.unwrap_or(text.len()));

@@ -18,15 +18,11 @@ pub struct Resource {
     pub id: StaticStr,
     /// API group; empty for the core group.
     pub group: StaticStr,
-    /// Version in the group, for example `v1`.
     pub version: StaticStr,
-    /// Plural name, as used in URL paths.
     pub plural: StaticStr,
     pub singular: StaticStr,
     pub kind: StaticStr,
-    /// Short names for kubectl, such as `sts`.
     pub short_names: Cow<'static, [StaticStr]>,
-    /// The kubectl categories that include this resource, for example `all`.
     pub categories: Cow<'static, [StaticStr]>,
     pub namespaced: bool,
     /// Whether `status` is a subresource that is written separately.
@@ -65,7 +61,6 @@ impl Resource {
         }
     }
 
-    /// Returns the `apiVersion`: `group/version`, or only the version for the core group.
     #[must_use]
     pub fn api_version(&self) -> String {
         let Self { group, version, .. } = self;
@@ -102,7 +97,6 @@ fn group_qualified_name(name: &str, group: &str) -> String {
     if group.is_empty() { name.to_owned() } else { format!("{name}.{group}") }
 }
 
-/// Whether a resource is one of [`BUILT_INS`] rather than defined by a CRD.
 #[must_use]
 pub fn is_built_in(resource: &Resource) -> bool {
     !resource.rules.id.is_empty()

@@ -142,7 +142,6 @@ impl ApiServer {
         self.registry.resources_in_storage_version().cloned().collect()
     }
 
-    /// Returns the resource with this `apiVersion` and `kind`, for example to resolve an owner reference.
     #[must_use]
     pub fn resource_of_kind(&self, api_version: &str, kind: &str) -> Option<Arc<Resource>> {
         let known = |r: &&Arc<Resource>| r.kind == kind && r.api_version() == api_version;

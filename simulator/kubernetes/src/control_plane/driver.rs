@@ -15,7 +15,6 @@ use crate::{
     runtime::ContainerRuntime,
 };
 
-/// A container runtime shared between the control plane task and fault injection.
 pub type SharedContainerRuntime = Arc<Mutex<dyn ContainerRuntime>>;
 
 /// The signals that wake or pause the control plane task, in addition to timers and API changes.
@@ -70,7 +69,6 @@ pub async fn run_control_plane(
     }
 }
 
-/// Returns the callback through which the API server reads container logs.
 #[must_use]
 pub fn container_log_callback(
     plane: Arc<Mutex<ControlPlane>>,

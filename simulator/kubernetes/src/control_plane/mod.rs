@@ -62,20 +62,15 @@ pub use topology::{ClusterTopology, VolumeTopology, volume_node_affinity};
 /// after this many rounds, the controllers must be undoing each other's work, so `step` panics.
 const MAX_ROUNDS_PER_STEP: usize = 1_000;
 
-/// The configuration of a simulated Kubernetes cluster.
 #[derive(Clone, Debug)]
 pub struct ControlPlaneOptions {
     /// Seeds the random delays, which determine the order of nearly simultaneous actions.
     pub seed: u64,
     /// Number of nodes; they are called `node-1`, `node-2`, ...
     pub nodes: usize,
-    /// The delays and timeouts of controllers and kubelets.
     pub timings: Timings,
-    /// The volume topology, and whether there is a control plane node.
     pub places: ClusterTopology,
-    /// The taints and clock skew of the worker nodes.
     pub workers: WorkerNodeOptions,
-    /// The function that the simulated cert-manager calls to sign a certificate.
     pub sign: SignCertificateFn,
 }
 
@@ -173,7 +168,6 @@ impl ControlPlane {
         self.next_due_time()
     }
 
-    /// Returns the earliest time at which a controller or kubelet has work to do.
     #[must_use]
     pub fn next_due_time(&self) -> Option<Timestamp> {
         let queues = self.loops.iter().filter_map(|entry| entry.queue.next_due_time());
@@ -214,7 +208,6 @@ impl ControlPlane {
         self.kubelets.recent_container_ids(namespace, pod, container)
     }
 
-    /// Returns the kubelet's saved copy of a removed container's log.
     pub(super) fn saved_log_of_removed_container(
         &self,
         container: ContainerId,
@@ -222,7 +215,6 @@ impl ControlPlane {
         self.kubelets.saved_log(container)
     }
 
-    /// Sets a node's state: on, off, or on with a faulty kubelet. See [`NodePowerState`] for the kubelet faults.
     pub fn set_node_power_state(
         &mut self,
         api: &mut ApiServer,
@@ -318,7 +310,6 @@ impl ControlPlane {
     }
 }
 
-/// Picks the pod address that kube-proxy would send a new connection to, for the Service at `ip` and `port`.
 #[must_use]
 pub fn pick_service_backend(
     proxy: &Mutex<Proxy>,

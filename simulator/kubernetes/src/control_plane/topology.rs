@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use crate::controllers::object::Meta;
 
 pub const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
-/// The node label that holds the node's zone.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,7 +21,6 @@ pub struct ClusterTopology {
 /// The set of nodes that can attach a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum VolumeTopology {
-    /// Every node can attach the volume.
     #[default]
     Everywhere,
     /// The volume is on a local disk, so only the node on which it was provisioned can attach it.

@@ -15,12 +15,10 @@ use super::{
 pub(crate) use crate::api::ApiResult;
 use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource};
 
-/// A trace entry that records an action of a control plane component.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControlPlaneTraceEntry {
     /// The component that acted, such as `statefulset-controller` or `kubelet/node-1`.
     pub who: String,
-    /// A description of the action.
     pub what: String,
 }
 
@@ -67,7 +65,6 @@ impl<'a> ControllerClient<'a> {
         self.api.get(resource, namespace, name)
     }
 
-    /// Returns the objects of `resource` in `namespace`, or in all namespaces if it is `None`.
     #[must_use]
     pub fn list(&self, resource: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
         self.api.list(resource, namespace)

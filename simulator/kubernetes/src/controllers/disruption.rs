@@ -80,7 +80,6 @@ fn budget_selects_pod(budget: &Value, pod: &Value) -> bool {
     selector::selects(&budget["spec"]["selector"], &pod["metadata"]["labels"])
 }
 
-/// Computes the pair (`expectedPods`, `desiredHealthy`) for the status of a PodDisruptionBudget.
 fn expected_and_desired_healthy_pods(
     api: &ApiServer,
     budget: &Value,
@@ -109,7 +108,6 @@ fn resolve_int_or_percent(value: &Value, total: i64) -> i64 {
     value.as_i64().or_else(|| percent().map(|percent| (percent * total + 99) / 100)).unwrap_or(0)
 }
 
-/// Returns the sum of the desired replicas of the workloads that own these pods.
 fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
     let mut scales = BTreeMap::new();
     for pod in pods {

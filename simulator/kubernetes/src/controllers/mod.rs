@@ -32,5 +32,4 @@ mod workload;
 pub use super::{object, selector};
 pub use crate::compat::controllers::*;
 
-/// The `reason` of Events that warn about a Kubernetes feature that the simulator does not model.
 pub(crate) const NOT_MODELLED_REASON: &str = "NotModelled";

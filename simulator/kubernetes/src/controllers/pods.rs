@@ -12,7 +12,6 @@ pub fn phase(pod: &Value) -> &str {
     pod.text("/status/phase")
 }
 
-/// Whether the pod's phase is `Succeeded` or `Failed`.
 #[must_use]
 pub fn is_finished(pod: &Value) -> bool {
     matches!(phase(pod), "Succeeded" | "Failed")
@@ -36,7 +35,6 @@ pub fn available_at(pod: &Value, min_ready_seconds: i64) -> Option<Timestamp> {
     Some(since + SignedDuration::from_secs(min_ready_seconds))
 }
 
-/// Whether the pod has been ready for `min_ready_seconds`.
 #[must_use]
 pub fn is_available(pod: &Value, min_ready_seconds: i64, now: Timestamp) -> bool {
     is_ready(pod)
@@ -49,7 +47,6 @@ pub fn node_name(pod: &Value) -> Option<&str> {
     pod["spec"]["nodeName"].as_str().filter(|name| !name.is_empty())
 }
 
-/// Returns `status.podIP`, if it is set.
 #[must_use]
 pub fn ip(pod: &Value) -> Option<&str> {
     pod["status"]["podIP"].as_str().filter(|ip| !ip.is_empty())

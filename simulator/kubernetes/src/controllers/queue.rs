@@ -32,7 +32,6 @@ pub trait Controller: Send {
     ) -> Result<Requeue, ApiError>;
 }
 
-/// The result of a successful reconcile: whether and when to reconcile the object again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requeue {
     /// Reconcile the object again only when it changes.

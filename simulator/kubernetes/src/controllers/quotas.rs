@@ -18,7 +18,6 @@ pub use crate::compat::controllers_quotas::*;
 /// The interval between full recounts of quota usage (`--resource-quota-sync-period`).
 const QUOTA_RESYNC_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
-/// The controller that updates the usage in each ResourceQuota's status.
 #[derive(Debug, Default)]
 pub struct ResourceQuotaController;
 

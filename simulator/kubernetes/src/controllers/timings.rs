@@ -6,7 +6,6 @@ pub use crate::compat::controllers_timings::*;
 use jiff::SignedDuration;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 
-/// A range from which random delays are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DelayRange {
     pub least: SignedDuration,
@@ -70,7 +69,6 @@ pub struct Timings {
     pub node_grace: SignedDuration,
     /// Interval between checks of node heartbeats (`--node-monitor-period`).
     pub node_monitor: SignedDuration,
-    /// Interval between kubelet heartbeats.
     pub heartbeat: SignedDuration,
 }
 
@@ -128,14 +126,12 @@ impl Timings {
     }
 }
 
-/// Draws random delays from a seeded RNG.
 #[derive(Debug)]
 pub struct DelaySampler {
     rng: SmallRng,
 }
 
 impl DelaySampler {
-    /// Creates a sampler whose output depends only on `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self { rng: SmallRng::seed_from_u64(seed) }

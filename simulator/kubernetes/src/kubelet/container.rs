@@ -39,7 +39,6 @@ pub(super) struct ContainerWorker {
     pub(super) kill_at: Option<Timestamp>,
     /// The time at which to send SIGTERM to the container, once its `preStop` hook has finished.
     pub(super) terminate_at: Option<Timestamp>,
-    /// Whether the kubelet has begun to stop the container.
     pub(super) stopping: bool,
     pub(super) blocked: Option<WaitingReason>,
     pub(super) crash: Backoff,

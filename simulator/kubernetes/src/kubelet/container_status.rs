@@ -15,7 +15,6 @@ use crate::{
 pub enum TerminationCause {
     /// The process exited or was killed.
     Exited,
-    /// The kernel killed the container at its memory limit.
     OutOfMemory,
     /// The container disappeared without the kubelet observing an exit.
     Lost,
@@ -33,12 +32,9 @@ pub struct ContainerExit {
     pub finished: Timestamp,
 }
 
-/// The state of a container as reported in the pod status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReportedContainerState {
-    /// The container is waiting to be started or restarted.
     Waiting {
-        /// The reason code, such as `ContainerCreating` or `CrashLoopBackOff`.
         reason: String,
         message: String,
     },
@@ -56,9 +52,7 @@ pub struct ReportedContainerStatus {
     /// The previous termination, reported as `lastState`.
     pub last: Option<ContainerExit>,
     pub restarts: u32,
-    /// Whether the container passes its readiness probe.
     pub ready: bool,
-    /// Whether the container has passed its startup probe.
     pub started: bool,
 }
 

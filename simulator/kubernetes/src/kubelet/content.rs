@@ -7,7 +7,6 @@ use serde_json::Value;
 use crate::api::decode_base64;
 pub use crate::compat::kubelet_content::*;
 
-/// Returns the decoded entries of a ConfigMap or Secret, by key.
 #[must_use]
 pub fn decode_entries(config_map_or_secret: &Value) -> BTreeMap<String, Vec<u8>> {
     let plain = config_map_or_secret["kind"] == "ConfigMap";

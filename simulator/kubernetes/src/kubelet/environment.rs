@@ -27,7 +27,6 @@ pub enum ContainerConfigError {
         kind: &'static str,
         name: String,
     },
-    /// The ConfigMap or Secret exists but lacks the referenced key.
     #[error("couldn't find key {key} in {kind} {namespace}/{name}")]
     NoKey {
         /// The object's kind: `ConfigMap` or `Secret`.
@@ -36,7 +35,6 @@ pub enum ContainerConfigError {
         namespace: String,
         name: String,
     },
-    /// The container uses a feature that the simulator does not model.
     #[error("not modelled: {0}")]
     NotModelled(String),
 }
@@ -73,7 +71,6 @@ pub fn resolve_env(
     Ok(all)
 }
 
-/// Returns a container's `command` or `args` with variable references expanded.
 #[must_use]
 pub fn expand_arguments(
     container: &Value,

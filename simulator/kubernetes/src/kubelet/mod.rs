@@ -48,10 +48,8 @@ use super::{
 pub use crate::compat::kubelet::*;
 use crate::controllers::client::{ControlPlaneTraceEntry, ControllerClient};
 
-/// The operating state of a node and its kubelet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodePowerState {
-    /// The node and its kubelet run normally.
     On,
     /// The kubelet is down, but containers keep running.
     KubeletDown,
@@ -143,7 +141,6 @@ impl Kubelets {
         }
     }
 
-    /// Returns the time of the last heartbeat of each node whose kubelet is down.
     #[must_use]
     pub fn last_heartbeats_of_down_nodes(&self) -> BTreeMap<String, Timestamp> {
         let silent =
@@ -176,7 +173,6 @@ impl Kubelets {
         self.syncs.add(location, at);
     }
 
-    /// Returns the earliest time at which any kubelet has work due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Timestamp> {
         self.syncs.next_due_time()
@@ -230,7 +226,6 @@ impl Kubelets {
         workers.find_map(|worker| worker.logs.get(&run).cloned())
     }
 
-    /// Puts a node into the given [`NodePowerState`], for example to power the node off or to stop only its kubelet.
     pub fn set_power(
         &mut self,
         api: &mut ApiServer,

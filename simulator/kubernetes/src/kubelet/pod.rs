@@ -30,12 +30,13 @@ pub(super) const SYNC_RETRY_DELAY: DelayRange = DelayRange::millis(10_000, 15_00
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PodLifecycleStage {
     /// The pod's volumes are not mounted yet.
-    Mounting { failures: u32 },
+    Mounting {
+        failures: u32,
+    },
     /// The pod's sandbox has not been created yet.
     Networking,
     /// The pod is set up and its containers may run.
     Running,
-    /// The pod's containers have been asked to stop.
     Stopping,
     /// All containers have stopped, and the pod is being torn down.
     Leaving,
@@ -291,7 +292,6 @@ impl PodWorker {
         self.containers.iter().any(|container| container.blocked.is_some())
     }
 
-    /// Updates the files of mounted ConfigMaps and Secrets to their current contents.
     fn refresh_mounted_files(&mut self, context: &mut PodSyncContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
         let (api, addresses) = (context.cluster.api(), self.pod_and_host_ips(context));

@@ -10,7 +10,6 @@ use crate::{
     runtime::ContainerRuntime,
 };
 
-/// The API client, container runtime and node settings that the kubelet uses while it syncs one pod.
 pub(super) struct PodSyncContext<'a, 'b> {
     pub(super) cluster: &'a mut ControllerClient<'b>,
     pub(super) runtime: &'a mut dyn ContainerRuntime,

@@ -11,11 +11,8 @@ use crate::runtime::{ContainerId, HttpProbe};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProbeKind {
-    /// Checks that the container has started. The other probes wait for it.
     Startup,
-    /// Checks whether the container should receive traffic.
     Readiness,
-    /// Checks whether the container must be killed.
     Liveness,
 }
 
@@ -29,7 +26,6 @@ impl ProbeKind {
         }
     }
 
-    /// Returns the name of the probe kind as it appears in events.
     #[must_use]
     pub fn display_name(self) -> &'static str {
         match self {
@@ -62,7 +58,6 @@ pub struct ProbeSettings {
     pub grace: Option<i64>,
 }
 
-/// An error for a pod spec or probe spec that the simulated kubelet cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedPodSpecError {
     /// The pod uses a feature that the simulator does not model. The string describes the feature.
@@ -171,14 +166,12 @@ fn resolve_port(
     number.and_then(|number| u16::try_from(number).ok()).ok_or_else(missing)
 }
 
-/// The state of the probed container when a probe is due.
 #[derive(Clone, Copy, Debug)]
 pub struct ProbedContainerState {
     pub container: ContainerId,
     pub running_since: Timestamp,
     /// Whether the container has passed its startup probe, or has none.
     pub started: bool,
-    /// Whether the pod is being deleted.
     pub terminating: bool,
 }
 
@@ -288,7 +281,6 @@ impl Probe {
         changed.then_some(success)
     }
 
-    /// Whether the attempt with ID `attempt_id` is in flight.
     #[must_use]
     pub fn is_waiting_for(&self, attempt_id: u64) -> bool {
         self.in_flight == Some(attempt_id)

@@ -244,7 +244,6 @@ impl PodWorker {
         self.relist_at = Some(context.next_relist_time());
     }
 
-    /// Schedules a pod sync that will try again to start the container at `index`.
     fn schedule_container_start_retry(&mut self, index: usize, context: &mut PodSyncContext) {
         let at = context.time_after_random_delay(SYNC_RETRY_DELAY);
         self.containers[index].retry_at = Some(at);
@@ -360,7 +359,6 @@ impl PodWorker {
     }
 }
 
-/// Formats a duration as Go does: `10s`, `1m20s`, `5m0s`.
 fn format_go_duration(duration: SignedDuration) -> String {
     let seconds = duration.as_secs();
     if seconds < 60 { format!("{seconds}s") } else { format!("{}m{}s", seconds / 60, seconds % 60) }

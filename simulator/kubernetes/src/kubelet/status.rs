@@ -47,7 +47,6 @@ impl PodView {
     }
 }
 
-/// Computes a pod's `status` from the kubelet's view of it.
 #[must_use]
 pub fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
     let before = pod.text("/status/phase");

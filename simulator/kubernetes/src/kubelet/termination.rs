@@ -9,7 +9,6 @@ use serde_json::Value;
 
 const MAX_LOG_FALLBACK_BYTES: usize = 2048;
 const MAX_TERMINATION_LOG_BYTES: usize = 4096;
-/// The maximum combined size of a pod's termination messages, in bytes.
 const MAX_TERMINATION_MESSAGE_BYTES_PER_POD: usize = 12 * 1024;
 const MAX_LOG_FALLBACK_LINES: usize = 80;
 

@@ -88,7 +88,6 @@ pub(super) unsafe extern "C" fn getrandom(
     length.cast_signed()
 }
 
-/// The function pointer type of libc's `syscall`: a system call number and six arguments.
 type SyscallFn =
     unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
@@ -197,7 +196,6 @@ pub(super) unsafe extern "C" fn clock_gettime(
     }
 }
 
-/// Prevents the linker from discarding the libc overrides as unused.
 #[used]
 static KEEP_LIBC_OVERRIDES_LINKED: (
     unsafe extern "C" fn(*mut libc::c_void, libc::size_t, libc::c_uint) -> libc::ssize_t,

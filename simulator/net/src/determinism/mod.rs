@@ -31,7 +31,6 @@ use crate::{SimNet, SimNetOptions, clock::Clock, trace::Trace};
 /// The start time of every simulation, 2026-01-01T00:00:00Z, as an offset from the Unix epoch.
 const SIMULATION_EPOCH: Duration = Duration::from_secs(1_767_225_600);
 
-/// The reason that a deterministic simulation cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum NotDeterministic {
     /// The program was built without `--cfg tokio_unstable`.
@@ -66,7 +65,6 @@ pub enum NotDeterministic {
     Thread(#[source] std::io::Error),
 }
 
-/// Configuration for [`simulate_with`].
 #[derive(Clone, Copy, Debug)]
 pub struct SimulationOptions {
     pub seed: Seed,
@@ -82,7 +80,6 @@ impl SimulationOptions {
     }
 }
 
-/// Handles to the seed, network, clock and trace of a running simulation.
 #[derive(Clone)]
 pub struct Simulation {
     /// The root seed. Use [`Seed::stream`] to get an RNG from it.

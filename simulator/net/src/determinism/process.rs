@@ -86,7 +86,6 @@ pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), 
     Ok(())
 }
 
-/// The tokio `Instant` at which the simulation's runtime was created.
 #[cfg(tokio_unstable)]
 #[derive(Clone, Copy)]
 pub(super) struct RuntimeStartInstant(tokio::time::Instant);

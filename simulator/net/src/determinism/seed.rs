@@ -8,7 +8,6 @@ use rand::{SeedableRng, rngs::SmallRng};
 
 use super::interpose::next_splitmix64;
 
-/// The seed from which all randomness in a simulation is derived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seed(pub u64);
 
@@ -25,7 +24,6 @@ impl Seed {
         Self(derived)
     }
 
-    /// Returns an RNG for the named subsystem.
     #[must_use]
     pub fn stream(self, name: &str) -> SmallRng {
         SmallRng::seed_from_u64(self.derive(name).0)

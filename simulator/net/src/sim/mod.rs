@@ -42,7 +42,6 @@ use super::{
 use crate::trace::Trace;
 use task_tracker::TaskTracker;
 
-/// Configuration of a [`SimNet`].
 #[derive(Clone, Copy, Debug)]
 pub struct SimNetOptions {
     pub latency: Latency,
@@ -168,7 +167,6 @@ impl SimNet {
         count.into_iter().map(named).collect()
     }
 
-    /// Returns the number of packets sent so far.
     #[must_use]
     pub fn packet_count(&self) -> u64 {
         self.shared.with_switch(|switch| switch.links.packets_sent())

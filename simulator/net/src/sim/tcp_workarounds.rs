@@ -125,7 +125,6 @@ fn empty_tcp_packet(from: SocketAddr, to: SocketAddr, ack: u32, flags: TcpFlags)
     Packet { src: from.ip(), dst: to.ip(), ttl: 64, payload: Transport::Tcp(segment) }
 }
 
-/// Returns the packet's (source, destination) socket addresses.
 pub(super) fn source_and_destination(packet: &Packet, segment: &TcpSegment) -> ConnectionAddrs {
     (SocketAddr::new(packet.src, segment.src_port), SocketAddr::new(packet.dst, segment.dst_port))
 }

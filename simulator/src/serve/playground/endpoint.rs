@@ -149,7 +149,6 @@ fn error_response(error: &ApiError) -> Response<ResponseBody> {
     response
 }
 
-/// A listener whose connections arrive through a channel.
 struct InMemoryListener(mpsc::UnboundedReceiver<Stream>);
 
 impl Listener for InMemoryListener {

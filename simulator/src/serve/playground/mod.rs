@@ -23,7 +23,6 @@ use super::{ServeError, kubeconfig::TemporaryKubeconfig};
 pub struct PlaygroundOptions {
     /// The address on which the API server listens. Port 0 selects a free port.
     pub listen: SocketAddr,
-    /// The path of the kubeconfig to write.
     pub kubeconfig: PathBuf,
 }
 

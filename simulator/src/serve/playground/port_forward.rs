@@ -31,7 +31,6 @@ const WEBSOCKET_SUBPROTOCOL: &str = "v4.channel.k8s.io";
 const DATA_CHANNEL: u8 = 0;
 const ERROR_CHANNEL: u8 = 1;
 const READ_BUFFER_BYTES: usize = 32 << 10;
-/// How long the server waits for the client to complete the WebSocket close handshake.
 const WEBSOCKET_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type PortForwardWebSocket = WebSocketStream<TokioIo<Upgraded>>;

@@ -26,7 +26,6 @@ pub struct AuthState {
     pub users: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// The changes that bring etcd's users and roles to the desired state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthChanges {
     /// The changes, in the order in which to apply them.
@@ -127,7 +126,6 @@ pub(super) fn users_to_remove<'a>(
     users.filter(|user| !desired.contains_key(*user) && *user != SHARED_CLIENT_USER_NAME)
 }
 
-/// Computes the changes that turn the `current` users and roles into the `desired` ones.
 #[must_use]
 pub fn plan_auth_changes(
     desired: &BTreeMap<String, Permissions>,
@@ -213,7 +211,6 @@ impl AuthChanges {
     }
 }
 
-/// Returns the permissions that each of the given EtcdUsers should have in etcd, by user name.
 pub fn desired_permissions<'a>(
     users: impl IntoIterator<Item = &'a EtcdUser>,
 ) -> BTreeMap<String, Permissions> {

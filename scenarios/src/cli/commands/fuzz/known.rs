@@ -65,7 +65,6 @@ impl FuzzCampaign<'_> {
         Ok(failures)
     }
 
-    /// Adds `new` to the known causes. If its cause is already listed, only adds its seeds to that entry.
     pub(super) fn add_known_failure_cause(&mut self, new: KnownFailureCause) {
         match self.known.iter_mut().find(|known| known.cause == new.cause) {
             Some(known) => new.seeds.into_iter().for_each(|seed| known.add_seed(seed)),
@@ -73,7 +72,6 @@ impl FuzzCampaign<'_> {
         }
     }
 
-    /// If the failure has a known cause, counts it under that cause and returns `true`.
     pub(super) fn record_if_known_failure(&mut self, failed: &FuzzRunResult) -> bool {
         let Some(known) = self.known.iter_mut().find(|known| known.cause == failed.cause) else {
             return false;

@@ -15,7 +15,6 @@ use crate::{
     scenario::{Scenario, parse},
 };
 
-/// The failing scenarios that earlier campaigns saved in the output directory.
 #[derive(Default)]
 pub(super) struct SavedFailures {
     /// The scenarios from files named `fuzz-SEED.scenario`, by seed.

@@ -49,7 +49,6 @@ pub(super) enum ShardError {
 /// The results read from the shards of a fuzzing campaign, and any problems, such as a missing shard.
 #[derive(Debug, Default)]
 pub(super) struct CampaignShardResults {
-    /// Each result with its file, by shard number.
     pub(super) results: BTreeMap<u64, (PathBuf, ShardResult)>,
     pub(super) problems: Vec<ShardError>,
 }

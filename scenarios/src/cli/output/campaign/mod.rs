@@ -36,7 +36,6 @@ pub struct CampaignResult<'a> {
     pub wall: Duration,
     pub options: &'a FuzzArgs,
     pub verdict: Verdict,
-    /// The signal that stopped the campaign early, if any.
     pub stopped: Option<StopSignal>,
 }
 

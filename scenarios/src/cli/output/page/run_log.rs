@@ -12,7 +12,6 @@ pub struct RunLog {
     marks: Vec<DiagramMarker>,
 }
 
-/// The time range during which a fault was active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultSpan {
     pub from: Duration,
@@ -20,7 +19,6 @@ pub struct FaultSpan {
     /// end of the run.
     pub to: Option<Duration>,
     pub what: String,
-    /// The pod that the fault targeted, if any.
     pub whom: Option<String>,
 }
 
@@ -96,7 +94,6 @@ impl RunLog {
         &self.faults
     }
 
-    /// Returns the user actions and invariant violations.
     #[must_use]
     pub fn action_and_violation_markers(&self) -> &[DiagramMarker] {
         &self.marks

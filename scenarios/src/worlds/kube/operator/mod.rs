@@ -155,7 +155,6 @@ impl RunningOperator {
         }
     }
 
-    /// Returns a description of the crash if the operator exited unexpectedly.
     pub(crate) fn crash_reason(&self) -> Option<String> {
         match self {
             Self::Deployed(operator) => operator.crash_reason(),

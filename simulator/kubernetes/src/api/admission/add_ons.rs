@@ -13,14 +13,12 @@ use crate::{
 /// Image of the sidecar that the service mesh injects. The sidecar never exits on its own.
 pub const MESH_IMAGE: &str = "mesh-proxy:v1";
 
-/// Name of the sidecar container that the service mesh injects.
 pub const MESH_CONTAINER: &str = "mesh-proxy";
 
 /// The label or annotation key with which a pod opts out of sidecar injection. See "Installing the Sidecar" in the
 /// Istio documentation.
 const SIDECAR_INJECT_KEY: &str = "sidecar.istio.io/inject";
 
-/// The third-party admission add-ons that are enabled in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AdmissionAddOns {
     /// Whether a service mesh injects a sidecar into each new pod.

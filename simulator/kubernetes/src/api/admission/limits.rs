@@ -120,7 +120,6 @@ pub(crate) fn pod_limit_range_violations(range: &Value, spec: &Value) -> Vec<Str
     violations
 }
 
-/// Checks a PVC's requests against the minimum and maximum of a LimitRange. Returns a message for each violation.
 pub(crate) fn pvc_limit_range_violations(range: &Value, spec: &Value) -> Vec<String> {
     let requests = parse_resource_list(&spec["resources"]["requests"]);
     let mut violations = Vec::new();
@@ -132,7 +131,6 @@ pub(crate) fn pvc_limit_range_violations(range: &Value, spec: &Value) -> Vec<Str
     violations
 }
 
-/// The inputs for checking a set of resource requests and limits against one entry of a LimitRange.
 struct LimitRangeChecker<'a> {
     limit: &'a Value,
     requests: &'a ResourceAmounts,

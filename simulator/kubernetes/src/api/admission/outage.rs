@@ -5,7 +5,6 @@
 
 use crate::api::{ApiError, ApiResult, ApiServer};
 
-/// The reason that the API server rejects writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteOutageCause {
     /// The API server's own etcd is not accepting writes.

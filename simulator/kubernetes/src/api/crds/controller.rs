@@ -29,7 +29,6 @@ use crate::{
     object::{Meta, remove_finalizer},
 };
 
-/// Interval between checks for remaining objects of a terminating CRD.
 const CRD_CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 const CRD_CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How far [`ApiServer::install_crd`] backdates a CRD, so that its custom resources can be created immediately. The API

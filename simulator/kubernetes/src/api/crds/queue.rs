@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::watch;
 
-/// Delay before the API server's CRD controllers see a change.
 const CRD_CONTROLLER_DELAY: SignedDuration = SignedDuration::from_millis(10);
 
 pub(crate) struct CrdQueue {

@@ -38,7 +38,6 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(
     ..KindDefinition::DEFAULTS
 });
 
-/// The finalizer that keeps a CRD until its custom resources are deleted.
 pub(crate) const CRD_CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
 fn set_defaults(definition: &mut Value) {

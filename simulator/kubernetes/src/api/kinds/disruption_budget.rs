@@ -77,7 +77,6 @@ fn is_percent(text: &str) -> bool {
     !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit())
 }
 
-/// Parses a percentage such as `50%`. Returns `None` if it is malformed or overflows.
 fn parse_percent(text: &str) -> Option<u64> {
     text.strip_suffix('%')?.parse().ok()
 }

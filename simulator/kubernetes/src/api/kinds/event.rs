@@ -91,7 +91,6 @@ const BASE_EVENT_KIND: KindDefinition = KindDefinition {
     ..KindDefinition::DEFAULTS
 };
 
-/// Event fields whose names differ between API groups, as (core, `events.k8s.io`).
 const CORE_TO_EVENTS_API_FIELD_NAMES: [(&str, &str); 7] = [
     ("involvedObject", "regarding"),
     ("message", "note"),

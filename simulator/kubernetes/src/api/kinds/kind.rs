@@ -77,7 +77,6 @@ pub(crate) struct KindDefinition {
     /// Allocates values that must be unique across objects, such as a Service's cluster IP. Returns the validation
     /// errors.
     pub allocate: fn(&mut ApiServer, &mut Value) -> Vec<StatusCause>,
-    /// Returns the warnings to send for an accepted object.
     pub warn: fn(&Value) -> Vec<String>,
 
     /// Returns a message for each way in which an object violates a LimitRange. Called as `limits(limit_range, spec)`.
@@ -108,7 +107,6 @@ pub(crate) type TableColumn = (&'static str, i64);
 /// A subresource, as `(name, [group, version, kind], verbs)`. Empty strings mean "same as the parent resource".
 pub(crate) type SubresourceDefinition = (&'static str, [&'static str; 3], &'static [&'static str]);
 
-/// Conversions between an object's stored form and its form in another API group.
 #[derive(Debug)]
 pub(crate) struct ApiGroupConversion {
     pub outward: fn(&mut Value),

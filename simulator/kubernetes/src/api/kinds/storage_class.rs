@@ -32,7 +32,6 @@ pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinit
     ..KindDefinition::DEFAULTS
 });
 
-/// Whether this is the default StorageClass, which PVCs without a `storageClassName` get.
 pub(super) fn is_default_storage_class(class: &Value) -> bool {
     class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true"
 }

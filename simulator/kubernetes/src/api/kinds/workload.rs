@@ -111,7 +111,6 @@ pub(super) fn ready_replicas_table_cell(object: &Value) -> String {
     format!("{ready}/{}", object["spec"]["replicas"].as_i64().unwrap_or(0))
 }
 
-/// Returns the "Containers" and "Images" table cells of a workload.
 pub(super) fn table_cells_for_containers_and_images(object: &Value) -> [Value; 2] {
     let containers = &object["spec"]["template"]["spec"]["containers"];
     let values =

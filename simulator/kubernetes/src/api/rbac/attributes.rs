@@ -102,7 +102,6 @@ impl RequestAttributes {
 }
 
 impl ResourceAttributes {
-    /// Returns the resource as it is written in an RBAC rule, such as `pods` or `pods/status`.
     pub(super) fn resource_with_subresource(&self) -> String {
         let Self { resource, subresource, .. } = self;
         if subresource.is_empty() { resource.clone() } else { format!("{resource}/{subresource}") }

@@ -94,7 +94,6 @@ impl ApiServer {
         })
     }
 
-    /// Describes the permissions in `rules` that `user` lacks in `namespace`. Returns `None` if there are none.
     fn describe_privilege_escalation(
         &self,
         user: &User,

@@ -41,7 +41,6 @@ impl ApiServer {
         )
     }
 
-    /// Returns the rules that `user` holds in `namespace`, and an error message for each role that is missing.
     pub(crate) fn user_rules_and_missing_role_errors<'a>(
         &'a self,
         user: &'a User,
@@ -57,7 +56,6 @@ impl ApiServer {
         (rules, errors)
     }
 
-    /// Returns the rules of the role in a binding's `roleRef`, or `None` if that role does not exist.
     pub(super) fn rules_of_bound_role<'a>(&'a self, binding: &'a Value) -> Option<Vec<&'a Value>> {
         let (r, namespace) = role_ref_resource_and_namespace(binding);
         let name = &binding["roleRef"]["name"];

@@ -9,13 +9,11 @@ use serde_json::Value;
 use super::store::ChangeType;
 use crate::api::{ApiServer, Resource};
 
-/// The creation, update or deletion of one object.
 #[derive(Clone, Debug)]
 pub struct ObjectChange {
     resource: Arc<str>,
     /// The object after the change. For a deletion, its final state.
     pub object: Arc<Value>,
-    /// The object before the change.
     pub previous: Option<Arc<Value>>,
     pub deleted: bool,
 }

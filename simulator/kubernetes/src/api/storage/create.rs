@@ -21,7 +21,6 @@ use crate::{
     object::Meta,
 };
 
-/// The maximum number of names to try when a name from `generateName` is already taken.
 const MAX_NAMING_ATTEMPTS: usize = 8;
 
 impl ApiServer {

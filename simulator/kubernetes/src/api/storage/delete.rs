@@ -14,14 +14,10 @@ use crate::{
     object::Meta,
 };
 
-/// The `propagationPolicy` of a delete, which determines what happens to the object's dependents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Propagation {
-    /// Dependents are garbage-collected after the owner is deleted.
     Background,
-    /// The owner is deleted after its dependents.
     Foreground,
-    /// Dependents are not deleted.
     Orphan,
 }
 

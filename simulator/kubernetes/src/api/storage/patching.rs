@@ -109,7 +109,6 @@ impl ApiServer {
     }
 }
 
-/// Runs a server-side apply, and converts failures to API errors.
 pub(crate) fn server_side_apply(
     live: Option<&Value>,
     applied: &Value,

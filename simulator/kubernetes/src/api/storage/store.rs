@@ -42,7 +42,6 @@ impl ChangeType {
     }
 }
 
-/// An entry of the store's history: the creation, update or deletion of one object.
 #[derive(Debug)]
 pub(crate) struct HistoryEntry {
     pub(crate) revision: u64,

@@ -15,7 +15,6 @@ const MAX_WATCH_CACHE_CAPACITY: usize = 100 * 1024;
 /// How much history a watch cache tries to hold. A full cache doubles in size if its oldest change is newer than this.
 const WATCH_CACHE_RETENTION: SignedDuration = SignedDuration::from_secs(75);
 
-/// The range of revisions that one resource's watch cache currently holds.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchCacheWindow {
     capacity: usize,

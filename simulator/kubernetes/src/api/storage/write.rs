@@ -25,7 +25,6 @@ use crate::{
 const ETCD_MAX_REQUEST_BYTES: usize = 1536 * 1024;
 const MIN_REQUEST_BYTES_FOR_SIZE_CHECK: usize = 4 * 1024;
 
-/// The time, field manager and options of one write request.
 #[derive(Clone, Debug)]
 pub(crate) struct WriteContext<'a> {
     pub(crate) now: Timestamp,

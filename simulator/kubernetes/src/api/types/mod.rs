@@ -40,7 +40,6 @@ pub(super) enum GoType {
 
 #[derive(Debug)]
 pub(super) struct GoStructDefinition {
-    /// The Go name, for example `PodSpec`.
     pub(super) name: String,
     /// The last segment of the Go package path, which is the API version, for example `v1`.
     package: String,

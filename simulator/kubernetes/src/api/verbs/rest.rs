@@ -28,7 +28,6 @@ pub(crate) const MAX_BODY_BYTES: usize = 3 * 1024 * 1024;
 /// The maximum length of a `fieldManager` name, in bytes.
 const MAX_FIELD_MANAGER_LENGTH: usize = 128;
 
-/// The API server's response to a request: a complete reply or a watch stream.
 pub enum ApiResponse {
     Reply(Reply),
     Watch(Box<Watch>),
@@ -46,7 +45,6 @@ impl ApiResponse {
 
 pub(crate) type HandlerResult = Result<ApiResponse, ApiError>;
 
-/// The resource, namespace, name and subresource in a request path.
 #[derive(Clone, Debug)]
 pub(crate) struct ResourcePath {
     pub(crate) r: Arc<Resource>,
@@ -55,7 +53,6 @@ pub(crate) struct ResourcePath {
     pub(crate) subresource: String,
 }
 
-/// An HTTP request with its parsed query string and the current time.
 pub(crate) struct ParsedApiRequest<'a> {
     pub(crate) now: Timestamp,
     pub(crate) request: &'a Request,

@@ -115,7 +115,6 @@ fn check_local_access_review_namespace(review: &Value, namespace: &str) -> ApiRe
     )))
 }
 
-/// Returns the request that an access review asks about.
 fn parse_access_review_attributes(
     spec: &Value,
     user: &User,

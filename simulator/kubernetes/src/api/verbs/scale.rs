@@ -175,7 +175,6 @@ fn scale_conversion_error(
     ApiError::new(500, "", message)
 }
 
-/// Returns a copy of `resource` that describes its `scale` subresource: kind `Scale` in `autoscaling/v1`.
 fn resource_for_scale_subresource(resource: &Resource) -> Resource {
     let (group, version) = ("autoscaling".into(), "v1".into());
     Resource { kind: "Scale".into(), group, version, ..resource.clone() }

@@ -25,10 +25,8 @@ use crate::api::{
 const BOOKMARK_INTERVAL: SignedDuration = SignedDuration::from_secs(60);
 const FINAL_BOOKMARK_LEAD_TIME: SignedDuration = SignedDuration::from_secs(2);
 
-/// How long a watch stays open after its CRD is changed or deleted.
 const WATCH_END_DELAY_ON_CRD_CHANGE: SignedDuration = SignedDuration::from_secs(1);
 
-/// The server-side state of one open watch request.
 pub struct Watch {
     pub(crate) resource: Arc<Resource>,
     /// Whether the watched resource is defined by a CRD, which can change or be deleted.
@@ -58,7 +56,6 @@ pub(crate) enum InitialEventsMode {
     Done,
 }
 
-/// The events that one poll of a watch produced, and the time of the next poll.
 #[derive(Debug, Default)]
 pub struct WatchPollResult {
     /// The watch events to send, in order, each encoded as one line of JSON.

@@ -9,7 +9,6 @@ use serde_json::{Map, Number, Value};
 
 use crate::api::{ApiError, ApiResult};
 
-/// The maximum number of bytes of an unparsable body that an error message quotes.
 const MAX_BODY_BYTES_IN_ERROR: usize = 30;
 
 pub(crate) struct ParsedBody {
@@ -52,7 +51,6 @@ fn describe_json_parse_error(error: &serde_json::Error) -> String {
     format!("couldn't get version/kind; json parse error: {error}")
 }
 
-/// Returns the name that Go's `cannot unmarshal` errors use for the type of `value`.
 pub(crate) fn go_json_type_name(value: &Value) -> &'static str {
     match value {
         Value::Array(_) => "array",

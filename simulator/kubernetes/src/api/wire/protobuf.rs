@@ -146,7 +146,6 @@ fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> 
     Some((number.parse().ok()?, field))
 }
 
-/// Returns the protobuf message definition for an `apiVersion` and `kind`, or `None` if the kind is unknown.
 fn message_definition_for_kind(version: &str, kind: &str) -> Option<&'static MessageDefinition> {
     let (group, number) = version.rsplit_once('/').unwrap_or(("core", version));
     let group = group.split('.').next().unwrap_or_default();

@@ -4,15 +4,11 @@
 
 use crate::api::{ApiError, ApiResult, StatusCause};
 
-/// The `fieldValidation` option: how the API server handles unknown and duplicate fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum FieldValidation {
-    /// Drop unknown fields silently.
     Ignore,
-    /// Drop unknown fields and return a warning.
     #[default]
     Warn,
-    /// Reject an object that has unknown or duplicate fields.
     Strict,
 }
 

@@ -14,7 +14,6 @@ pub struct Reply {
     pub code: u16,
     pub content_type: &'static str,
     pub body: Bytes,
-    /// Texts for `Warning` headers.
     pub warnings: Vec<String>,
     /// Seconds for a `Retry-After` header.
     pub retry_after: Option<u64>,
@@ -57,7 +56,6 @@ pub(crate) fn encode_json(value: &Value) -> Bytes {
     serde_json::to_vec(value).expect("a JSON value can always be serialized").into()
 }
 
-/// The representation of objects that a client requests with `Accept`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResponseFormat {
     Whole,
@@ -67,7 +65,6 @@ pub(crate) enum ResponseFormat {
     Table(IncludeObject),
 }
 
-/// The `includeObject` option: how much of its object each table row contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IncludeObject {
     Nothing,

@@ -79,7 +79,6 @@ fn deployment_of_pod(api: &ApiServer, pod: &Value) -> Option<ObjectKey> {
     (owner.kind == DEPLOYMENTS.kind).then(|| ObjectKey::new(pod.namespace(), &owner.name))
 }
 
-/// The working state while one Deployment is reconciled.
 struct DeploymentSyncContext<'a, 'c> {
     cluster: &'a mut ControllerClient<'c>,
     /// A working copy of the Deployment. Changes to its status and revision annotation are written to the API server at
@@ -124,7 +123,6 @@ impl DeploymentSyncContext<'_, '_> {
         (0..self.sets.len()).filter(|index| Some(*index) != self.new).collect()
     }
 
-    /// Returns `spec.replicas` of the ReplicaSet at `index`.
     fn replica_set_size(&self, index: usize) -> i64 {
         integer_at(&self.sets[index], "/spec/replicas")
     }
@@ -133,7 +131,6 @@ impl DeploymentSyncContext<'_, '_> {
         integer_at(&self.sets[index], "/status/availableReplicas")
     }
 
-    /// Returns the sum of an integer field over all ReplicaSets.
     fn sum_over_replica_sets(&self, pointer: &str) -> i64 {
         self.sets.iter().map(|set| integer_at(set, pointer)).sum()
     }

@@ -20,7 +20,6 @@ const HISTORY_ANNOTATION: &str = "deployment.kubernetes.io/revision-history";
 pub(super) const DESIRED_REPLICAS_ANNOTATION: &str = "deployment.kubernetes.io/desired-replicas";
 pub(super) const MAX_REPLICAS_ANNOTATION: &str = "deployment.kubernetes.io/max-replicas";
 
-/// The annotations that are not copied from a Deployment to its ReplicaSet.
 const NON_INHERITED_ANNOTATIONS: [&str; 5] = [
     "kubectl.kubernetes.io/last-applied-configuration",
     REVISION_ANNOTATION,

@@ -13,7 +13,6 @@ use crate::controllers::{
 
 const PROGRESSING_CONDITION: &str = "Progressing";
 
-/// The reasons of the `Progressing` condition.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ProgressingReason {
     NewReplicaSetCreated,
@@ -122,7 +121,6 @@ impl DeploymentSyncContext<'_, '_> {
         }
     }
 
-    /// Returns when a rollout in progress times out.
     fn progress_deadline(&self) -> Option<Timestamp> {
         let ended = [
             ProgressingReason::NewReplicaSetAvailable,

@@ -30,7 +30,6 @@ const ENDPOINTS_MANAGED_BY_LABEL: (&str, &str) =
     ("endpoints.kubernetes.io/managed-by", "endpoint-controller");
 const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
-/// The controller that keeps each Service's Endpoints and EndpointSlice up to date.
 #[derive(Debug, Default)]
 pub struct EndpointsController;
 

@@ -19,7 +19,6 @@ use crate::{
     },
 };
 
-/// Deletes a Job and its pods `ttlSecondsAfterFinished` after the Job has finished.
 #[derive(Debug, Default)]
 pub(crate) struct JobTtlController;
 

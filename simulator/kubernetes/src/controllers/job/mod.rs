@@ -76,7 +76,6 @@ fn is_managed_externally(job: &Value) -> bool {
     !matches!(job.text("/spec/managedBy"), "" | "kubernetes.io/job-controller")
 }
 
-/// The working state while one Job is reconciled.
 struct JobSync<'a, 'c> {
     cluster: &'a mut ControllerClient<'c>,
     stored: Arc<Value>,

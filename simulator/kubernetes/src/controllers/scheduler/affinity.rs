@@ -24,7 +24,6 @@ pub(super) fn matches_node_affinity(pod: &Value, node: &Value) -> bool {
         && (required.is_null() || matches_any_term(required, node))
 }
 
-/// Whether the node matches all requirements of at least one of the selector's `nodeSelectorTerms`.
 pub(super) fn matches_any_term(selector: &Value, node: &Value) -> bool {
     selector.items("/nodeSelectorTerms").iter().any(|term| node_matches_term(term, node))
 }

@@ -145,7 +145,6 @@ pub(super) fn run_filters(
         .then_some(NodeFilterFailure::PodAntiAffinity)
 }
 
-/// Whether the node satisfies the node affinity of every bound volume.
 fn matches_volume_node_affinity(
     cluster: &ControllerClient,
     node: &Value,

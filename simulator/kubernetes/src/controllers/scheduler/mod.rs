@@ -27,7 +27,6 @@ use crate::api::{
     resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES},
 };
 
-/// The PVC annotation that tells the provisioner which node the scheduler chose for the PVC's pod.
 pub(super) const SELECTED_NODE_ANNOTATION: &str = "volume.kubernetes.io/selected-node";
 /// The maximum backoff, in seconds, before an unschedulable pod is retried. The backoff starts at 1 s.
 const MAX_BACKOFF_SECONDS: i64 = 10;

@@ -19,11 +19,9 @@ pub enum TolerationPeriod {
     Never,
     /// The pod is evicted this many seconds after the taint was added.
     Seconds(i64),
-    /// The taint never evicts the pod.
     Forever,
 }
 
-/// Returns how long the pod tolerates a taint with effect `NoExecute`.
 #[must_use]
 pub fn no_execute_toleration_period(pod: &Value, taint: &Value) -> TolerationPeriod {
     use TolerationPeriod::{Forever, Never, Seconds};

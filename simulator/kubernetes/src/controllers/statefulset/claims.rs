@@ -10,7 +10,6 @@ use crate::controllers::object::{Meta, Owner, controller_reference};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PvcRetentionPolicy {
     pub(super) delete_with_set: bool,
-    /// Whether a PVC is deleted when a scale-down removes its pod.
     pub(super) delete_when_scaled: bool,
 }
 

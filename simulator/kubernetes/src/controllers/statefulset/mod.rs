@@ -29,7 +29,6 @@ use crate::{
     },
 };
 
-/// The controller that reconciles the pods of every StatefulSet with its spec.
 #[derive(Debug, Default)]
 pub struct StatefulSetController;
 

@@ -286,7 +286,6 @@ fn class_allows_expansion(cluster: &ControllerClient, claim: &Value) -> bool {
     class.is_some_and(|class| class["allowVolumeExpansion"] == true)
 }
 
-/// Marks a bound PVC as `Lost` after its volume has been deleted.
 fn mark_claim_lost(cluster: &mut ControllerClient, claim: &Value) -> ApiResult<Requeue> {
     if claim.text("/status/phase") != "Bound" {
         return Ok(Requeue::No);

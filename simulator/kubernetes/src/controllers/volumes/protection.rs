@@ -21,7 +21,6 @@ use crate::{
 const PVC_FINALIZER: &str = "kubernetes.io/pvc-protection";
 const PV_FINALIZER: &str = "kubernetes.io/pv-protection";
 
-/// The controller that blocks the deletion of PVCs and PersistentVolumes that are in use.
 #[derive(Debug, Default)]
 pub struct VolumeProtectionController;
 

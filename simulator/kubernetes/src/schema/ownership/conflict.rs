@@ -10,7 +10,6 @@ use super::{
     path::ManagedFieldPath,
 };
 
-/// The reason a server-side apply was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     /// The apply would change fields that other managers own. Displays as the `Status` message.
@@ -24,7 +23,6 @@ pub enum ApplyError {
     ManagedFields,
 }
 
-/// A field that an apply would change but that another manager owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
     /// The other manager as the server prints it, for example

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use super::{Manager, field_set::FieldSet, fields_v1};
 use crate::object::timestamp_to_json;
 
-/// The `operation` of a `managedFields` entry: server-side apply or any other write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ManagerOperation {
     Apply,

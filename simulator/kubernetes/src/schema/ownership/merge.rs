@@ -61,7 +61,6 @@ fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -
     Some(Value::Array(merged.collect()))
 }
 
-/// Returns the list item whose key is `element`, or `None` unless exactly one item has that key.
 fn find_sole_item_with_key<'a>(
     items: &ItemsWithPathElements<'a>,
     element: &PathElement,

@@ -146,7 +146,6 @@ pub fn keep_timestamps_if_unchanged(live: &Value, new: &mut Value) {
     }
 }
 
-/// Whether `manager` owns the field at `path`, for example `["spec", "replicas"]`.
 #[must_use]
 pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
     let path = path::ManagedFieldPath::from_fields(path);

@@ -38,7 +38,6 @@ fn check_value(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: 
 }
 
 impl Scalar {
-    /// Returns the API server's error message if `value` is not of this scalar type.
     pub(crate) fn describe_type_mismatch(self, value: &Value) -> Option<String> {
         let plain = || format_like_go(value);
         match self {

@@ -18,10 +18,8 @@ use self::{
 };
 use super::schema::{AdditionalProperties, JsonType, Schema};
 
-/// The position of a schema within a CRD's `openAPIV3Schema`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SchemaPositionInCrd {
-    /// The top-level schema.
     Root,
     /// The schema of a field or list item.
     Structure,

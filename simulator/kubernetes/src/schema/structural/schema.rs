@@ -76,7 +76,6 @@ impl AdditionalProperties {
     }
 }
 
-/// The `x-kubernetes-list-type` of an array, which determines how its items are identified.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) enum ListType {
     #[default]

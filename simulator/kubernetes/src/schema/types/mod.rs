@@ -48,7 +48,6 @@ impl TypeSchema {
             .unwrap_or_else(Self::for_unknown_kind)
     }
 
-    /// Builds the schema of a custom resource from the `openAPIV3Schema` of one CRD version.
     #[must_use]
     pub fn from_crd(open_api_v3_schema: &Value) -> Self {
         open_api::custom_resource_type_schema(open_api_v3_schema)
@@ -104,7 +103,6 @@ pub(super) enum MergeShape {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scalar {
     Boolean,
-    /// An integer or a floating-point number.
     Numeric,
     String,
 }
@@ -114,14 +112,12 @@ pub enum Scalar {
 pub(super) enum UndeclaredFieldPolicy {
     /// Fields that the schema does not declare are allowed, and their values have this type.
     Entries(Arc<TypeNode>),
-    /// Undeclared fields are not allowed.
     Closed,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct ListMapKey {
     pub(super) name: String,
-    /// The value to use if an item omits this key field.
     pub(super) default: Option<Value>,
 }
 

@@ -40,7 +40,6 @@ pub(super) fn builtin_type_schema(schema: &Value) -> TypeSchema {
     }
 }
 
-/// Returns the JSON form of the zero value of the Go struct that `schema` describes.
 fn go_zero_value(schema: &Value) -> Value {
     let properties = schema["properties"].as_object().into_iter().flatten();
     let required = |name: &String| {

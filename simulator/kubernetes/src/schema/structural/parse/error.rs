@@ -17,11 +17,7 @@ pub enum SchemaError {
     },
     /// A real API server accepts the schema, but it uses a feature that the simulator does not model.
     #[error("{path}: not modelled: {what}")]
-    NotModelled {
-        /// The location in the schema.
-        path: String,
-        what: String,
-    },
+    NotModelled { path: String, what: String },
 }
 
 pub(crate) type SchemaResult<T> = Result<T, SchemaError>;

@@ -16,7 +16,6 @@ use serde_json::Value;
 
 use crate::schema::structural::schema::{JsonType, Schema};
 
-/// CEL reserved words, which must be escaped when used as field names.
 const RESERVED_WORDS: &[&str] = &[
     "true",
     "false",
