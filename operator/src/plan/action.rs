@@ -300,6 +300,7 @@ impl Action {
             EnableDowngrade { to } => {
                 write!(f, "enable the downgrade to etcd {}.{}", to.major, to.minor)
             }
+            GrowVolume { size, .. } => write!(f, "grow the volume of member {member} to {size}"),
             CancelDowngrade => f.write_str("cancel the etcd downgrade"),
             RecreateStatefulSet { .. } => f.write_str(
                 "recreate the StatefulSet with a new volume claim template, keeping its pods",
@@ -373,9 +374,6 @@ impl Action {
                 "annotate the pod of member {member} to make the kubelet retry starting the pod, \
                  now that its PVC is bound"
             ),
-            Self::GrowVolume { size, .. } => {
-                write!(f, "grow the volume of member {member} to {size}")
-            }
             Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
             Self::KeepVolume { volume, .. } => write!(
                 f,

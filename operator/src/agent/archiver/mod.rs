@@ -61,13 +61,8 @@ pub(super) async fn run_archiver(
 ) -> Result<(), ArchiverError> {
     let recipients = EncryptionRecipients::parse(&job.recipients)?;
     let folder = job.cluster.directory_in_backup_store(job.store.prefix());
-    let store = open_store_with_retry_timeout(
-        &job.store,
-        &folder,
-        context,
-        EXIT_ON_PERSISTENT_FAILURE_TIMEOUT,
-    )
-    .await?;
+    let timeout = EXIT_ON_PERSISTENT_FAILURE_TIMEOUT;
+    let store = open_store_with_retry_timeout(&job.store, &folder, context, timeout).await?;
     let tls = context.tls_client()?;
     let health = ArchiverHealth::new(Duration::from_secs(job.interval));
     if let Some(address) = job.http_address {
@@ -102,9 +97,7 @@ pub(super) async fn run_archiver(
         archiver.flush_pending_writes().await?;
         archiver.record_connection_failure();
         // The linearizable read happens only once per interval.
-        if archiver.confirmed.elapsed()
-            > EXIT_ON_PERSISTENT_FAILURE_TIMEOUT + Duration::from_secs(job.interval)
-        {
+        if archiver.confirmed.elapsed() > timeout + Duration::from_secs(job.interval) {
             return Err(match archiver.writer {
                 Some(writer) => {
                     ArchiverError::Lost { until: writer.time_covered_by_uploads(), why: lost }

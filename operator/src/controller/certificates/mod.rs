@@ -253,10 +253,8 @@ impl CertificateReconciler<'_> {
         certificates.external.problem = join_problem;
         if let Some(state) = &mut certificates.state {
             let advice = self.certificate_advice(tls, &target, policy);
-            state.note = self
-                .join
-                .describe_ca_rotation_and_trust_warnings(&joined, &next, &target)
-                .or(advice);
+            let note = self.join.describe_ca_rotation_and_trust_warnings(&joined, &next, &target);
+            state.note = note.or(advice);
         }
         let ca_secret = identity.ca_secret_name();
         self.join.block_restarts_after_ca_loss(&mut certificates, &joined_cas, &ca_secret);

@@ -62,10 +62,8 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     for (index, scheduled) in share.iter().enumerate() {
         let with_fault = insert_fault(&entry.scenario, *scheduled);
         let attempt = run_fuzz_scenario(&with_fault, options.seed);
-        let mut more = object_churn::describe_object_churn_above_baseline(
-            &baseline.object_counts,
-            &attempt.object_counts,
-        );
+        let (without, with) = (&baseline.object_counts, &attempt.object_counts);
+        let mut more = object_churn::describe_object_churn_above_baseline(without, with);
         more.retain(|_| is_operator_or_api_fault(&scheduled.fault));
         if !attempt.passed() || !more.is_empty() {
             failed += 1;

@@ -30,7 +30,7 @@ pub(in crate::fuzz) fn check_scenario_is_feasible(scenario: &Scenario) -> Result
                 state.obstacles.insert(ObstacleToOperator::Fault);
             }
             Instruction::Do(Action::Heal) => {
-                drop(state.obstacles.remove(&ObstacleToOperator::Fault))
+                state.obstacles.remove(&ObstacleToOperator::Fault);
             }
             Instruction::Expect(Expectation::Oracle { oracle, .. }) => {
                 state.check_oracle_can_be_satisfied(oracle)?
