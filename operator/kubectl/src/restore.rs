@@ -135,9 +135,12 @@ fn confirmation_text_for_point_in_time(
             "point-in-time recovery is not available yet, because the operator has not reported \
              that continuous backup has started. Try again later, name an EtcdBackup, or use \
              @latest to restore the newest data in the backup store"
-        } else {
+        } else if cluster.spec.backup.is_some() {
             "point-in-time recovery needs spec.backup.continuous, which is not set. Name an \
              EtcdBackup instead, or use @latest to restore the newest data in the backup store"
+        } else {
+            "point-in-time recovery needs spec.backup.continuous, which is not set. Name an \
+             EtcdBackup instead"
         };
         return fail_with_message(why);
     }

@@ -65,17 +65,12 @@ pub enum BackupError {
         /// The revision that the member had reached before the snapshot was requested.
         confirmed: i64,
     },
-    /// The check before an in-place restore found that the files to restore are missing or unusable.
-    #[error(
-        "the check before the requested restore found that the backup store cannot restore {0}"
-    )]
+    /// The check before an in-place restore failed: the files to restore are missing, unusable or cannot be read.
+    #[error("the backup store cannot restore {0} while this error persists")]
     NoWay(String, #[source] Box<BackupFetchError>),
     /// The files needed for an in-place restore cannot be decrypted. The agent checks them when it takes the
     /// pre-restore backup, and reports this error even if that backup also failed.
-    #[error(
-        "the check before the requested restore found that the backup store cannot restore {0} \
-         without the decryption key. The error was"
-    )]
+    #[error("the backup store cannot restore {0} while this error persists")]
     NoKey(String, #[source] Box<BackupFetchError>),
     #[error("failed to compress or encrypt the snapshot")]
     Packing(#[from] std::io::Error),

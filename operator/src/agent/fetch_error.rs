@@ -39,10 +39,7 @@ pub enum BackupFetchError {
     Encrypted(String, #[source] DecryptionKeyError),
     #[error("{}", describe_unpack_error(.0, .1))]
     Unpack(String, #[source] UnpackError),
-    #[error(
-        "there is no backup named {name} in the store for cluster {cluster}{}",
-        describe_available_backups(.others)
-    )]
+    #[error("{}", describe_missing_backup(.name, .cluster, .others))]
     NotFound {
         name: String,
         cluster: String,
@@ -66,6 +63,7 @@ pub enum BackupFetchError {
     )]
     NoMoment {
         to: RestoreTarget,
+        /// The cluster whose backups were searched, followed by the backup's name if the request gave one.
         cluster: String,
         nearest: NearestRestorableRevisions,
         /// The newest backups in the store.
@@ -159,8 +157,8 @@ impl BackupFetchError {
 fn describe_unpack_error(file: &str, why: &UnpackError) -> String {
     match why {
         UnpackError::Damaged(_) | UnpackError::Cut => format!(
-            "a file in the store cannot be unpacked, because {}. Replace the file with an intact \
-             copy, or restore another backup. The file is {file}",
+            "failed to unpack {file}, because {}. Replace the file with an intact copy, or \
+             restore another backup",
             error_chain_to_string(why)
         ),
         _ => format!("failed to unpack {file}"),
@@ -211,15 +209,20 @@ fn describe_backup_revisions(backups: &[StoredBackup]) -> String {
     backups.iter().map(describe).collect::<Vec<_>>().join("; ")
 }
 
-fn describe_available_backups(names: &[String]) -> String {
-    match names {
-        [] => ", and the cluster has no other backups there. Check the store and the cluster name"
-            .to_owned(),
-        names => format!(". Available backups: {}", names.join(", ")),
+fn describe_missing_backup(name: &str, cluster: &str, available: &[String]) -> String {
+    match available {
+        [] => format!(
+            "the store has no backups of cluster {cluster}. Check the store and the cluster name"
+        ),
+        names => format!(
+            "there is no backup named {name} in the store for cluster {cluster}. Available \
+             backups: {}",
+            names.join(", ")
+        ),
     }
 }
 
-fn describe_restore_target(target: RestoreTarget) -> String {
+pub(super) fn describe_restore_target(target: RestoreTarget) -> String {
     match target {
         RestoreTarget::Revision(revision) => format!("revision {revision}"),
         RestoreTarget::Time(time) => format!("the state at {time}"),

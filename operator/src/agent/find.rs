@@ -52,6 +52,10 @@ pub(super) struct BackupQuery<'a> {
 }
 
 impl BackupQuery<'_> {
+    fn is_for_named_backup(&self) -> bool {
+        self.from != LATEST_BACKUP || self.by_name
+    }
+
     fn is_etcd_version_compatible(&self, backup: &StoredBackup) -> bool {
         self.reader.is_none_or(|it| it.check_can_restore(&backup.manifest.etcd_version).is_ok())
     }
@@ -98,6 +102,10 @@ async fn backup_not_found_error(
     }
     let cluster = cluster.to_string();
     if let Some(to) = query.to.filter(|_| !others.is_empty()) {
+        let cluster = match query.is_for_named_backup() {
+            true => format!("{cluster} with the name {}", query.from),
+            false => cluster,
+        };
         return Ok(BackupFetchError::NoMoment { to, cluster, nearest, others });
     }
     let others = others.into_iter().map(|it| it.manifest.name).collect();
@@ -112,7 +120,7 @@ async fn find_matching_backup_and_change_log(
     files: &ClusterBackupFiles,
     nearest: &mut NearestRestorableRevisions,
 ) -> Result<Vec<BackupAndLogToRestore>, BackupFetchError> {
-    let is_named = query.from != LATEST_BACKUP || query.by_name;
+    let is_named = query.is_for_named_backup();
     if !is_named && query.to.is_none() && !query.through_log {
         return Ok(latest::find_backup_and_log_for_latest_state(store, files)
             .await?

@@ -11,7 +11,7 @@ use object_store::ObjectStore;
 use super::{
     AgentContext, AgentOutcome, BackupJob, LATEST_BACKUP, LATEST_RESTORE_TARGET,
     backup_error::BackupError,
-    fetch_error::BackupFetchError,
+    fetch_error::{BackupFetchError, describe_restore_target},
     find::{BackupQuery, select_backup},
     packing::DecryptionKeys,
 };
@@ -25,8 +25,12 @@ pub(super) async fn check_planned_restore_is_possible(
     store: &Arc<dyn ObjectStore>,
     outcome: Result<AgentOutcome, BackupError>,
 ) -> Result<AgentOutcome, BackupError> {
-    let target = job.leads_to.map(|it| it.to_string()).or_else(|| job.opens.clone());
-    let Some(target) = target else { return outcome };
+    let target = match (job.leads_to, job.opens.as_deref()) {
+        (Some(target), _) => describe_restore_target(target),
+        (None, Some(LATEST_RESTORE_TARGET)) => "the latest state".to_owned(),
+        (None, Some(name)) => format!("backup {name}"),
+        (None, None) => return outcome,
+    };
     let reader = outcome.as_ref().ok().and_then(|it| it.backup.etcd_version.parse().ok());
     let check = async {
         let keys = &DecryptionKeys::load(&job.identities, &*context.folder).await?;

@@ -31,9 +31,9 @@ enum RestoreRequestError {
     #[error(
         "your restore request was not submitted, because the etcd cluster ID has changed since \
          this command started. Another restore may have changed the ID. Check the cluster with \
-         `kubectl etcd status`"
+         {status_command}"
     )]
-    ClusterReplaced,
+    ClusterReplaced { status_command: String },
     #[error("the EtcdCluster was deleted while this command was running")]
     Deleted,
     #[error(
@@ -52,10 +52,10 @@ enum RestoreRequestError {
     Rejected(String),
     #[error(
         "another client of the Kubernetes API removed or replaced the annotation with your restore \
-         request, so your restore may not run. To see whether a restore is running, use `kubectl \
-         etcd status`"
+         request, so your restore may not run. To see whether a restore is running, run \
+         {status_command}"
     )]
-    Superseded,
+    Superseded { status_command: String },
     #[error(
         "{}\nThe restore request is still in place, and the restore may start later. To withdraw \
          the restore request, run {withdraw}",
@@ -104,6 +104,7 @@ pub(crate) async fn request_restore_and_await_acceptance(
         withdraw: format!(
             "`kubectl annotate etcdcluster {name} -n {namespace}{context} {RESTORE_ANNOTATION}-`"
         ),
+        status_command: session.format_plugin_command("status", &name),
     };
     let failed = |error: RestoreRequestError| PluginError::Refused(error_chain_to_string(&error));
     request.submit().await.map_err(failed)?;
@@ -120,6 +121,8 @@ struct RestoreRequest<'a> {
     deadline: Option<Instant>,
     /// The `kubectl` command that withdraws the restore request. Shown to the user in error messages.
     withdraw: String,
+    /// The plugin command that shows the cluster's status. Shown to the user in error messages.
+    status_command: String,
 }
 
 impl RestoreRequest<'_> {
@@ -138,7 +141,8 @@ impl RestoreRequest<'_> {
                 return Err(RestoreRequestError::AlreadyRunning);
             }
             if status.cluster_id.as_ref() != Some(&self.cluster_id) {
-                return Err(RestoreRequestError::ClusterReplaced);
+                let status_command = self.status_command.clone();
+                return Err(RestoreRequestError::ClusterReplaced { status_command });
             }
             let has_request = cluster.annotations().contains_key(RESTORE_ANNOTATION);
             awaits_cleanup = !has_request
@@ -168,7 +172,7 @@ impl RestoreRequest<'_> {
             let status = cluster.status.clone().unwrap_or_default();
             let annotation = cluster.annotations().get(RESTORE_ANNOTATION);
             if annotation.is_some_and(|value| value != self.value) {
-                return Err(RestoreRequestError::Superseded);
+                return Err(self.superseded_error());
             }
             match verdict_on_restore_request(&status, &self.cluster_id) {
                 RestoreRequestState::Accepted => return Ok(()),
@@ -185,7 +189,7 @@ impl RestoreRequest<'_> {
                         }
                     }
                 }
-                _ if annotation.is_none() => return Err(RestoreRequestError::Superseded),
+                _ if annotation.is_none() => return Err(self.superseded_error()),
                 RestoreRequestState::Pending(message) if message != last_message => {
                     progress(message);
                     message.clone_into(&mut last_message);
@@ -235,6 +239,10 @@ impl RestoreRequest<'_> {
             return RestoreRequestError::NotSubmitted(cause);
         }
         RestoreRequestError::MaybeInPlace { cause, withdraw: self.withdraw.clone() }
+    }
+
+    fn superseded_error(&self) -> RestoreRequestError {
+        RestoreRequestError::Superseded { status_command: self.status_command.clone() }
     }
 
     fn request_not_withdrawn_error(&self, cause: ClusterAccessError) -> RestoreRequestError {

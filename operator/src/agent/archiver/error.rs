@@ -60,8 +60,8 @@ pub enum ArchiverError {
     #[error("the log archiver failed to reach the cluster. Last error")]
     Unreached(#[source] ConnectionError),
     #[error(
-        "the log archiver failed to store a change log file, so writes since {until:.0} are not \
-         backed up. The error was"
+        "the log archiver failed to store change log file {file}, so writes since {until:.0} are \
+         not backed up. The error was"
     )]
     NotStored {
         /// The time up to which all writes are safely in the backup store.

@@ -187,10 +187,7 @@ impl LogArchiver<'_> {
             // The next backup is likely to be outrun in the same way.
             self.start_change_log_at_current_revision(&member, history).await?;
         }
-        let why = format!(
-            "the change log ends at revision {last} and cannot continue, because \
-             {obstacle}"
-        );
+        let why = format!("archiving cannot continue after revision {last}, because {obstacle}");
         Err(ArchiverError::NoBackup(why).into())
     }
 
@@ -247,8 +244,8 @@ impl LogArchiver<'_> {
         if revision - last > MAX_REVISIONS_BEHIND_TO_RESUME {
             self.start_change_log_at_current_revision(member, history).await?;
             return needed(format!(
-                "the change log ends at revision {last}, which is too far behind the cluster's \
-                 revision {revision} to catch up"
+                "archiving would resume from revision {last}, which is too far behind the \
+                 cluster's revision {revision} to catch up"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;

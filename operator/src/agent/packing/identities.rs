@@ -48,7 +48,7 @@ pub enum DecryptionKeyError {
         line: usize,
     },
     #[error(
-        "the file is encrypted with a different key. Add the secret key that was in use at backup \
+        "none of the configured secret keys matches. Add the secret key that was in use at backup \
          time to the Secret named in identitySecretRef. Outside Kubernetes, add the key to the \
          --identity file"
     )]

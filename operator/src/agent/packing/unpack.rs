@@ -35,9 +35,9 @@ pub enum UnpackError {
     Cut,
     /// The file unpacks to more than this many bytes.
     #[error(
-        "the decompressed file is larger than the limit of {} MiB, which applies only to \
-         compressed files. Upload the extracted snapshot to the store, or raise the limit by \
-         raising spec.options.quotaBackendBytes", .0 >> 20
+        "the file exceeds the decompression limit of {} MiB. Upload the extracted snapshot to the \
+         store, or set spec.options.quotaBackendBytes to more than half of the extracted size",
+        .0 >> 20
     )]
     TooLarge(u64),
     /// The zip archive does not contain exactly one file. Holds the actual number of files.
