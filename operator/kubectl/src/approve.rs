@@ -111,20 +111,21 @@ pub async fn approve_with_confirmation(
     let offers = pending_approvals(&cluster.status.clone().unwrap_or_default());
     let Some(action) = action else { return Ok(format_approvals(session, name, &offers)) };
     let Some(offer) = offers.iter().find(|it| it.word == action) else {
-        let listed = format_approvals(session, name, &offers);
+        let list = session.format_plugin_command("approve", name);
         let names: Vec<&str> = offers.iter().map(|it| it.word.as_str()).collect();
         let pending = match names.as_slice() {
-            [] => String::new(),
-            names => format!(". Pending approvals: {}", names.join(", ")),
+            [] => "Nothing needs your approval".to_owned(),
+            names => format!("Pending approvals: {}. For details, run {list}", names.join(", ")),
         };
         return fail_with_message(format!(
-            "EtcdCluster {name} has no pending approval named `{action}`{pending}\n{listed}"
+            "EtcdCluster {name} has no pending approval named `{action}`. {pending}"
         ));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let prompt = format!(
-        "{details}\nOnce you confirm, this command sets the annotation for you. EtcdCluster {name} \
-         in namespace {namespace} can lose writes if you approve {action}"
+        "{details}\nConfirming here sets the annotation, so you do not need to run kubectl \
+         annotate. EtcdCluster {name} in namespace {namespace} can lose writes if you approve \
+         {action}"
     );
     if !APPROVALS_WITHOUT_DATA_LOSS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
         let why = format!("{action} was not approved. Confirm at the prompt, or pass --yes");
@@ -160,9 +161,9 @@ fn format_approvals(session: &Session, name: &str, approvals: &[ApprovalRequest]
             let _ = writeln!(text, "{}", approval.says);
             previous = &approval.says;
         }
-        let command =
-            session.format_plugin_command("approve", &format!("{name} {}", approval.word));
-        let _ = writeln!(text, "  To approve with this plugin, run {command}");
+        let action = &approval.word;
+        let command = session.format_plugin_command("approve", &format!("{name} {action}"));
+        let _ = writeln!(text, "  To approve {action} without kubectl annotate, run {command}");
     }
     text
 }

@@ -112,8 +112,8 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<
         return Ok(());
     }
     if user.impersonate.is_none() {
-        let why = "--as-group needs a Kubernetes user to impersonate, so add --as USER. Only the \
-                   `shell` command takes --kube-as USER instead";
+        let why = "--as-group needs a Kubernetes user to impersonate, so add --as USER. If you \
+                   are running `kubectl etcd shell`, add --kube-as USER instead";
         return fail_with_message(why);
     }
     user.impersonate_groups = Some(options.impersonate_groups.clone());

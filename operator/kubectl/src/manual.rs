@@ -19,7 +19,7 @@ const PLUGIN_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Returns the runbook section for a condition reason or alert name, ignoring case.
 ///
 /// # Errors
-/// Fails if no section matches. The error lists the known names.
+/// Fails if no section matches. The error lists the similar names, or all names if none is similar.
 pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
     let found = runbook_sections()
         .find(|text| parse_reason_and_alert_names(text).any(|it| it.eq_ignore_ascii_case(name)));
@@ -27,9 +27,11 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
         let mut all: Vec<&str> =
             runbook_sections().flat_map(parse_reason_and_alert_names).collect();
         all.sort_unstable();
-        let (similar, all) = (suggest_similar_names(name, &all), all.join(", "));
-        let why = format!("there is no manual entry for {name}{similar}\nAvailable entries: {all}");
-        PluginError::Refused(why)
+        let mut entries = suggest_similar_names(name, &all);
+        if entries.is_empty() {
+            entries = format!("\nAvailable entries: {}", all.join(", "));
+        }
+        PluginError::Refused(format!("there is no manual entry for {name}{entries}"))
     })
 }
 

@@ -74,9 +74,9 @@ pub async fn restore_with_timeout(
         ))
     })?;
     let prompt = format!(
-        "EtcdCluster {name} in namespace {}{to}. This replaces all current data. The operator \
-         first saves that data in a safety backup, but writes made after the safety backup starts \
-         may be lost for good. The cluster is unavailable until the restore finishes",
+        "EtcdCluster {name} in namespace {}{to}. The restore replaces all current data. The \
+         operator first saves that data in a safety backup, but writes made after the safety \
+         backup starts may be lost for good. The cluster is unavailable until the restore finishes",
         session.namespace
     );
     if !confirm(&prompt) {
@@ -170,8 +170,7 @@ async fn confirmation_text_for_backup(
         ))
     })?;
     let of = &found.spec.cluster_ref.name;
-    let name = cluster.metadata.name.as_deref().unwrap_or_default();
-    let other = format!(" will get the data of ANOTHER cluster, {of}. EtcdCluster {name}");
+    let other = format!(". That backup has the data of ANOTHER cluster, {of}");
     let other = if Some(of) == cluster.metadata.name.as_ref() { "" } else { &other };
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
@@ -191,6 +190,7 @@ async fn confirmation_text_for_backup(
     let completed = status.completed.map(|it| it.0.to_string()).unwrap_or_default();
     let revision = status.revision.unwrap_or_default();
     Ok(format!(
-        "{other} will be restored to the backup completed at {completed} (revision {revision})"
+        " will be restored to EtcdBackup {backup}, completed at {completed} (revision \
+         {revision}){other}"
     ))
 }

@@ -22,23 +22,23 @@ pub enum BackupError {
     Unknown(#[from] CatalogError),
     /// Several earlier clusters with this cluster's name have a backup of the requested name, so reuse is ambiguous.
     #[error(
-        "the store has several backups with this name, from earlier clusters that had this \
-         cluster's name. It is unclear which one this EtcdBackup refers to. To take a new backup, \
-         choose another name. The stored backups are {}", format_backup_list(.0)
+        "this EtcdBackup is a copy or was created soon after its EtcdCluster, so it is matched to \
+         an existing backup by name. But backups of several earlier clusters match. To take a new \
+         backup, choose another name. Matching backups: {}", format_backup_list(.0)
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "the backup name is taken by a backup from before this cluster was recreated. To back up \
-         the current data, choose another name for the EtcdBackup. To restore the old backup, set \
-         spec.bootstrap.restore in a new cluster. The old backup is {0}"
+        "the store has a backup with this name from before the EtcdCluster was recreated. To back \
+         up the current data, choose another name for the EtcdBackup. To restore the old data, set \
+         spec.bootstrap.restore in a new cluster. Existing backup: {0}"
     )]
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup was copied from an earlier cluster, but the backup that it describes is not in the store.
     #[error(
-        "this EtcdBackup was copied from an earlier cluster and refers to an existing backup, but \
-         the store has no backup with this name for cluster {0}. No new backup is taken. To \
-         restore the original backup, create a new cluster and give the original store, prefix, \
-         namespace and cluster name in spec.bootstrap.restore"
+        "this EtcdBackup looks like a copy of an older one, for example from Velero. No new backup \
+         is taken for a copy, and the original backup was not found in the store of cluster {0}. \
+         If the original is stored elsewhere, you can restore it in a new cluster. Give its store, \
+         prefix, namespace and cluster name in spec.bootstrap.restore"
     )]
     NotFound(String),
     #[error(transparent)]

@@ -65,7 +65,7 @@ impl StoredBackup {
 impl fmt::Display for StoredBackup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let BackupManifest { name, cluster, time, revision, .. } = &self.manifest;
-        write!(f, "{name}, taken at {time} from cluster {cluster} at revision {revision}")
+        write!(f, "\"{name}\" taken at {time} from cluster {cluster} at revision {revision}")
     }
 }
 

@@ -48,8 +48,8 @@ pub enum BackupFetchError {
     },
     #[error(
         "several clusters named {cluster} have a matching backup. To choose one, set \
-         spec.bootstrap.restore.cluster to that cluster's NAMESPACE/NAME/UID. The matching backups \
-         are {}", format_backup_list(.found)
+         spec.bootstrap.restore.cluster to that cluster's NAMESPACE/NAME/UID. Matching backups: \
+         {}", format_backup_list(.found)
     )]
     Several {
         cluster: String,
@@ -118,10 +118,10 @@ pub enum BackupFetchError {
     /// The data directory to restore has etcd authentication enabled. The restore starts a temporary etcd on that
     /// directory to take a snapshot, and that etcd denies the request.
     #[error(
-        "data directory {0} has etcd authentication enabled, so the restore pod cannot log in to \
-         read the data. Remove spec.bootstrap.restore.dataDir, and set spec.bootstrap.restore.file \
-         to the directory's `member/snap/db` file instead. That file may lack the last writes, \
-         which are only in the WAL"
+        "data directory {0} is from a cluster with etcd authentication enabled, so the restore pod \
+         cannot log in to read the data. Remove spec.bootstrap.restore.dataDir, and set \
+         spec.bootstrap.restore.file to the directory's `member/snap/db` file instead. That file \
+         may lack the last writes, which are only in the WAL"
     )]
     Locked(String),
     /// The snapshot download from the sidecar etcd failed.
@@ -203,8 +203,9 @@ fn describe_rewrite_error(name: &str, why: &DatabaseRewriteError) -> String {
 
 fn describe_backup_revisions(backups: &[StoredBackup]) -> String {
     let describe = |backup: &StoredBackup| {
-        let BackupManifest { name, revision, time, .. } = &backup.manifest;
-        format!("{name} at revision {revision}, taken at {time}")
+        let BackupManifest { name, compact_revision, revision, time, .. } = &backup.manifest;
+        let first = (*compact_revision).max(1);
+        format!("\"{name}\" with revisions {first} to {revision}, taken at {time}")
     };
     backups.iter().map(describe).collect::<Vec<_>>().join("; ")
 }
@@ -283,12 +284,12 @@ impl fmt::Display for LatestStateNotRestorableError {
             Some(last) => write!(
                 f,
                 ". If the store is still being replicated, wait for the missing file. Otherwise, \
-                 accept the loss of all writes after revision {last}, the last that can be \
-                 restored. For a new cluster, set `to: {last}` in spec.bootstrap.restore. For an \
-                 existing cluster, request a restore of `@{last}` instead of `@latest`"
+                 accept the loss of all writes after revision {last}. If you use \
+                 spec.bootstrap.restore, set `to: {last}` there. If you use kubectl etcd restore \
+                 or the restore annotation, request `@{last}` instead of `@latest`"
             ),
             None => f.write_str(
-                ". If the store is still being replicated, wait for that backup. Otherwise, \
+                ". If the store is still being replicated, wait for the missing file. Otherwise, \
                  restore an older backup by name, which loses all later writes",
             ),
         }

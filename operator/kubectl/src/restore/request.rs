@@ -45,11 +45,17 @@ enum RestoreRequestError {
     #[error("your restore request was not submitted. The error was")]
     NotSubmitted(#[source] ClusterAccessError),
     #[error(
-        "the operator rejected the restore. The request was withdrawn: this command has already \
-         removed the annotation, so skip that step if the operator's message asks for it.\nThe \
-         operator's message: {0}"
+        "the operator reported: {0}\nThe restore did not start. This plugin has already removed \
+         the restore annotation for you, so your request is withdrawn"
     )]
     Rejected(String),
+    #[error(
+        "this plugin failed to withdraw your restore request. Unless the operator's message rules \
+         it out, the restore may start later. To withdraw the request, run {withdraw}\nThe error \
+         was: {}",
+        error_chain_to_string(cause)
+    )]
+    NotWithdrawn { cause: ClusterAccessError, withdraw: String },
     #[error(
         "another client of the Kubernetes API removed or replaced the annotation with your restore \
          request, so your restore may not run. To see whether a restore is running, run \
@@ -181,11 +187,9 @@ impl RestoreRequest<'_> {
                         Ok(true) => return Err(RestoreRequestError::Rejected(message.to_owned())),
                         Ok(false) => {}
                         Err(cause) => {
-                            progress(&format!(
-                                "the operator did not start the restore, and this command failed \
-                                 to withdraw the request. The operator's message: {message}"
-                            ));
-                            return Err(self.request_not_withdrawn_error(cause));
+                            progress(&format!("the operator reported: {message}"));
+                            let withdraw = self.withdraw.clone();
+                            return Err(RestoreRequestError::NotWithdrawn { cause, withdraw });
                         }
                     }
                 }

@@ -38,12 +38,7 @@ pub enum ArchiverError {
     )]
     Damaged(String, #[source] ChangeLogReadError),
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
-    #[error(
-        "the cluster does not match the change log in the backup store, because {0}. This can \
-         follow a restore or quorum recovery, after which the operator replaces the log archiver \
-         pod. If you run the archiver yourself, set --recoveries to the number of quorum \
-         recoveries"
-    )]
+    #[error("the cluster does not match the change log in the backup store, because {0}")]
     OtherHistory(String),
     /// The archiver lost its connection to the cluster, and gave up reconnecting.
     #[error(

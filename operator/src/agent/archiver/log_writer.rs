@@ -25,6 +25,11 @@ use crate::{
     etcd::{EtcdCallError, MemberClient},
 };
 
+const POD_REPLACEMENT_NOTE: &str = "This can follow a restore or quorum recovery, after which the \
+    operator replaces the log archiver pod automatically";
+const RECOVERIES_FLAG_HINT: &str =
+    "If you run the archiver by hand, set --recoveries to the number of quorum recoveries";
+
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;
 
@@ -126,14 +131,16 @@ impl ChangeLogWriter {
         let (last, known) = (self.last_revision(), self.history);
         if cluster_history != known {
             let what = format!(
-                "the etcd cluster ID is now {:x}, but the log is from cluster {:x}",
+                "the etcd cluster ID is now {:x}, but the log is from cluster {:x}. \
+                 {POD_REPLACEMENT_NOTE}",
                 cluster_history.cluster, known.cluster
             );
             return Err(ArchiverError::OtherHistory(what));
         }
         if revision < last {
             return Err(ArchiverError::OtherHistory(format!(
-                "the log ends at revision {last}, but the cluster is only at revision {revision}"
+                "the log ends at revision {last}, but the cluster is only at revision {revision}. \
+                 {POD_REPLACEMENT_NOTE}. {RECOVERIES_FLAG_HINT}"
             )));
         }
         Ok(())
@@ -169,8 +176,10 @@ impl ChangeLogWriter {
             let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else { continue };
             let last = self.last_revision();
             if revision == last && !self.matches_last_archived_revision(&writes) {
-                let what =
-                    format!("the cluster's writes at revision {last} differ from those in the log");
+                let what = format!(
+                    "the cluster's writes at revision {last} differ from those in the log. \
+                     {POD_REPLACEMENT_NOTE}. {RECOVERIES_FLAG_HINT}"
+                );
                 return Err(ArchiverError::OtherHistory(what));
             }
             if revision <= last {

@@ -234,9 +234,9 @@ impl LogArchiver<'_> {
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
             return needed(format!(
-                "the store has no full backup that the change log can start from. Only backups of \
-                 etcd cluster {:x} with a quorum recovery count of {} qualify, not those from \
-                 before a restore or recovery",
+                "the store has no full backup that the change log can start from. Backups from \
+                 before a restore or quorum recovery do not count. The etcd cluster ID is {:x}, \
+                 and the number of quorum recoveries is {}",
                 history.cluster, history.recoveries
             ));
         };

@@ -25,22 +25,22 @@ pub enum KeyFileError {
 pub enum DecryptionKeyError {
     #[error(
         "no decryption key is configured. Put the `age-keygen` key file in a Secret, and name the \
-         Secret in spec.backup.identitySecretRef. A new cluster can also use \
-         spec.bootstrap.restore.identitySecretRef. Outside Kubernetes, pass --identity FILE \
-         instead"
+         Secret in spec.backup.identitySecretRef or, for a new cluster, in \
+         spec.bootstrap.restore.identitySecretRef. If you run the backup agent by hand, pass \
+         --identity FILE"
     )]
     NotNamed,
     #[error(
         "no decryption key was found. The Secret named in identitySecretRef is missing or has no \
          {SECRET_KEY_PREFIX} line. Create the Secret from an `age-keygen` key file that has no \
-         passphrase. Outside Kubernetes, check the --identity file"
+         passphrase. If you run the backup agent by hand, check its --identity file"
     )]
     NoKey,
     /// A key file contains a malformed secret key, and none of the valid keys decrypts the backup.
     #[error(
         "the secret key on line {line} of {file} is truncated or malformed. Copy the key again \
-         from the original key file into the Secret named in identitySecretRef. Outside \
-         Kubernetes, fix the --identity file"
+         from the original key file into the Secret named in identitySecretRef. If you run the \
+         backup agent by hand, fix its --identity file"
     )]
     Misspelt {
         file: String,
@@ -49,8 +49,8 @@ pub enum DecryptionKeyError {
     },
     #[error(
         "none of the configured secret keys matches. Add the secret key that was in use at backup \
-         time to the Secret named in identitySecretRef. Outside Kubernetes, add the key to the \
-         --identity file"
+         time to the Secret named in identitySecretRef. If you run the backup agent by hand, add \
+         the key to its --identity file"
     )]
     OtherKey,
 }
