@@ -70,7 +70,8 @@ impl EtcdDefaultsProfile {
                 "raise spec.options.quotaBackendBytes (if the volumes have enough free space)"
             }
             Self::Lasting | Self::Bounded => {
-                "raise spec.options.quotaBackendBytes if it is set, or else spec.storage.size"
+                "raise spec.storage.size. If spec.options.quotaBackendBytes is set, or you need \
+                 more than 8 GiB, set that field higher too"
             }
         }
     }

@@ -77,6 +77,16 @@ impl ExitCause {
             NoConfiguration | Fenced | DiskFull | NoAccess | LeftBehind | Parted => false,
         }
     }
+
+    /// Describes the cause for a seed or restore pod, whose volume may not hold complete data yet.
+    pub(crate) fn describe_for_setup_pod(self) -> String {
+        match self {
+            Self::DiskFull => {
+                "the volume is full. To get more space, raise spec.storage.size".into()
+            }
+            cause => cause.to_string(),
+        }
+    }
 }
 
 impl fmt::Display for ExitCause {

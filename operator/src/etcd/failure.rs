@@ -48,7 +48,7 @@ pub enum EtcdCallError {
          have taken effect"
     )]
     Undecided(Duration),
-    #[error("the operator's connection to etcd failed")]
+    #[error("the connection to etcd failed")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// etcd's response exceeds one of the operator's own size limits. The string says which.
     #[error("{0}")]

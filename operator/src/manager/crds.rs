@@ -127,9 +127,9 @@ impl CrdMonitor {
     ) -> Option<CrdProblem> {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(
-                "the CustomResourceDefinition {name} was deleted while the operator was running. \
-                 Kubernetes deleted all resources of that kind with it, so you must recreate those \
-                 that you need. A cluster's volumes are kept if its retentionPolicy is Retain"
+                "the CustomResourceDefinition {name} is missing. If it was deleted, Kubernetes \
+                 also deleted all resources of that kind, and you must recreate those that you \
+                 need. A cluster's volumes are kept if its retentionPolicy is Retain"
             ),
             CrdState::Missing => format!("the CustomResourceDefinition {name} was not found"),
             _ => format!(

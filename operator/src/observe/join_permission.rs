@@ -36,16 +36,15 @@ enum JoinDenied {
     )]
     NoConsent { target: String, joiner: String },
     #[error(
-        "the operator has no permission to check whether that cluster belongs to another \
-         namespace, whose owner would have to approve the join. To allow the join without that \
-         check, ask an administrator to add the endpoints' hosts to the operator's flag \
+        "the operator has no permission to check whether the cluster to join belongs to another \
+         namespace, whose owner would have to approve the join. To skip that check, ask the \
+         operator's administrator to add the hosts of the existing members' peer URLs to \
          --allowed-join-targets"
     )]
     Forbidden,
     #[error(
-        "the operator got an error while checking whether that cluster belongs to another \
-         namespace, whose owner would have to approve the join. The operator retries the check by \
-         itself"
+        "the operator got an error while checking whether the cluster to join belongs to another \
+         namespace, whose owner would have to approve the join. The operator retries the check"
     )]
     Unchecked,
     #[error(

@@ -130,7 +130,7 @@ fn seed_pod_failure_message(pod: &Pod) -> Option<String> {
     let log = exit.message.as_deref().unwrap_or_default();
     let last_line = log.lines().last().or(exit.reason.as_deref()).unwrap_or_default();
     let cause = match ExitCause::from_message(log) {
-        Some(cause) => cause.to_string(),
+        Some(cause) => cause.describe_for_setup_pod(),
         None => last_line.chars().take(MAX_QUOTED_LOG_CHARS).collect(),
     };
     Some(format!("container {name} exited with code {}: {cause}", exit.exit_code))

@@ -229,9 +229,10 @@ fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
-            "an earlier EtcdCluster {} with UID {uid}, which was deleted with `--cascade=orphan`. \
-             Its members may still be running. To keep their data, let an EtcdCluster with another \
-             name join them (spec.bootstrap.join) or restore their backup (spec.bootstrap.restore)",
+            "an earlier EtcdCluster {} with UID {uid}, which may have been deleted with \
+             `--cascade=orphan`. Its members may still be running. To keep their data, let an \
+             EtcdCluster with another name join them (spec.bootstrap.join) or restore their \
+             backup (spec.bootstrap.restore)",
             identity.name
         ),
         (None, None) => "an unknown owner (it has no owner reference)".to_owned(),

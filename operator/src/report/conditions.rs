@@ -12,10 +12,11 @@ use crate::{
         BACKED_UP, CERTIFICATES_VALID, Defragmentation, PAUSED_ANNOTATION, Phase,
         REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST,
         REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, RestorePhase,
+        version::EtcdVersion,
     },
     backup,
     error::abbreviate,
-    etcd::{EtcdCallError, MemberStatusResponse, exit_cause::ExitCause},
+    etcd::{MemberStatusResponse, exit_cause::ExitCause},
     execute::{ActionDeferralReason, ActionOutcome},
     k8s::quantity,
     observe::{CorruptionVerdict, Observed, PodView},
@@ -204,6 +205,10 @@ fn paused_or_restoring_message(
              data"
         }
         (Phase::Creating, false) if is_restoring => "the cluster is being restored from a backup",
+        (Phase::Creating, true) if is_reverting => {
+            "a restore from a backup was cancelled, but the cluster is paused, so the return to \
+             its previous data is on hold: see the condition Progressing"
+        }
         (Phase::Creating, true) if is_restoring => {
             "the cluster is paused, so restoring it from a backup is on hold: see the condition \
              Progressing"
@@ -213,11 +218,11 @@ fn paused_or_restoring_message(
              Progressing"
         }
         (Phase::Scaling, true) => {
-            "the cluster is paused, so a pending change to its membership is on hold: see the \
+            "the cluster is paused, so the operator adds and removes no members: see the \
              condition Progressing"
         }
         (Phase::Upgrading, true) => {
-            "the cluster is paused, so a pending rolling restart is on hold: see the condition \
+            "the cluster is paused, so the operator restarts no members: see the condition \
              Progressing"
         }
         (Phase::Running, true) if plan.on_hold.is_some() => {
@@ -330,31 +335,65 @@ fn is_scaling_up_from_zero(observed: &Observed, now: Timestamp) -> bool {
 
 /// Returns the condition message if a `NOSPACE` alarm blocks writes (etcd documentation, "Maintenance", space quota).
 fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> Option<String> {
-    let mut reports = observed.reports.iter();
-    let (ordinal, _) =
-        reports.find(|(_, report)| report.iter().any(MemberStatusResponse::has_nospace_alarm))?;
-    let member = desired.identity.member_name(*ordinal);
-    let quota = desired.options.effective_quota_bytes() >> 20;
+    let mut reports = observed.reports.values().flatten();
+    let id = reports.find_map(|report| report.member_ids_with_nospace_alarm().next())?;
+    let identity = &desired.identity;
+    let quota = format!("its quota of {} MiB", desired.options.effective_quota_bytes() >> 20);
     let advice = desired.defaults.advice_for_raising_quota();
-    let rest = match desired.defragmentation {
-        Defragmentation::Automatic if desired.version.is_defragmentation_safe() => {
+    let full = observed.membership.members().unwrap_or_default().iter().find(|it| it.id == id);
+    let (member, quota, advice) = match full {
+        None => ("a member".to_owned(), quota.as_str(), advice),
+        Some(full) => match identity.ordinal_of_member(&full.peer_urls) {
+            Some(ordinal) => (identity.member_name(ordinal), quota.as_str(), advice),
+            None => (
+                format!("external member {}", identity.external_member_name(id, &full.name)),
+                "its quota",
+                "raise that member's --quota-backend-bytes",
+            ),
+        },
+    };
+    let mut running =
+        observed.all_reports().filter_map(|it| it.version.parse::<EtcdVersion>().ok());
+    let is_safe = desired.version.is_defragmentation_safe()
+        && running.all(EtcdVersion::is_defragmentation_safe);
+    let upgrade = if is_safe {
+        ""
+    } else {
+        "first upgrade to the latest etcd patch release, because defragmentation may lose data on \
+         the running version. Then "
+    };
+    let rest = describe_steps_after_compaction(desired, observed);
+    Some(format!(
+        "the database of {member} has reached {quota}, and etcd rejects writes. To allow more \
+         data, {advice}. To free space instead, {upgrade}delete keys and compact the history with \
+         `{COMPACT_COMMAND}` (copy it as is). {rest}"
+    ))
+}
+
+/// Says whether the operator or the user must defragment the members and disarm the `NOSPACE` alarm.
+fn describe_steps_after_compaction(desired: &Desired, observed: &Observed) -> String {
+    let manual = |when: &str| {
+        format!(
+            "Then run etcdctl defrag on each member. Once there is room, run etcdctl alarm disarm. \
+             The operator does neither while {when}"
+        )
+    };
+    let Some(members) = observed.membership.members() else {
+        return manual("it cannot read the member list");
+    };
+    if members.iter().any(|it| desired.identity.ordinal_of_member(&it.peer_urls).is_none()) {
+        return manual("the cluster has external members");
+    }
+    let steps = match desired.defragmentation {
+        Defragmentation::Automatic => {
             "The operator then defragments the members and disarms the NOSPACE alarm"
         }
-        Defragmentation::Automatic => {
-            "Only defragmentation releases the compacted space, but it may lose data on this etcd \
-             version. Upgrade to the latest etcd patch release, so that the operator can \
-             defragment safely"
-        }
         Defragmentation::Disabled => {
-            "Then release the compacted space by running etcdctl defrag on each member. Once there \
-             is room, the operator disarms the NOSPACE alarm"
+            "Then run etcdctl defrag on each member. Once there is room, the operator disarms the \
+             NOSPACE alarm"
         }
     };
-    Some(format!(
-        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. \
-         To allow more data, {advice}. To free space instead, delete keys and compact the history \
-         with `{COMPACT_COMMAND}` (copy it as is). {rest}"
-    ))
+    steps.to_owned()
 }
 
 const COMPACT_COMMAND: &str =
@@ -383,10 +422,6 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
 
 fn deferred_step_message(step: &str, why: &ActionDeferralReason) -> String {
     match why {
-        ActionDeferralReason::Etcd(EtcdCallError::WantsLogin) => format!(
-            "the next step is to {step}. This step must wait, because {why}. To let the operator \
-             proceed, disable authentication temporarily (etcdctl auth disable)"
-        ),
         ActionDeferralReason::Etcd(_) => format!(
             "the next step is to {step}. The last request to etcd for this step ended in an error: \
              {why}. The operator retries if the step is still needed"

@@ -84,10 +84,11 @@ fn status_for_restore_in_progress(
             time: reached.time.map(|it| Time(truncate_to_seconds(it))),
             message: (!reached.skipped.is_empty()).then(|| {
                 let (names, revision) = (reached.skipped.join(", "), reached.revision);
+                let noun = if reached.skipped.len() == 1 { "backup" } else { "backups" };
                 format!(
-                    "the snapshot file of backup {names} is missing from the store. The restore \
-                     used an older backup instead, and replayed the later writes from the \
-                     continuous backup up to revision {revision}"
+                    "the store has no snapshot of {noun} {names}. The restore used an older \
+                     backup instead, and replayed the later writes from the continuous backup up \
+                     to revision {revision}"
                 )
             }),
             ..restore

@@ -70,7 +70,7 @@ pub(super) fn keep_client_certs_for_operator_login(desired: &mut Desired, cluste
     }
     let why = "the spec turns off TLS or client certificates, but the operator needs its \
         certificate to log in while etcd authentication is enabled. To apply the spec, first run \
-        `etcdctl auth disable`";
+        `etcdctl auth disable`, which lets every client read and write all keys";
     let tls = desired.tls.get_or_insert_with(preferred_mode_tls_settings);
     (tls.client_certificates, tls.kept) = (true, Some(why.to_owned()));
 }

@@ -305,6 +305,15 @@ mod tests {
         find_flag_problem(name, value).unwrap_or_default()
     }
 
+    #[test]
+    fn the_documentation_lists_exactly_the_supported_flags() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operator/clusters.md");
+        let page = std::fs::read_to_string(path).expect("the page");
+        let list = page.split("\n\n").find(|it| it.starts_with("The supported flags are"));
+        let listed: Vec<&str> = list.expect("the list").split('`').skip(1).step_by(2).collect();
+        assert_eq!(listed, SUPPORTED_FLAGS.map(|(name, ..)| name), "update {path}");
+    }
+
     fn flag_map(all: &[(&str, &str)]) -> BTreeMap<String, String> {
         all.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }

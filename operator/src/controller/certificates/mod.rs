@@ -415,10 +415,16 @@ impl CertificateReconciler<'_> {
                  field to false"
             )
         } else {
+            let advice = if own.authorities.is_empty() {
+                "The operator cannot trust that issuer, because the certificate's Secret has no CA \
+                 in ca.crt. To silence this note, set spec.tls.trustIssuerForClients to false"
+            } else {
+                "Set spec.tls.trustIssuerForClients to true to accept them, or to false to keep \
+                 rejecting them and silence this note"
+            };
             format!(
                 "client certificates signed by {signer}, the issuer of the server certificate, are \
-                 rejected by default. To accept them, set spec.tls.trustIssuerForClients to true. \
-                 To keep rejecting them and silence this note, set the field to false"
+                 rejected, even if an earlier cluster of this name accepted them. {advice}"
             )
         })
     }

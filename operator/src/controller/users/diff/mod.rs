@@ -94,7 +94,8 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
     {
         all.push(format!(
             "Warning: a bug in etcd {version} lets this user watch keys that it has no permission \
-             to read. To fix this, set spec.version of the EtcdCluster to {better} or later"
+             to read. To fix this, set spec.version of the EtcdCluster to {better} or a later \
+             patch of that minor release"
         ));
     }
     let json = "If you also have clients of etcd's JSON API (such as Patroni and APISIX), note \

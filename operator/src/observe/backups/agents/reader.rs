@@ -48,7 +48,7 @@ fn describe_exit(exit: &ContainerStateTerminated) -> String {
             to a 3.5 release"
             .to_owned();
     }
-    let known = ExitCause::from_message(log).map(|it| it.to_string());
+    let known = ExitCause::from_message(log).map(ExitCause::describe_for_setup_pod);
     known.or_else(|| log.lines().find_map(parse_fatal_log_message)).unwrap_or_else(|| {
         let code = exit.exit_code;
         format!(
