@@ -21,8 +21,8 @@ impl Observation {
         if let Some(other) = members.find(|it| it.version != resource.version) {
             let (actual, desired) = (&other.version, &resource.version);
             return Err(format!(
-                "the members do not match the spec, as this check also requires. A member runs \
-                 version {actual} instead of {desired}"
+                "a member runs version {actual} instead of {desired}. Every member must match the \
+                 spec"
             ));
         }
         self.check_pods_match_spec(resource)?;
@@ -45,8 +45,8 @@ impl Observation {
             if !is_same_quantity(pod.memory_limit.as_deref(), cluster.memory_limit.as_deref()) {
                 let (limit, desired) = (shown(&pod.memory_limit), shown(&cluster.memory_limit));
                 return Err(format!(
-                    "the members do not match the spec, as this check also requires. Pod {} has \
-                     memory limit {limit}, expected {desired}",
+                    "pod {} has memory limit {limit}, expected {desired}. Every member must match \
+                     the spec",
                     pod.name
                 ));
             }
@@ -56,8 +56,8 @@ impl Observation {
             let classes = pod.storage_class.as_ref().zip(cluster.storage_class.as_ref());
             if let Some((class, desired)) = classes.filter(|(class, desired)| class != desired) {
                 return Err(format!(
-                    "the members do not match the spec, as this check also requires. The PVC of \
-                     pod {} has StorageClass {class}, expected {desired}",
+                    "the PVC of pod {} has StorageClass {class}, expected {desired}. Every member \
+                     must match the spec",
                     pod.name
                 ));
             }
@@ -65,8 +65,8 @@ impl Observation {
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
                 let (size, desired) = (shown(size), shown(desired));
                 return Err(format!(
-                    "the members do not match the spec, as this check also requires. Pod {} has \
-                     volume size {size}, expected {desired}",
+                    "pod {} has volume size {size}, expected {desired}. Every member must match \
+                     the spec",
                     pod.name
                 ));
             }

@@ -55,8 +55,8 @@ impl Invariant for PauseIsRespected {
             DestructiveCallEffect::Disturbs(ClusterChangeRestriction::NotNow) => {
                 long(self.unapproved, record.at).then(|| {
                     format!(
-                        "the operator sent {} while member restarts were paused until the user \
-                         approves maintenance",
+                        "the operator sent {} while member restarts were waiting for the user's \
+                         maintenance approval",
                         record.call
                     )
                 })

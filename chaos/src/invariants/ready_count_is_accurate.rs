@@ -31,7 +31,7 @@ impl Invariant for ReadyCountIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "a known bug in a different etcd operator"
+        "a bug in the Go operator that this project replaces"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -92,16 +92,16 @@ impl LastCopyOfDataIsKept {
             }
             if data.also_on.is_subset(claims) {
                 return Some(format!(
-                    "the operator deleted PVC {claim}, on which member {member:x} held the only \
-                     copy of committed Raft entry {committed}. The request was `{}`",
+                    "the operator's request `{}` led to the deletion of PVC {claim}, on which \
+                     member {member:x} held the only copy of committed Raft entry {committed}",
                     record.call
                 ));
             }
             self.was_member_dropped_by_quorum_recovery(record, *member).then(|| {
                 format!(
-                    "the operator deleted PVC {claim} of member {member:x}. After quorum was lost, \
-                     a recovery had rebuilt the cluster without that member, so the PVC may have \
-                     held the only copy of some writes. The request was `{}`",
+                    "the operator's request `{}` led to the deletion of PVC {claim} of member \
+                     {member:x}. After quorum was lost, a recovery had rebuilt the cluster \
+                     without that member, so the PVC may have held the only copy of some writes",
                     record.call
                 )
             })

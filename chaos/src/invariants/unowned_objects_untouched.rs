@@ -23,7 +23,7 @@ impl Invariant for UnownedObjectsUntouched {
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         observed.destructive_calls.iter().find_map(|record| match &record.act {
             DestructiveCallEffect::TouchesStranger(object) => Some(format!(
-                "the operator sent {} and so modified {object}, which belongs to no EtcdCluster",
+                "the operator sent {} for {object}, which belongs to no EtcdCluster",
                 record.call
             )),
             _ => None,
@@ -44,7 +44,7 @@ mod tests {
         let touched = DestructiveCallEffect::TouchesStranger("ConfigMap demo-config".to_owned());
         let observed = observation_with_call(touched, ClusterDataPlacement::default());
         let evidence = UnownedObjectsUntouched.judge(&observed).expect("a violation");
-        assert!(evidence.contains("modified ConfigMap demo-config"), "{evidence}");
+        assert!(evidence.contains("for ConfigMap demo-config"), "{evidence}");
     }
 
     #[test]

@@ -22,8 +22,8 @@ const UNTESTABLE_WAIT_REASONS: &[(&str, &str)] = &[
     ),
     (
         "LearnerBehind",
-        "fuzzing need not reach this state, in which a learner lags by 1,000 Raft entries. The \
-         test clients write too slowly to cause such a lag",
+        "fuzzing need not reach this state, in which a learner lags by more than 1,000 Raft \
+         entries. The test clients write too slowly to cause such a lag",
     ),
     (
         "LoginRequired",

@@ -87,8 +87,8 @@ impl ScenarioRun<'_> {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.retarget_faults_to_replacement_pods(observed) {
             self.add_fault_timeline_entry(format!(
-                "fault: one of the pods {now} was recreated, and `{fault}` continues on the new \
-                 pod"
+                "fault: a pod was replaced, and `{fault}` continues on the new pod. The fault \
+                 affects {now}"
             ));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;

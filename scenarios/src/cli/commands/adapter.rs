@@ -60,8 +60,11 @@ pub(super) fn run_adapter_smoke_test(
         if has_said || ["read.memory", "read.target"].contains(&key) {
             println!("{key:<16} {}", last.unwrap_or(unevaluated));
         } else {
-            let unusable = last.map(|it| format!("NEVER had a usable value. Last result: {it}"));
-            println!("{key:<16} {}", unusable.unwrap_or(unevaluated));
+            let detail = match last {
+                Some(last) => format!("Last result: {last}"),
+                None => format!("The expression was {unevaluated}"),
+            };
+            println!("{key:<16} NEVER had a usable value, so the test fails. {detail}");
             verdict = verdict.worse(Verdict::Liveness);
         }
     }

@@ -56,8 +56,8 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
         (_, _, Some(option)) => Err(bad_input_error(format!("{option} requires `--world kube`"))),
         (_, OperatorChoice::Program(_), None) => load_operator_adapter_config(path).map(Some),
         _ => Err(bad_input_error(
-            "--adapter also requires --operator. Add that option with the command that starts \
-             your operator, for example --operator './manager'",
+            "--adapter requires --operator with the command that starts your operator, for \
+             example --operator './manager'",
         )),
     }
 }

@@ -46,7 +46,7 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let mut progress = ProgressSpinner::on_stderr();
     let mut on_progress = |tried: u32, smallest: &_| {
         let line = format!(
-            "{tried} smaller scenarios tried. Fault count of the smallest failing scenario so \
+            "smaller scenarios tried: {tried}. Fault count of the smallest failing scenario so \
              far: {}",
             fault_count(smallest)
         );
@@ -63,11 +63,10 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
         smallest.map_err(|why| failed_operation_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
         0 => eprintln!(
-            "the scenario is unchanged, because no smaller version was tried. Shrinking skips \
-             versions that are invalid or that even a correct operator could fail, since their \
-             failure would not show a bug"
+            "the scenario is unchanged. Either it has no usable smaller version, or shrinking was \
+             stopped before the first attempt"
         ),
-        tried => eprintln!("smallest failing scenario found in {tried} attempts"),
+        tried => eprintln!("smallest failing scenario found (attempts: {tried})"),
     }
     match &options.out {
         None => print!("{}", smallest.scenario),

@@ -54,7 +54,9 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     }
     let share = options.shard.select_shard_items(scheduled_faults);
     let (runs, name, seed) = (share.len(), &entry.name, options.seed);
-    println!("running scenario `{name}` {runs} times with seed {seed}, with one added fault each");
+    println!(
+        "running scenario `{name}` with seed {seed} and one added fault per run (runs: {runs})"
+    );
     let mut worst = Verdict::Pass;
     let mut failed = 0;
     let (began, mut last_logged) = (real_monotonic_time(), real_monotonic_time());

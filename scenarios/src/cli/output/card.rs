@@ -11,7 +11,7 @@ pub fn summarize_run(run: &ScoredRun) -> String {
     let end = match (&run.not_judged, run.wrong.contains_key(&ScoreCardFailureCategory::GetsThere))
     {
         (Some(_), _) => "inconclusive".to_owned(),
-        (None, true) => "the etcd cluster does not reach the desired state".to_owned(),
+        (None, true) => "fails the convergence checks".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => {
             format!(

@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use chaos::Violation;
 use jiff::Timestamp;
-use operator::cluster::identity::{
-    RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
-};
+use operator::cluster::identity::{RECOVER_QUORUM_ANNOTATION, USE_VOLUMES_ANNOTATION};
 
 use super::ledger::AcknowledgedWriteLoss;
 
@@ -102,13 +100,15 @@ impl RecoveryRequest {
         }
     }
 
-    /// Names the annotation or spec field with which the user made this request.
+    /// Names the annotation, scenario line or spec field with which the user made this request.
     fn describe_source(&self) -> String {
         let key = match self.kind {
             DataRecoveryRequestKind::QuorumRecovery => RECOVER_QUORUM_ANNOTATION,
-            DataRecoveryRequestKind::Restore => RESTORE_ANNOTATION,
             DataRecoveryRequestKind::ReuseVolumes => USE_VOLUMES_ANNOTATION,
-            DataRecoveryRequestKind::NewCluster => return format!("`{}`", self.value),
+            // The value of a restore request is either an annotation value or a scenario line.
+            DataRecoveryRequestKind::Restore | DataRecoveryRequestKind::NewCluster => {
+                return format!("`{}`", self.value);
+            }
         };
         format!("the annotation `{key}={}`", self.value)
     }

@@ -52,8 +52,7 @@ impl ScenarioRun<'_> {
             _ if self.oracles.is_at_dead_end => {
                 self.record_skipped_line(
                     expectation,
-                    "even a correct operator would fail this check, for the reason given at an \
-                     earlier skipped check",
+                    "the run is at a dead end, for the reason given at an earlier skipped check",
                 );
                 Ok(())
             }

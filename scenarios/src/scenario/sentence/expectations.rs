@@ -88,8 +88,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_sentence_with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
-        "the status message of the most recently requested EtcdBackup contains TITLE, which can be \
-         any text",
+        "the phase or status message of the most recently requested EtcdBackup contains TITLE, \
+         which can be any text. Once the backup is complete, only the text \"the EtcdBackup is \
+         complete\" is searched",
         |values| {
             build_status_text_expectation(values, |text, within| Expectation::BackupNames {
                 text,

@@ -194,9 +194,9 @@ async fn run_scenario(
 fn describe_status_polling_and_pod_access(world: &KubeWorld) -> String {
     let found = world.sampler.results();
     format!(
-        "polled the EtcdCluster status to check readyReplicas ({} reads succeeded, {} failed). \
-         The field exceeded the number of running pods for at most {} ms at a time, and up to {} \
-         ms is allowed",
+        "polled the EtcdCluster status to check readyReplicas (successful reads: {}, failed \
+         reads: {}). The field exceeded the number of running pods for at most {} ms at a time, \
+         and up to {} ms is allowed",
         found.samples,
         found.unanswered,
         found.max_overcount.as_millis(),

@@ -185,10 +185,15 @@ impl World for KubeWorld {
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
         interceptor.ok_or_else(|| {
-            unsupported_error(
-                ". This is supported only if the test can intercept the operator's requests. To \
-                 allow that, keep --world kube and pass --operator in-process",
-            )
+            let remedy = if self.adapter.is_some() {
+                "With --adapter, that is not possible on a real cluster"
+            } else {
+                "To allow that, keep --world kube and pass --operator in-process"
+            };
+            unsupported_error(&format!(
+                ". This is supported only if the test can intercept the operator's requests. \
+                 {remedy}"
+            ))
         })
     }
 

@@ -80,7 +80,7 @@ fn filter_fault_kinds(
 /// Returns the fault kinds that match any of `filters`. Fails if a filter matches none.
 ///
 /// A filter is compared with the faults' names, and with their current sentences only if no name contains it. Rewording
-/// a sentence therefore does not change which faults an existing command line selects.
+/// a sentence therefore does not affect a filter that matches a name.
 fn find_fault_kinds(all: &[Fault], filters: &[String]) -> Result<Vec<Fault>, CommandError> {
     let sentence = |fault: &Fault| format_pattern_for_help(fault.definition().words);
     let mut found = Vec::new();

@@ -98,8 +98,8 @@ impl FuzzCampaign<'_> {
             let left = fault_count(smallest);
             let faults = if left == 1 { "fault" } else { "faults" };
             let line = format!(
-                "seed {seed}: {tried} smaller scenarios tried. The smallest that still fails has \
-                 {left} {faults}"
+                "seed {seed}: shrinking attempt {tried}. The smallest scenario that still fails \
+                 has {left} {faults}"
             );
             self.show_progress(&line);
         };

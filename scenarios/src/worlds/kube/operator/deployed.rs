@@ -105,8 +105,8 @@ impl DeployedOperator {
     pub(super) fn describe(&self) -> String {
         if self.initial_pods.is_empty() {
             return format!(
-                "the deployed operator. The test found no operator pod with the label selector \
-                 {}, so it cannot detect operator crashes. Check that the operator is running and \
+                "the deployed operator with the label {}. The test found no pod of that operator, \
+                 and so cannot detect operator crashes. Check that the operator is running and \
                  has this label",
                 self.label
             );
