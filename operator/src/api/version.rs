@@ -281,7 +281,7 @@ impl EtcdVersion {
         let (first, last) = WATCH_MEMORY_BUG_VERSIONS;
         (first..=last).contains(&self).then_some(
             "warning: with many watches, the target version needs up to 2.6 times the usual \
-             memory, so prefer 3.6.9 or later",
+             memory, which 3.6.9 fixes",
         )
     }
 

@@ -98,9 +98,8 @@ fn freshness_condition(backups: &ObservedBackupState, now: Timestamp) -> Option<
     let last = latest.time.or(backups.since)?;
     let until = time_when_backup_becomes_stale(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
-    let because = failing.map_or_else(String::new, |why| {
-        format!(". A new backup is delayed or has failed. Reason: {why}")
-    });
+    let because = failing
+        .map_or_else(String::new, |why| format!(". A new backup has not completed. Reason: {why}"));
     let Some(name) = latest.name else {
         let is_normal = because.is_empty() && now < until;
         let note = if is_normal { ", which is normal for a new cluster" } else { because.as_str() };

@@ -275,9 +275,10 @@ impl Executor<'_> {
                     return Ok(client);
                 }
                 Ok(_) => {
-                    last = "the operator found no voter that it can use. An external member (not \
-                        run by this operator) did not confirm the expected member list, so its URL \
-                        may lead to another cluster"
+                    last = "the operator has no voter to send the request to. It skipped an \
+                        external member (not run by this operator) whose member list was \
+                        unreadable or unexpected, because that member's URL may lead to another \
+                        cluster"
                         .to_owned();
                 }
                 Err(why) => {

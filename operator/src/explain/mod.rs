@@ -337,9 +337,9 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
     if let Some(action) = plan.action.as_ref().filter(|_| !checks.is_empty()) {
         let step = action.describe(&desired.identity);
         notes.push(format!(
-            "the next step is to {step}. The operator postpones this step unless the following \
-             preconditions hold, which were not checked for this output: {}",
-            checks.join("; ")
+            "the next step is to {step}. Just before this step, the operator checks that {}. This \
+             command does not run these checks",
+            checks.join(", and that ")
         ));
     }
     notes
@@ -369,8 +369,8 @@ fn describe_skipped_checks(
         ),
         (
             is_tls_enabled_without_certificates(desired),
-            "if the cluster's certificates are not issued soon, see the EtcdCluster's status \
-             conditions for the cause",
+            "the spec enables TLS, but this command found no certificates for the cluster yet. If \
+             that persists, see the EtcdCluster's status conditions for the cause",
         ),
     ];
     notes.into_iter().filter_map(|(applies, note)| applies.then_some(note))

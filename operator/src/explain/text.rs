@@ -57,7 +57,8 @@ impl fmt::Display for Explanation {
 /// a linearizable read.
 fn describe_quorum_without_members(why_unknown: Option<&str>) -> &'static str {
     if why_unknown == Some(LOGIN_REQUIRED_MESSAGE) {
-        "confirmed by etcd, but the voters cannot be counted without the member list"
+        "confirmed, because etcd checks quorum before it denies a read. The voters cannot be \
+         counted without the member list"
     } else {
         "unknown: the voters cannot be counted without the member list"
     }

@@ -110,9 +110,10 @@ impl FleetRolloutLimiter {
                     namespace,
                     cluster,
                     ordinal = slot.restarted.as_ref().map(|it| it.ordinal),
-                    "a member got a new pod template after an operator upgrade, and has not \
-                     recovered from its restart. Such failures can halt the rollout to other \
-                     clusters. See this cluster's status for the cause"
+                    "an operator upgrade changed the pod template, and the member with this \
+                     ordinal has not recovered from its restart. In case the template is at \
+                     fault, the operator may halt these restarts in other clusters. See this \
+                     cluster's status for the cause"
                 );
             }
         }

@@ -201,8 +201,8 @@ fn paused_or_restoring_message(
     let is_reverting = matches!(restore, Some(RestorePhase::Reverting));
     Some(match (phase, desired.paused) {
         (Phase::Creating, false) if is_reverting => {
-            "a restore from a backup was cancelled, and the cluster is returning to its previous \
-             data"
+            "a restore from a backup was cancelled, so the members are being recreated from the \
+             cluster's previous data"
         }
         (Phase::Creating, false) if is_restoring => "the cluster is being restored from a backup",
         (Phase::Creating, true) if is_reverting => {
@@ -384,6 +384,9 @@ fn describe_steps_after_compaction(desired: &Desired, observed: &Observed) -> St
     if members.iter().any(|it| desired.identity.ordinal_of_member(&it.peer_urls).is_none()) {
         return manual("the cluster has external members");
     }
+    if desired.paused {
+        return manual("the cluster is paused");
+    }
     let steps = match desired.defragmentation {
         Defragmentation::Automatic => {
             "The operator then defragments the members and disarms the NOSPACE alarm"
@@ -561,9 +564,9 @@ fn is_corrupt_member_unidentified(observed: &Observed) -> bool {
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
 /// correct data, so the user must delete none.
 const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. The \
-    operator cannot tell yet which copy is correct, so do not delete any member. Once every member \
-    responds and a majority agrees, the operator replaces the others. If this condition persists, \
-    follow the steps in `kubectl etcd manual DataCorrupt`";
+    operator cannot tell yet which copy is correct, so do not delete any member. Once all members \
+    respond and a majority has identical data, the operator replaces the members that differ. If \
+    this condition persists, follow the steps in `kubectl etcd manual DataCorrupt`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.

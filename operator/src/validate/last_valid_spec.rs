@@ -79,8 +79,8 @@ pub(crate) fn resolve_valid_spec<'a>(
     let mut earlier = with_current_backup_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_backups_if_encryption_missing(&cluster.spec, &mut earlier.spec) {
         true => {
-            ". As an exception, backups are suspended, because the new spec asks for encryption \
-             and the last valid spec would store them unencrypted"
+            ". Until then, backups are suspended, because your edit also asks for backup \
+             encryption, and the last valid spec would store backups unencrypted"
         }
         false => "",
     };
@@ -250,8 +250,8 @@ pub(crate) fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
 fn pruned_fields_message(lost: &[String]) -> String {
     let fields: Vec<String> = lost.iter().map(|field| format!("spec.{field}")).collect();
     let off = if lost.iter().any(|it| it == "tls") {
-        ". In this state, omitting spec.tls does not turn TLS off. To do that, write `tls: {mode: \
-         Disabled}`"
+        ". If you left out spec.tls on purpose to turn TLS off, write `tls: {mode: Disabled}` \
+         instead"
     } else {
         ""
     };

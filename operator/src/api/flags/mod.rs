@@ -158,7 +158,7 @@ pub(super) fn find_flag_problem(name: &str, value: &str) -> Option<String> {
         "feature-gates" => {
             let advice = comma_separated_items(value).map(feature_gate_advice);
             let advice: String = advice.map(|advice| format!(". {advice}")).collect();
-            return Some(format!("cannot be set directly, so remove the whole flag{advice}"));
+            return Some(format!("is not supported, so remove the whole flag{advice}"));
         }
         _ => {}
     }
@@ -178,7 +178,7 @@ fn feature_gate_advice(item: &str) -> String {
             format!("Instead of the feature gate {gate}, set spec.options.compactHashCheck")
         }
         (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK_MESSAGE}"),
-        (None, _) => format!("The feature gate {gate} is not supported"),
+        (None, _) => format!("The feature gate {gate} has no replacement"),
     }
 }
 
@@ -433,10 +433,10 @@ mod tests {
         assert_eq!(why("--experimental-initial-corrupt-check", "true"), message);
         assert!(why("--feature-gates", "InitialCorruptCheck=true").ends_with(message));
         let gates = "LeaseCheckpoint=true, CompactHashCheck=false,Other=true";
-        let advice = "cannot be set directly, so remove the whole flag. Instead of the feature \
-            gate LeaseCheckpoint, set the flag enable-lease-checkpoint. Instead of the feature \
-            gate CompactHashCheck, set spec.options.compactHashCheck. The feature gate Other is \
-            not supported";
+        let advice = "is not supported, so remove the whole flag. Instead of the feature gate \
+            LeaseCheckpoint, set the flag enable-lease-checkpoint. Instead of the feature gate \
+            CompactHashCheck, set spec.options.compactHashCheck. The feature gate Other has no \
+            replacement";
         assert_eq!(why("feature-gates", gates), advice);
     }
 }

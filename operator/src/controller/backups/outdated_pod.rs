@@ -58,9 +58,9 @@ impl BackupPodSettings<'_> {
         } else if is_stuck
             && annotation(SETTINGS_HASH_ANNOTATION).is_some_and(|it| *it != self.hash())
         {
-            "the backup pod could not start, and the operator discarded it because the \
-             EtcdCluster, the EtcdBackup or the operator image has changed since. Any further \
-             attempt uses the new settings"
+            "the backup pod could not start. The operator discarded the pod, because the \
+             EtcdCluster, the EtcdBackup or the operator image changed after the pod was created. \
+             If attempts remain, the next one uses the new settings"
         } else {
             return;
         };

@@ -149,9 +149,8 @@ impl BackupContext {
         let spare = self.args_to_keep_drill_backup(cluster, &identity).await?;
         let backups = self.namespaced_api(&identity.namespace);
         let preflight = arguments::args_for_restore_preflight_check(backup, &backups).await;
-        let preflight = preflight.map_err(wrap_kube_error(
-            "read the source EtcdBackup of the restore that is waiting for this safety backup",
-        ))?;
+        let preflight = preflight
+            .map_err(wrap_kube_error("read the EtcdBackup that a pending restore will use"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
         let size = members.filter_map(|it| it.db_size).max();
         let source = BackupPodInputs {

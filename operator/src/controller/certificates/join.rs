@@ -23,9 +23,9 @@ pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secr
     connect without TLS";
 
 const ROTATION_POSTPONED_MESSAGE: &str = "the cluster's CAs are due to be replaced, but the CA \
-    rotation waits until you remove the external members (not run by this operator), because those \
-    members may not trust the new CAs. Remove them within 120 days of when this wait began, or the \
-    peer certificates may expire";
+    rotation waits until you remove the external members (not run by this operator), which may \
+    not trust the new CAs. Remove them soon, because the peer certificates may expire 120 days \
+    after this note first appeared. Watch status.tls.notAfter";
 
 /// The EtcdCluster settings that determine how the operator uses the Secret in `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Copy, Hash)]
@@ -129,10 +129,11 @@ impl<'a> JoinSecretSettings<'a> {
         if self.external_members_need_our_peer_ca(Some(joined)) && !state.useless.is_empty() {
             certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
-                "the cluster's CAs were lost, so the operator created new ones, which the external \
-                 members (not run by this operator) may not trust. Add peer.crt from Secret \
-                 {ca_secret} to each external member's --peer-trusted-ca-file, and restart those \
-                 members. Then delete this cluster's member pods one at a time"
+                "the cluster's CAs were lost. The operator created new ones, but does not restart \
+                 members to use them, because the external members (not run by this operator) may \
+                 not trust them. Add the new peer CA (peer.crt in Secret {ca_secret}) to each \
+                 external member's --peer-trusted-ca-file, and restart those members. Then switch \
+                 this cluster's members over by deleting their pods one at a time"
             ));
         }
     }
@@ -211,10 +212,10 @@ impl CertificateReconciler<'_> {
         };
         if active.is_none() && !join.is_membership_unknown && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
-                "Secret {} is missing or damaged. To recreate it, the operator needs the peer CA \
-                 of the etcd cluster that it joined. Restore the Secret, or put the credentials \
-                 that you used for the join (including peer-ca.crt) into the Secret that \
-                 spec.bootstrap.join.secretRef names",
+                "Secret {} is missing or damaged, and it held the peer CA of the etcd cluster \
+                 that this cluster joined. Either restore that Secret, or let the operator \
+                 recreate it: put the credentials that you used for the join, including \
+                 peer-ca.crt, into the Secret that spec.bootstrap.join.secretRef names",
                 self.desired.identity.tls_secret_name()
             )));
         }

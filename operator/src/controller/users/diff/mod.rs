@@ -98,9 +98,9 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
              patch of that minor release"
         ));
     }
-    let json = "If you also have clients of etcd's JSON API (such as Patroni and APISIX), note \
-        that they cannot log in as an EtcdUser. They need an etcd user with a password, and the \
-        certificate json.crt from the cluster's client Secret";
+    let json = "Note: EtcdUsers need etcd authentication, which applies to the whole cluster. So \
+        any clients of etcd's JSON API (such as Patroni and APISIX) need a password login, \
+        created with etcdctl, and the certificate json.crt from the cluster's client Secret";
     all.push(json.to_owned());
     all
 }
