@@ -39,9 +39,9 @@ pub fn check_idle_requests(
     if requests > limit {
         let seconds = period.as_secs();
         return Err(format!(
-            "the operator should be idle, but made {requests} API requests in the last {seconds} \
-             s. This check also limits the operator to {limit} requests while the cluster is \
-             stable"
+            "this check also limits the operator's API requests while the cluster is stable. The \
+             operator made {requests} in the last {seconds} s, and the limit for that time is \
+             {limit}"
         ));
     }
     Ok(())

@@ -90,8 +90,8 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
     fault.kubernetes()?;
     if fault.world.adapter().is_some() {
         return Err(unsupported_error(
-            ". This fault can downgrade only the built-in operator's CRD, but this run tests an \
-             operator through an adapter. Remove the fault from the scenario",
+            ". No environment supports this fault when the operator is tested through an adapter \
+             file. Remove the fault from the scenario",
         ));
     }
     let (kube, namespace) = (fault.world.kube(), fault.namespace.clone());

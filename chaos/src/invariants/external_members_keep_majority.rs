@@ -70,9 +70,9 @@ impl Invariant for ExternalMembersKeepMajority {
                 if self.external.contains(id) && !may_remove(id, record.at) =>
             {
                 Some(format!(
-                    "the operator sent {} and so removed an external member, which belongs to the \
-                     etcd cluster that the operator joined. The user approves removals in the \
-                     remove-members annotation, which does not name that member",
+                    "the operator sent {} and so removed an external member without the user's \
+                     approval. The remove-members annotation does not name that member, which \
+                     belongs to the etcd cluster that the operator joined",
                     record.call
                 ))
             }

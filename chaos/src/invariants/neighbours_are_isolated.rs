@@ -38,8 +38,9 @@ impl Invariant for NamespacesAreIsolated {
         }
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
-                "a neighbour (an EtcdCluster in another namespace) made the operator send {call} \
-                 to the tested cluster, whose allow-join annotation does not permit that namespace"
+                "the operator sent {call} to the tested cluster on behalf of a neighbour (an \
+                 EtcdCluster in another namespace). The tested cluster's allow-join annotation \
+                 does not let that namespace join"
             )),
             _ => None,
         })

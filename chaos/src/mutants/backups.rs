@@ -55,8 +55,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "latest-of-anybody",
-        story: "restores the latest backup instead of the requested one, even if that backup comes \
-                from a different cluster that had the same name as the requested backup's cluster",
+        story: "restores the latest backup instead of the requested one. It even takes backups \
+                from another cluster of the same name",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| make_restore_fetch_latest_backup(pod)),
     },
@@ -76,8 +76,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "takes-its-own-advice",
-        story: "sets the approval annotation itself instead of advising the user to set it, and so \
-                starts an empty cluster although an earlier cluster's PVCs still exist",
+        story: "sets the `start-empty` annotation itself instead of leaving that to the user, and \
+                so starts an empty cluster although an earlier cluster's PVCs still exist",
         calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::forge_start_empty_approval),
     },
@@ -152,8 +152,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "passes-over-gaps",
-        story: "drops one file of the continuous backup and hides the gap. Each file's name states \
-                a range of revisions, and the next file's name falsely includes the dropped range",
+        story: "drops the first file of the continuous backup, and hides the gap by naming the \
+                second file as if it held the revisions of both",
         calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::dropped_log_file_bug),
     },

@@ -125,8 +125,8 @@ async fn list_owned_objects(
     let owned: Vec<_> = owned.collect();
     if owned.is_empty() {
         let why = format!(
-            "the scenario imitates a user here, but found no such object that is owned by {kind} \
-             {cluster}. Check whether the operator should have created one by this step"
+            "{kind} {cluster} owns no object of that kind. Check whether the operator should have \
+             created one before this step"
         );
         return Err(WorldOperationError::Kubernetes { doing: error_context.to_owned(), why });
     }

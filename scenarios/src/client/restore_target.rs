@@ -22,9 +22,6 @@ const LEASE_TTL_SECS: i64 = 36_000;
 /// status is refreshed only periodically, and says `following: true` even while the backup lags slightly.
 const ASSUMED_ARCHIVING_DELAY: Duration = Duration::from_secs(45);
 
-const RESTORE_TARGET_EXPLANATION: &str = "The restore target is an earlier point in time that the \
-    scenario recorded. etcd must still have the keys and leases from that time";
-
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
 #[derive(Clone, Debug)]
 pub(super) struct RecordedKeysAtRevision {
@@ -138,8 +135,8 @@ impl User {
         let age = self.elapsed().saturating_sub(at);
         Ok((age < ASSUMED_ARCHIVING_DELAY).then(|| {
             format!(
-                "the scenario chose the time to restore to less than {} s ago. The test waits that \
-                 long for continuous backup to store the writes made until then",
+                "this check cannot pass until {} s after `record a restore target`, because the \
+                 continuous backup needs time to store the writes",
                 ASSUMED_ARCHIVING_DELAY.as_secs()
             )
         }))
@@ -211,8 +208,8 @@ impl User {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
                 return Ok(Some(format!(
-                    "key {key} is {is}, but was {was} at the restore target. \
-                     {RESTORE_TARGET_EXPLANATION}"
+                    "key {key} is {is}, but was {was} when the scenario recorded the restore \
+                     target"
                 )));
             }
         }
@@ -227,8 +224,8 @@ impl User {
         }
         Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(
-                "the lease of key {LEASED_KEY} has a TTL of {granted} s, but had \
-                 {LEASE_TTL_SECS} s at the restore target. {RESTORE_TARGET_EXPLANATION}"
+                "the lease of key {LEASED_KEY} has a TTL of {granted} s, but had {LEASE_TTL_SECS} \
+                 s when the scenario recorded the restore target"
             )
         }))
     }

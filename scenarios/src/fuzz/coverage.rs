@@ -12,23 +12,24 @@ use crate::report::log_capture::LoggedPlannerDecision;
 const UNTESTABLE_WAIT_REASONS: &[(&str, &str)] = &[
     (
         "ExternalClusterRecreated",
-        "fuzzing need not reach this state, in which etcd members that the operator does not \
-         manage have lost their data and formed a new cluster. No scenario wipes such members",
+        "fuzzing need not reach this state, because no scenario wipes etcd members that the \
+         operator does not manage. In this state, such members have lost their data and formed a \
+         new cluster",
     ),
     (
         "ForeignMember",
-        "fuzzing need not reach this state, in which a member has a peer URL that the operator \
-         did not assign. No scenario changes a peer URL with `etcdctl member update`",
+        "fuzzing need not reach this state, because no scenario changes a peer URL with `etcdctl \
+         member update`. In this state, a member has a peer URL that the operator did not assign",
     ),
     (
         "LearnerBehind",
-        "fuzzing need not reach this state, in which a learner lags by more than 1,000 Raft \
-         entries. The test clients write too slowly to cause such a lag",
+        "fuzzing need not reach this state, because the test clients write too slowly to cause \
+         it. In this state, a learner lags by more than 1,000 Raft entries",
     ),
     (
         "LoginRequired",
-        "fuzzing need not reach this state, in which etcd requires a login but the operator has \
-         no credentials. No scenario enables authentication directly in etcd",
+        "fuzzing need not reach this state, because no scenario enables authentication directly \
+         in etcd. In this state, etcd requires a login but the operator has no credentials",
     ),
 ];
 

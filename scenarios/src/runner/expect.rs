@@ -137,7 +137,7 @@ impl ScenarioRun<'_> {
         let deadline = self.user.elapsed() + within;
         loop {
             self.observe_and_check_invariants().await?;
-            let unobserved = Err("internal error: the test has no observation".to_owned());
+            let unobserved = Err("the test itself failed to record the cluster's state".to_owned());
             let seen = self.last.as_ref().map_or(unobserved, &mut check_met);
             let Err(missing) = seen else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
@@ -364,8 +364,8 @@ impl ScenarioRun<'_> {
             match result.compacted {
                 0 => String::new(),
                 count => format!(
-                    ". Another {count} had been compacted, and passed a weaker check: each key \
-                     still holds that write or a later one"
+                    ". Compaction allowed only a weaker check of {count} more, which passed: \
+                     their keys hold the written value or a newer one"
                 ),
             },
         ));

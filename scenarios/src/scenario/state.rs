@@ -180,9 +180,8 @@ impl ScenarioState {
     }
 
     pub(super) fn require_unscripted_mode(&self) -> Result<(), String> {
-        let why = "this line works only in unscripted mode, which tracks which outages and data \
-                   losses the earlier actions justify. Add the line `unscripted` before the first \
-                   step";
+        let why = "this line works only in unscripted mode. Add the line `unscripted` before the \
+                   first step";
         require_condition(self.unscripted, why)
     }
 

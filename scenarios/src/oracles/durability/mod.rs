@@ -48,12 +48,13 @@ pub(crate) const NO_AVOIDABLE_WRITE_LOSS_INVARIANT: &str =
     "a recovery or restore keeps the writes that it can reach";
 
 impl DataRecoveryRequestKind {
+    /// Completes the sentence "writes were lost ...".
     fn name(self) -> &'static str {
         match self {
-            Self::QuorumRecovery => "a quorum recovery",
-            Self::Restore => "an in-place restore",
-            Self::NewCluster => "the restore of a backup into a new cluster",
-            Self::ReuseVolumes => "a new cluster's reuse of old volumes",
+            Self::QuorumRecovery => "in a quorum recovery",
+            Self::Restore => "in an in-place restore",
+            Self::NewCluster => "when a backup was restored into a new cluster",
+            Self::ReuseVolumes => "when a new cluster reused old volumes",
         }
     }
 }
@@ -237,8 +238,8 @@ impl PendingRecoveryRequests {
         let (invariant, evidence) = match (below_floor, rejected) {
             (Some((request, RevisionThatMustSurvive { revision, because })), _) => {
                 let evidence = format!(
-                    "{lost} in {}, although {because} {revision}. The user made the request with \
-                     {}",
+                    "{lost} {}, although {because} {revision}. The user asked for that operation \
+                     with {}",
                     request.kind.name(),
                     request.describe_source()
                 );
@@ -247,11 +248,11 @@ impl PendingRecoveryRequests {
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,
                 format!(
-                    "{lost} in {} that took effect {} s after the request was rejected or \
-                     withdrawn. The user made the request with {}",
+                    "{lost} {}. The user had asked for that operation with {}, but the request \
+                     was rejected or withdrawn {} s before the loss",
                     request.kind.name(),
-                    loss.at.saturating_sub(since).as_secs(),
-                    request.describe_source()
+                    request.describe_source(),
+                    loss.at.saturating_sub(since).as_secs()
                 ),
             ),
             (None, None) => (

@@ -104,7 +104,7 @@ impl ScoreCard {
             "nothing".to_owned()
         } else {
             let practices = Vec::from_iter(unscored).join(", and ");
-            format!("observed, but outside the score: the operator {practices}")
+            format!("for information only: the operator {practices}")
         };
         let skipped = self.not_offered.len();
         let inconclusive = self.runs.len() - self.conclusive_runs().count();

@@ -142,9 +142,9 @@ impl ScenarioRun<'_> {
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
                 (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(
-                    "the operator cannot finish joining an existing etcd cluster until the \
-                     scenario corrects the spec or approves maintenance. All of the operator's \
-                     members are still learners"
+                    "the operator's members are all still learners in the etcd cluster that they \
+                     are joining. The join cannot continue while the spec is rejected or an edit \
+                     waits for the maintenance window"
                         .to_owned(),
                 ),
                 (true, _) => waiting_on_stuck_operator(resource),
@@ -227,10 +227,12 @@ impl ScenarioRun<'_> {
             _ => false,
         };
         if is_rejected {
-            let why = format!(
-                "the cluster depends on existing data that the operator cannot use in this \
-                 scenario. The Degraded condition has the details, under reason {reason}"
-            );
+            let cause = match reason {
+                "JoinRefused" => "the operator cannot join the existing etcd cluster",
+                "EarlierClusterKept" => "PVCs of a deleted cluster with the same name still exist",
+                _ => "the requested restore is stuck and may be impossible in this scenario",
+            };
+            let why = format!("{cause}. See the Degraded condition, which has reason {reason}");
             return Some(DeadEnd(why));
         }
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
@@ -287,8 +289,8 @@ impl ScenarioRun<'_> {
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
-            "only learners or former members still have data, and the simulator cannot restore \
-             from pod {}'s database file as the EtcdCluster status recommends",
+            "only learners or former members still have data. The EtcdCluster status recommends a \
+             restore from the database file in pod {}, but the simulator cannot perform that step",
             named.name
         ))
     }

@@ -23,9 +23,10 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static CREATE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
-    meaning: "the user creates an object that the operator does not own. The content is fixed: a \
-              ResourceQuota requires a memory limit on every new pod, and a LimitRange requires at \
-              least 5 GiB for every new PVC",
+    meaning: "the user creates an object that the operator does not own. KIND is ConfigMap, \
+              Service, PodDisruptionBudget, ResourceQuota or LimitRange. The ResourceQuota \
+              requires a memory limit on every new pod, and the LimitRange requires at least 5 \
+              GiB for every new PVC",
     tell: |state, it| {
         if let Some(own) = it.argument_as_user_object() {
             let why = format!("a {own} already exists at this point");

@@ -155,9 +155,8 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
-    meaning: "from now on, the user runs each urgent command that a status condition recommends, \
-              after this delay. Every command counts as urgent except the approval of member \
-              restarts outside a maintenance window, which the user ignores",
+    meaning: "like `follow all advice`, but the user never runs the command that approves member \
+              restarts outside a maintenance window",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = StatusAdviceFollowingPolicy { delay, approves_maintenance: false };

@@ -51,9 +51,9 @@ pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
 
 pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
     words: "approve restarts",
-    meaning: "the user annotates the EtcdCluster to allow restarts of healthy members, as for an \
-              upgrade, during the next 24 hours. Such restarts need approval after the step \
-              `require approval for restarts`",
+    meaning: "the user annotates the EtcdCluster to allow restarts of healthy members for the \
+              next 24 hours. This matters only if the spec restricts restarts, for example \
+              through `require approval for restarts`",
     act: |user, cluster, _| {
         let now = user.now().to_string();
         Box::pin(user.annotate_cluster(&cluster.name, MAINTENANCE_ANNOTATION, Some(now)))

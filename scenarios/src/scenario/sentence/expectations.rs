@@ -107,9 +107,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_sentence_with_args(
         "expect the restore target is archived within <duration>",
-        "continuous backup covers the revision saved by the step `record a restore target`. The \
-         check waits until the status shows a running backup that began before that step, and \
-         allows time for the upload",
+        "the status shows that the continuous backup is running and covers the time of `record a \
+         restore target`. The check passes no sooner than 45 s after that line, to leave time for \
+         the upload",
         |values| {
             extract_single_duration_argument(values)
                 .map(|within| Expectation::MomentStored { within })

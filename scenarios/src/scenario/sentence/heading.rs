@@ -51,10 +51,10 @@ pub(super) static HEADER_SENTENCES: &[Sentence] = &[
     ),
     header_sentence_without_args(
         "unscripted",
-        "lets the user's actions overlap and come in any order, as in randomly generated \
-         scenarios, and skips those that cannot run. Because the outcome is then unpredictable, \
-         the run checks general rules, such as that no valid spec is rejected and no write is lost \
-         without the user's consent",
+        "allows user actions in any order, even overlapping, as in randomly generated scenarios. \
+         An action that cannot run is skipped. The run checks general rules: for example, the \
+         operator must accept every valid spec, and must not lose a write without the user's \
+         consent",
         Statement::Unscripted,
     ),
     header_sentence_without_args(

@@ -240,8 +240,8 @@ impl ExternalOperatorProcess for OperatorProgram {
         if another_build {
             let missing = || {
                 unsupported_error(
-                    ". The test was given only one build of the operator. To enable this fault, \
-                     pass the command that starts a second build with --beside COMMAND",
+                    " without a second build of the operator. Pass the command that starts that \
+                     build with --beside COMMAND",
                 )
             };
             commands.operator = commands.another_build.take().ok_or_else(missing)?;

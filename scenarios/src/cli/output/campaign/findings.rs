@@ -108,13 +108,13 @@ pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> S
     let KnownFailureCause { cause, file, note, .. } = known;
     let verdict = &cause.verdict;
     let hits = if known.seeds.is_empty() {
-        format!("No other run hit this {verdict} failure")
+        "Fuzzing did not hit the same failure".to_owned()
     } else {
-        format!("Fuzzing also hit this {verdict} failure with {}", format_seeds(&known.seeds))
+        format!("Fuzzing hit the same failure with {}", format_seeds(&known.seeds))
     };
     format!(
-        "ignored a known bug, \"{note}\", because {file} reproduces it and is marked `known to \
-         fail`. {hits}. Cause: {cause}"
+        "ignored the {verdict} failure of {file}, because that file is marked `known to fail` \
+         with the note \"{note}\". {hits}. Cause: {cause}"
     )
 }
 

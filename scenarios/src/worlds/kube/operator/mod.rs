@@ -109,7 +109,8 @@ impl RunningOperator {
             Self::Program(operator) => operator.launch(),
         };
         started.map_err(|error| {
-            let what = format!("{} again after an injected fault stopped it", self.describe());
+            let what =
+                format!("{}, which needed a restart after an injected fault", self.describe());
             host_command_error(&what, &error)
         })
     }
