@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::SignedDuration;
 
-use super::QuorumSafetyChecker;
+use super::{QuorumSafetyChecker, waiting::trim_full_stop};
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
 /// How many Raft log entries a member may be behind the leader and still count as caught up.
@@ -146,7 +146,9 @@ impl<'a> ClusterWithKnownMembers<'a> {
                 let pod = found.and_then(|(ordinal, _)| self.observed.pods.get(ordinal));
                 self.observed.responding_voter_problem(report, pod).to_owned()
             }
-            (None, Some((ordinal, _))) => self.observed.unresponsive_reason(*ordinal),
+            (None, Some((ordinal, _))) => {
+                trim_full_stop(&self.observed.unresponsive_reason(*ordinal)).to_owned()
+            }
             (None, None) => match self.external_members.iter().find(|it| it.id == id) {
                 Some(other) => self.observed.why_external_member_is_unresponsive(other),
                 None => "etcd no longer lists it as a member".to_owned(),

@@ -397,7 +397,7 @@ fn describe_first_pod_problem(desired: &Desired, observed: &Observed) -> Option<
         pod.trouble.as_ref()?;
         let member = desired.identity.member_name(*ordinal);
         let why = observed.unresponsive_reason(*ordinal);
-        Some(format!("{member}: {why}"))
+        Some(format!("{member}: {}", waiting::trim_full_stop(&why)))
     })
 }
 

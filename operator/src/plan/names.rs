@@ -1,4 +1,5 @@
-//! Names for the `planned` log event: of actions, of waiting reasons, and of planner rules not in `rules::RULES`.
+//! Names for the `planned` log event: of actions, of waiting reasons, and of planner rules that are not in
+//! `rules::PLANNER_RULES_BY_PRIORITY`.
 
 use super::{Action, Waiting};
 
@@ -38,7 +39,8 @@ variant_names! {
     CorruptAlarm, ExternalClusterRecreated, OnlyEndpoint,
 }
 
-/// Defines name constants for the planner rules not in the `RULES` table. See [`rule_names`](super::rule_names).
+/// Defines name constants for the planner rules not in `PLANNER_RULES_BY_PRIORITY`. See
+/// [`rule_names`](super::rule_names).
 macro_rules! other_rules {
     ($($constant:ident = $name:literal;)+) => {
         $(pub(super) const $constant: &str = $name;)+
@@ -46,7 +48,7 @@ macro_rules! other_rules {
     };
 }
 
-// Rules outside `RULES`, most of which run before there is a membership to work on.
+// Rules outside `PLANNER_RULES_BY_PRIORITY`, most of which run before there is a membership to work on.
 other_rules! {
     SPARE_OTHERS = "leave objects of other owners unchanged";
     BEGIN = "bootstrap the cluster";

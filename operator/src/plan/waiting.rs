@@ -314,6 +314,10 @@ impl Waiting {
                     "{}{}",
                     match answering {
                         0 => "no initial member is responding yet".to_owned(),
+                        _ if u32::try_from(*answering) == Ok(*wanted) =>
+                            "every initial member is responding, but the cluster is not ready yet"
+                                .to_owned(),
+                        1 => format!("1 of {wanted} initial members is responding"),
                         _ => format!("{answering} of {wanted} initial members are responding"),
                     },
                     format_or_empty(trouble, |trouble| format!(". Details: {trouble}"))
@@ -353,8 +357,7 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the operator cannot confirm quorum ({why}), and makes no changes on its own \
-                     until it can{}{}",
+                    "the operator cannot confirm quorum. Reason: {why}{}{}",
                     format_or_empty(trouble, |trouble| format!(". {trouble}")),
                     format_or_empty(advice, |advice| format!(". {}", capitalize(advice)))
                 ),
@@ -422,8 +425,9 @@ impl Waiting {
                 Fault,
                 message!(
                     "the PVC of {member} was deleted, and its data lasts only as long as the pod, \
-                     so do not delete the pod. The operator will copy the data to an extra \
-                     member, and only then replace {member}"
+                     so do not delete the pod. The operator replaces {member} only after copying \
+                     the data to an extra member, which can be added only while all voters are \
+                     healthy"
                 ),
             ),
             Self::VoterUnhealthy { member, why } => {
@@ -523,7 +527,9 @@ impl Waiting {
                      prevent accidents, the operator migrates volumes only if the spec matched \
                      them before the edit. First set spec.storage.storageClassName to {has}. To \
                      migrate, wait until the cluster is Ready, then set the field to {wanted} \
-                     again"
+                     again",
+                    wanted = display_storage_class(wanted),
+                    has = display_storage_class(has)
                 ),
             ),
             Self::Fenced { member, is_resized } => {
@@ -666,10 +672,10 @@ impl Waiting {
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
-                    "this EtcdCluster needs a {kind} named {name}, but one already exists, and \
-                     the operator leaves it unchanged. Give this EtcdCluster another name, \
-                     because the {kind} is named after the EtcdCluster. The existing {kind} \
-                     belongs to {owner}"
+                    "this EtcdCluster needs a {kind} named {name}, but one already exists, and the \
+                     operator leaves it unchanged. The existing {kind} belongs to {owner}. If this \
+                     EtcdCluster has no data yet, give it another name. Otherwise rename the \
+                     existing {kind}"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -719,6 +725,26 @@ pub(super) fn capitalize(text: &str) -> String {
     first.into_iter().chain(chars).collect()
 }
 
+/// Removes the full stop that ends some Kubernetes messages, so that ". " and another sentence can follow `text`.
+pub(super) fn trim_full_stop(text: &str) -> &str {
+    text.trim_end_matches('.')
+}
+
+/// Returns a phrase that introduces the external members in the comma-separated `names`, and a phrase that refers back
+/// to them. Both are singular if there is only one name.
+pub(super) fn describe_external_members(names: &str) -> (String, &'static str) {
+    if names.contains(", ") {
+        (format!("the external members ({names})"), "those members")
+    } else {
+        (format!("the external member {names}"), "that member")
+    }
+}
+
+/// Returns the name of a StorageClass for a message. The empty name is shown as in a manifest.
+pub(super) fn display_storage_class(name: &str) -> &str {
+    if name.is_empty() { "\"\"" } else { name }
+}
+
 fn format_in_parentheses_if_present(trouble: &Option<String>) -> String {
     format_or_empty(trouble, |trouble| format!(" ({trouble})"))
 }
@@ -743,26 +769,32 @@ fn leftover_pvcs_message(
     others: &[DeletedClusterWithRetainedPvcs],
     size: u32,
 ) -> String {
-    let all = claims.len();
-    let fewer = format!(
-        " To reuse the data, first raise spec.size from {size} to {all}, or the operator will \
-         delete the extra PVCs."
-    );
-    let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };
-    let claims = claims.join(", ");
-    let others = others.iter().map(|DeletedClusterWithRetainedPvcs { uid, claims }| {
-        let claims = claims.join(", ");
+    let resize_first = |claims: &[String]| {
+        let all = claims.len();
+        if u32::try_from(all).is_ok_and(|all| all <= size) {
+            return String::new();
+        }
         format!(
-            ". An even earlier cluster with the UID {uid} also left PVCs ({claims}). To reuse \
-            those instead, put that UID into the first command"
+            "first raise spec.size from {size} to {all}, or the operator will delete the extra \
+             PVCs. Then "
+        )
+    };
+    let others = others.iter().map(|DeletedClusterWithRetainedPvcs { uid, claims }| {
+        format!(
+            ". An even earlier cluster also left PVCs ({}). To start with those instead, {}run \
+             the first command with the UID {uid}",
+            claims.join(", "),
+            resize_first(claims)
         )
     });
     format!(
-        "an earlier cluster named {name} left PVCs behind ({claims}). The new cluster starts only \
-         after you run one of two commands as is.{fewer} To start with the old data: `kubectl \
-         annotate etcdcluster {name} -n {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`. \
-         To start without that data and keep the PVCs: `kubectl annotate etcdcluster {name} -n \
-         {namespace} --overwrite {START_EMPTY_ANNOTATION}={uid}`{}",
+        "an earlier cluster named {name} left PVCs behind ({}), so the new cluster waits for your \
+         choice. To start with the old data, {}run `kubectl annotate etcdcluster {name} -n \
+         {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`. To start without that data and \
+         keep the PVCs, run `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
+         {START_EMPTY_ANNOTATION}={uid}`{}",
+        claims.join(", "),
+        resize_first(claims),
         others.collect::<String>()
     )
 }
@@ -782,5 +814,21 @@ mod tests {
         let trouble = Some(ABORTING_RESTORE_MESSAGE.to_owned());
         let waiting = Waiting::Restoring { trouble, fault: false };
         assert_eq!(waiting.to_string(), ABORTING_RESTORE_MESSAGE);
+    }
+
+    #[test]
+    fn each_earlier_cluster_with_extra_pvcs_gets_its_own_warning() {
+        let cluster = |uid: &str, count: usize| DeletedClusterWithRetainedPvcs {
+            uid: uid.to_owned(),
+            claims: vec!["data".to_owned(); count],
+        };
+        let message = |newest, older| {
+            leftover_pvcs_message("demo", "a", &cluster("new", newest), &[cluster("old", older)], 3)
+        };
+        let warning =
+            "first raise spec.size from 3 to 5, or the operator will delete the extra PVCs";
+        assert!(message(3, 5).contains(&format!("with those instead, {warning}")));
+        assert!(message(5, 3).contains(&format!("with the old data, {warning}")));
+        assert!(!message(3, 3).contains("raise spec.size"));
     }
 }

@@ -201,6 +201,8 @@ fn deleting_a_pod_is_advised_if_an_external_voter_has_the_data() {
     let (desired, observed) = with_lost_ca(sketch, &[0]);
     let message = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
     assert!(message.contains("`kubectl delete pod demo-0 -n default`"), "{message}");
+    assert!(message.contains("loses the writes that only demo-0 has"), "{message}");
+    assert!(message.contains("spec.bootstrap.restore.file"), "{message}");
 }
 
 #[test]

@@ -70,7 +70,7 @@ fn fencing_is_rejected_for_unknown_or_quorum_critical_members() {
           demo-1 voter
           demo-2 voter
           fenced demo-7",
-            "there is no such member",
+            "the operator runs no such member",
         ),
     ] {
         let (desired, mut observed) = read(sketch);
@@ -127,7 +127,7 @@ fn fence_by_member_id_does_not_apply_to_a_replacement() {
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &second.action), (vec![], &None));
     let told = second.waiting.expect("a reason").to_string();
-    assert!(told.contains("the member with that ID has been replaced"), "{told}");
+    assert!(told.contains("the member has a different ID"), "{told}");
     desired.fenced = vec!["demo-1/xyz".to_owned()];
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!(stopped_config_files(&first), [""; 0]);

@@ -149,4 +149,6 @@ fn advice_for_a_survivor_on_a_deleted_pvc_offers_to_delete_its_pod() {
         message.contains("snapshot save") && message.contains("kubectl delete pod demo-0"),
         "{message}"
     );
+    assert!(message.contains("loses the writes that only demo-0 has"), "{message}");
+    assert_eq!(message.matches("spec.bootstrap.restore.file").count(), 1, "{message}");
 }

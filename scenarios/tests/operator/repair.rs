@@ -338,13 +338,14 @@ fn quorum_lost_for_good_is_told_and_left_alone_until_the_user_gives_the_word() {
         lose_two(&stage).await;
         let cluster = stage.status().await["clusterID"].as_str().unwrap().to_owned();
         let (_, _, message) = stage.condition("Degraded").await;
-        for part in [
-            "demo-1 ",
-            "demo-2 ",
-            " lost (",
-            "demo-0 has its data",
-            &format!("recover-quorum={cluster}/1"),
-        ] {
+        let has = |part: &str| message.contains(part);
+        assert!(
+            has("demo-1 and demo-2 are lost (")
+                || has("demo-2 and demo-1 are lost (")
+                || (has("demo-1 is lost (") && has("demo-2 is lost (")),
+            "{message}"
+        );
+        for part in ["demo-0 has its data", &format!("recover-quorum={cluster}/1")] {
             assert!(message.contains(part), "{message}");
         }
         let alone = stage.objects::<ConfigMap>().get("demo-config").await.unwrap();

@@ -29,11 +29,14 @@ pub(in crate::plan) fn plan_volume_adoption(
 fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Option<String> {
     let identity = &desired.identity;
     let doomed = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
-    if let Some((ordinal, _)) = doomed {
+    if let Some((ordinal, view)) = doomed {
         let claim = identity.pvc_name(*ordinal);
+        let state = match view.terminating {
+            true => "is being deleted",
+            false => "is about to be deleted together with that cluster",
+        };
         return Some(format!(
-            "PVC {claim} is about to be deleted together with that cluster. The operator cannot \
-             adopt such a PVC, and waits until it is gone"
+            "PVC {claim} {state}. The operator cannot adopt such a PVC, and waits until it is gone"
         ));
     }
     let annotated = observed.left.values().filter(|it| it.data_of.is_some()).count();

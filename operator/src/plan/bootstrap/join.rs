@@ -27,9 +27,9 @@ const MIN_ETCD_3_5_PATCH_FOR_JOIN: u16 = 19;
 ///
 /// Before it promotes a learner, the operator checks in the leader's metrics that the learner is connected. Any voter
 /// may become the leader, so all voters must serve metrics.
-pub(in crate::plan) const METRICS_UNREADABLE_MESSAGE: &str = "does not serve /metrics to the operator, \
-    which needs the metrics to promote new members safely. The flag --listen-client-http-urls \
-    moves /metrics away from the client URL";
+pub(in crate::plan) const METRICS_UNREADABLE_MESSAGE: &str = "does not serve /metrics to the \
+    operator, which needs the metrics to promote new members safely. If that member runs with \
+    --listen-client-http-urls, remove the flag, because it moves /metrics away from the client URL";
 
 /// Returns a plan that accepts or rejects the request to join an external etcd cluster (`spec.bootstrap.join`). Returns
 /// `None` if there is no such request.
@@ -128,26 +128,36 @@ fn why_member_blocks_join(
         return Some("has no leader. Check that it can reach a majority of the members".to_owned());
     }
     if let Some(error) = report.errors.first() {
-        return Some(describe_member_error(error.trim()));
+        let versions = target.members.iter().map(|it| {
+            target.says.get(&it.id)?.as_ref().ok()?.report.version.parse::<EtcdVersion>().ok()
+        });
+        return Some(describe_member_error(error.trim(), versions));
     }
     if !serves_metrics {
         return Some(format!(
-            "{METRICS_UNREADABLE_MESSAGE}, so run the member without that flag. Alternatively, restore \
-             a snapshot instead of joining"
+            "{METRICS_UNREADABLE_MESSAGE}. Alternatively, restore a snapshot instead of joining"
         ));
     }
     why_version_blocks_join(desired, &report.version)
         .or_else(|| why_peer_is_inaccessible(desired, target, member))
 }
 
-fn describe_member_error(error: &str) -> String {
+/// Describes an error that a member reports. `versions` has the etcd version of every member, or `None` if unknown.
+fn describe_member_error(
+    error: &str,
+    mut versions: impl Iterator<Item = Option<EtcdVersion>>,
+) -> String {
     if !error.contains("NOSPACE") {
         return format!("reports {error}. Fix this error first");
     }
-    format!(
-        "reports {error}, which means that a database has reached its quota. Compact and \
-         defragment the existing cluster, then disarm the alarm"
-    )
+    let remedy = if versions.all(|it| it.is_some_and(EtcdVersion::is_defragmentation_safe)) {
+        "Compact and defragment the existing cluster, then disarm the alarm"
+    } else {
+        "Raise the existing members' --quota-backend-bytes, then disarm the alarm. Defragmentation \
+         can corrupt data before etcd 3.5.23 and in 3.6.0 to 3.6.4, so upgrade any such member \
+         before you defragment"
+    };
+    format!("reports {error}, which means that a database has reached its quota. {remedy}")
 }
 
 fn why_version_blocks_join(desired: &Desired, version: &str) -> Option<String> {
@@ -214,4 +224,23 @@ fn find_quota_or_volume_size_problem(
             size >> 20
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::describe_member_error;
+
+    #[test]
+    fn defragmentation_is_advised_only_if_safe_on_every_member() {
+        let message = |other: &str| {
+            let versions = ["3.5.23", other].into_iter().map(|it| it.parse().ok());
+            describe_member_error("alarm:NOSPACE", versions)
+        };
+        assert!(message("3.6.5").contains("Compact and defragment"));
+        for version in ["3.5.22", "3.6.4", "unknown"] {
+            let message = message(version);
+            assert!(!message.contains("Compact and defragment"), "{message}");
+            assert!(message.contains("--quota-backend-bytes"), "{message}");
+        }
+    }
 }

@@ -13,8 +13,12 @@ use std::{collections::BTreeMap, fmt};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
+    cluster::identity::ClusterIdentity,
     observe::{ClaimView, DataDirSeedPodView, Observed},
-    plan::{Plan, Waiting, pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size},
+    plan::{
+        Plan, Waiting, pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size,
+        waiting::display_storage_class,
+    },
     resources::seed_pod::{InitialCluster, seed_pod_name},
     validate::Desired,
 };
@@ -63,6 +67,25 @@ pub enum SeedPodDeletionMode {
     Forced,
 }
 
+impl EmptyClusterBootstrapStep {
+    /// Describes the step for users. Unlike `Display`, it uses pod names instead of ordinals.
+    pub(crate) fn describe(&self, identity: &ClusterIdentity) -> String {
+        match self {
+            Self::Resync { ordinal } => {
+                describe_resync(&format!("pod {}", seed_pod_name(identity, *ordinal)))
+            }
+            other => other.to_string(),
+        }
+    }
+}
+
+fn describe_resync(pod: &str) -> String {
+    format!(
+        "annotate {pod}, which initializes a volume, so that the kubelet notices that the pod's \
+         PVC is bound"
+    )
+}
+
 impl fmt::Display for EmptyClusterBootstrapStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -74,11 +97,9 @@ impl fmt::Display for EmptyClusterBootstrapStep {
                 "create the PVCs of {} initial members, and the pods that initialize those volumes",
                 cluster.members
             ),
-            Self::Resync { ordinal } => write!(
-                f,
-                "annotate the volume initialization pod of member {ordinal}, so that the kubelet \
-                 retries starting that pod"
-            ),
+            Self::Resync { ordinal } => {
+                f.write_str(&describe_resync(&format!("the pod with ordinal {ordinal}")))
+            }
             Self::Limit { members } => write!(
                 f,
                 "start the cluster with only {members} members and add the rest later, because \
@@ -268,7 +289,8 @@ impl VolumeSeedingPlanner<'_> {
                 "PVC {claim_name} is not bound and has the StorageClass {class}, but the spec asks \
                  for {}. If {class} is wrong, delete the PVC. Pod {name}, which initializes the \
                  volume, reports \"{why}\"",
-                wanted.unwrap_or_default()
+                display_storage_class(wanted.unwrap_or_default()),
+                class = display_storage_class(class)
             ),
             _ => describe_unbound_pvc(&claim_name, claim.class.as_deref(), why)
                 .unwrap_or_else(|| format!("Initialization is held up in pod {name}: {why}")),

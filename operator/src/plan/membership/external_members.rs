@@ -16,7 +16,7 @@ use crate::{
     observe::Observed,
     plan::{
         Action, ClusterWithKnownMembers, Waiting, outcome::PlannerRuleOutcome, quorum_size,
-        recovery::advice::RecoveryAdvice,
+        recovery::advice::RecoveryAdvice, waiting::describe_external_members,
     },
     validate::Desired,
 };
@@ -207,11 +207,12 @@ pub(in crate::plan) fn advice_on_possible_network_partition(
     let (names, approval) = unapproved_voter_names_and_approval(identity, observed)
         .filter(|_| observed.status.guest)?;
     let command = approval.kubectl_command(identity);
+    let (members, those) = describe_external_members(&names);
     let message = format!(
-        "the external members ({names}) may still be serving, with a network partition between \
-         them and this EtcdCluster's pods. Check that network connection, and repair it if \
-         needed. Only if you are certain that the external members will never start again, run \
-         this command as is to let the operator drop them from the cluster: {command}"
+        "{members} may still be serving, with a network partition between {those} and this \
+         EtcdCluster's pods. Check that network connection, and repair it if needed. Only if you \
+         are certain that {those} will never start again, run this command as is to let the \
+         operator drop {those} from the cluster: {command}"
     );
     Some(RecoveryAdvice { message, approvals: vec![approval] })
 }

@@ -130,7 +130,7 @@ fn learner_unreachable_reason(
     if let Some(leader) = external_leader.filter(|_| others.reach_is_unknown) {
         let name = cluster.member_name(leader.id);
         return Some(format!(
-            "the leader, external member {name}, {}, so run {name} without that flag",
+            "the leader, external member {name}, {}",
             join::METRICS_UNREADABLE_MESSAGE
         ));
     }

@@ -91,7 +91,8 @@ fn find_member_to_fence<'a>(
 ) -> Result<(u32, &'a Member), String> {
     let (ordinal, id) = parse_fenced_ordinal_and_member_id(cluster.desired, fence_entry);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
-    let (ordinal, member) = member.ok_or("there is no such member. Correct the annotation")?;
+    let (ordinal, member) =
+        member.ok_or("the operator runs no such member. Correct the annotation")?;
     if id == Some(INVALID_MEMBER_ID) {
         return Err(
             "the text after the slash is not a hexadecimal member ID. Write NAME or NAME/ID"
@@ -99,9 +100,11 @@ fn find_member_to_fence<'a>(
         );
     }
     if id.is_some_and(|id| id != member.id) {
-        return Err("the member with that ID has been replaced. Update or remove the ID in the \
-            annotation"
-            .to_owned());
+        return Err(
+            "the member has a different ID. Either the ID in the annotation is mistyped, or \
+            the member has been replaced. Update or remove that ID"
+                .to_owned(),
+        );
     }
     check_can_fence_member(cluster, ordinal, member).map(|()| (ordinal, member))
 }

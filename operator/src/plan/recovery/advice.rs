@@ -17,7 +17,7 @@ use crate::{
     plan::{
         Approval, QuorumLoss, Survivor,
         membership::{deleted_claim, external_removal},
-        waiting::capitalize,
+        waiting::{capitalize, describe_external_members},
     },
     restorable::{HighestRevisionLocation, RestorableRevisions, RevisionsInBackupsAndVolumes},
     validate::Desired,
@@ -99,8 +99,7 @@ pub(in crate::plan) fn advice_for_deleted_pvc(
     let Some((stored, restore)) = stored.zip(restore_request_for_latest_backup(observed, now))
     else {
         let message = format!(
-            "a quorum recovery would have to restart {member}, but {}. To use the saved file, \
-             create an EtcdCluster with another name from it (spec.bootstrap.restore.file)",
+            "a quorum recovery would have to restart {member}, but {}",
             advice_for_saving_member_data(desired, observed, ordinal)
         );
         return RecoveryAdvice { message, ..RecoveryAdvice::default() };
@@ -134,13 +133,17 @@ pub(in crate::plan) fn advice_for_saving_member_data(
     let members = observed.membership.members().unwrap_or_default();
     let is_voter = |id: u64| members.iter().any(|it| it.id == id && !it.learner);
     let has_external_copy = observed.others.reports().any(|it| is_voter(it.member_id));
+    let save = format!(
+        "{SAVE_DATA_FIRST_HINT}. To restore the saved file, set spec.bootstrap.restore.file in an \
+         EtcdCluster with another name"
+    );
     if !has_backup && !has_external_copy && !observed.pods.keys().any(has_lasting_copy) {
-        return SAVE_DATA_FIRST_HINT.to_owned();
+        return save;
     }
     let member = desired.identity.member_name(ordinal);
     format!(
-        "{SAVE_DATA_FIRST_HINT}. Delete the pod once the data is saved, or earlier if you can \
-         afford to lose the writes that only {member} has: `kubectl delete pod {member} -n {namespace}`"
+        "{save}. Deleting the pod loses the writes that only {member} has, unless the saved file \
+         has them. If you accept that, run `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
@@ -157,7 +160,7 @@ fn restore_steps(
         external_removal::unapproved_voter_names_and_approval(identity, observed)
     {
         let command = removal.kubectl_command(identity);
-        message = format!("{message}confirm their loss with {command}. Finally, ");
+        message = format!("{message}declare that loss with {command}. Finally, ");
         approvals.push(removal);
     }
     let message = format!("{message}run this command as is: {}", restore.kubectl_command(identity));
@@ -239,10 +242,10 @@ fn unresponsive_voter_advice(
     let external = external_removal::unapproved_voter_names_and_approval(identity, observed);
     if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
         let command = removal.kubectl_command(identity);
+        let (members, those) = describe_external_members(&names);
         steps.push(format!(
-            "Bring back the external members ({names}). If they will never start again, the \
-             operator can give up on them and show how to restore the data. To confirm their loss, \
-             run this command as is: {command}"
+            "Bring back {members}. If {those} will never start again, run this command as is to \
+             declare the loss and get the next steps: {command}"
         ));
         approvals.push(removal);
     }
@@ -368,8 +371,9 @@ fn advice_when_no_voter_survives(
             format!("no reachable voter has the data. {}", capitalize(&steps))
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => format!(
-            "no reachable voter has the data. Unless you can bring one back, {what}. {run}. As a \
-             fallback that is no newer than the backup, {steps}"
+            "no reachable voter has the data. Unless you can bring one back, {what}. {run}. There \
+             is a second option, but its data is no newer. {}",
+            capitalize(&steps)
         ),
         Some((_, steps)) => format!(
             "no reachable voter has the data. {}. Alternatively, {what}. {run}",
@@ -549,9 +553,6 @@ fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> 
     if names.is_empty() {
         return String::new();
     }
-    format!(
-        "first make sure that the external members ({}) never start again, to avoid a split \
-         brain. Then ",
-        names.join(", ")
-    )
+    let (members, _) = describe_external_members(&names.join(", "));
+    format!("first make sure that {members} can never start again, to avoid a split brain. Then ")
 }

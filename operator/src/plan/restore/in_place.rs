@@ -31,6 +31,7 @@ use crate::{
         restore,
         storage::outdated_volumes::needs_storage_class_change,
         wait_reason_for_rejected_pod,
+        waiting::trim_full_stop,
     },
     validate::Desired,
 };
@@ -148,8 +149,7 @@ const FIX_SPEC_HINT: &str = ". If the cause is in the EtcdCluster's spec, fix th
 
 fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
-        problem.push_str(ABORT_RESTORE_HINT);
-        problem.push_str(RESTORE_ANNOTATION);
+        *problem = format!("{}{ABORT_RESTORE_HINT}{RESTORE_ANNOTATION}", trim_full_stop(problem));
     }
     plan
 }

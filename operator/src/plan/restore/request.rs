@@ -198,8 +198,8 @@ fn why_restore_request_expired(recorded: &RestoreStatus, now: Timestamp) -> Opti
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_RESTORE_REQUEST_TIMEOUT.as_mins();
         return Some(format!(
-            "The request expired after waiting {minutes} minutes for this problem to be fixed: \
-             {why}"
+            "The request expired after being blocked for {minutes} minutes. Its last message was \
+             \"{why}\""
         ));
     }
     exceeds(&recorded.requested_at, PENDING_RESTORE_REQUEST_TIMEOUT).then(|| {
