@@ -351,8 +351,8 @@ impl Action {
             }
             Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
                 f,
-                "remove learner {member} to add it again{before_reason} the learner mistakenly \
-                 took the member ID of a removed member with the same name"
+                "remove learner {member}{before_reason} it started with the outdated ID of an \
+                 earlier member with the same name. Adding the learner again is a later step"
             ),
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
                 write!(f, "remove member {member} to replace it{before_reason} {loss}")

@@ -26,8 +26,8 @@ const RESTORING_MESSAGE: &str = "the backup is being restored";
 const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
 /// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
 /// empty cluster at the old address.
-const DISABLE_RESTARTS_HINT: &str = "Leave the external members running, but disable their \
-    automatic restart, because a restarted member could form a second cluster";
+const DISABLE_RESTARTS_HINT: &str = "Disable the automatic restart of each external member without \
+    stopping it, because a member that restarts without its data could form a second cluster";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
@@ -347,10 +347,11 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the external members, which this operator does not run, probably lost their \
-                     volumes and bootstrapped again as a second cluster with less data. The \
-                     operator makes no changes. To keep clients away from that second cluster, \
-                     either stop the external members or point clients at this EtcdCluster"
+                    "the external members, which this operator does not run, form a second cluster \
+                     that has less data than this EtcdCluster's members. They probably lost their \
+                     volumes and bootstrapped again. The operator makes no changes. To keep \
+                     clients away from that second cluster, either stop the external members or \
+                     point clients at this EtcdCluster"
                 ),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
@@ -475,9 +476,8 @@ impl Waiting {
                      minor version than spec.version. To continue, change their version or \
                      spec.version so that the two match{}",
                     format_or_empty(command, |command| format!(
-                        ". Alternatively, finish the migration. Point clients at this \
-                         EtcdCluster. {DISABLE_RESTARTS_HINT}. Then run this command as is to \
-                         remove the external members: {command}"
+                        ". Alternatively, remove the external members {}",
+                        describe_external_removal_steps(command)
                     ))
                 ),
             ),
@@ -513,21 +513,20 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "the spec asks for {wanted}, but the volumes have {has}. To prevent \
-                     accidents, the operator shrinks volumes only if the spec matched them before \
-                     the edit. First set spec.storage.size to {has}. If you want smaller volumes, \
-                     wait until the cluster is Ready, then lower the size again"
+                    "the spec asks for {wanted}, but the volumes have {has}. This difference may \
+                     be unintended, so the operator does not shrink them. Set spec.storage.size to \
+                     {has}. If you do want smaller volumes, confirm that by lowering the size \
+                     again once the cluster is Ready"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. To \
-                     prevent accidents, the operator migrates volumes only if the spec matched \
-                     them before the edit. First set spec.storage.storageClassName to {has}. To \
-                     migrate, wait until the cluster is Ready, then set the field to {wanted} \
-                     again",
+                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. This \
+                     difference may be unintended, so the operator does not migrate them. Set \
+                     spec.storage.storageClassName to {has}. If you do want to migrate, confirm \
+                     that by setting {wanted} again once the cluster is Ready",
                     wanted = display_storage_class(wanted),
                     has = display_storage_class(has)
                 ),
@@ -569,14 +568,16 @@ impl Waiting {
                 "ForeignMember",
                 Fault,
                 message!(
-                    "a member of this EtcdCluster has a peer URL that the operator did not \
-                     assign, or that another member also has{}. Find the member's ID with \
-                     `etcdctl member list`, and remove the member with `etcdctl member remove`. \
-                     The operator then adds the member again",
+                    "a member of this EtcdCluster has a wrong or duplicate peer URL{}. Find the \
+                     member's ID with `etcdctl member list`, and remove the member with `etcdctl \
+                     member remove`. The operator then adds the member again",
                     if peer_urls.is_empty() {
                         String::new()
                     } else {
-                        format!(". The operator does not recognize {}", peer_urls.join(", "))
+                        format!(
+                            " (peer URLs that the operator did not assign: {})",
+                            peer_urls.join(", ")
+                        )
                     }
                 ),
             ),
@@ -599,15 +600,11 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "this EtcdCluster has joined the cluster of the external members \
-                     ({others}){}. To finish the migration, point clients at this EtcdCluster. \
-                     {DISABLE_RESTARTS_HINT}. Then run this command as is to remove the external \
-                     members: {word}",
-                    if *alone {
-                        ", which would still keep quorum if the new members failed"
-                    } else {
-                        ""
-                    }
+                    "this EtcdCluster has joined the cluster of {}{}. To finish the migration, \
+                     remove every external member {}",
+                    describe_external_members(others).0,
+                    if *alone { ". Quorum does not depend on the new members yet" } else { "" },
+                    describe_external_removal_steps(word)
                 ),
             ),
             Self::OthersStay { others, word, votes: false, .. } => (
@@ -615,9 +612,10 @@ impl Waiting {
                 Step,
                 message!(
                     "this EtcdCluster's first member has all data, but remains a learner and \
-                     serves no requests until you approve the removal of the external members \
-                     ({others}). {DISABLE_RESTARTS_HINT}. Then run {word} as is. The external \
-                     members will stop serving, so immediately point clients at this EtcdCluster"
+                     serves no requests until you approve the removal of {}. That takes three \
+                     steps. (1) {DISABLE_RESTARTS_HINT}. (2) Run {word} as is. (3) Immediately \
+                     point clients at this EtcdCluster, because a removed member stops serving",
+                    describe_external_members(others).0
                 ),
             ),
             Self::BackupBeforeRemoval { backup, trouble, command } => (
@@ -652,11 +650,11 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "spec.size 0 hands the cluster over to its external members, which this \
-                     operator does not run. The handover waits, because the cluster has fewer \
-                     external voters ({others}) than managed ones ({ours}). Add external voters. \
-                     If another EtcdCluster runs them, see its status. To stop etcd instead, set \
-                     spec.size back to {ours}, remove the external members, then scale to 0"
+                    "spec.size is 0, which would leave only the external members. The operator \
+                     waits, because the cluster has fewer external voters ({others}) than managed \
+                     ones ({ours}). Add external voters until there are {ours}. If you meant to \
+                     stop etcd, set spec.size back to {ours}, and remove the external members \
+                     before you scale to 0"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -738,6 +736,14 @@ pub(super) fn describe_external_members(names: &str) -> (String, &'static str) {
     } else {
         (format!("the external member {names}"), "that member")
     }
+}
+
+/// Returns the steps that remove the external members, to follow "remove the external members" in a sentence.
+fn describe_external_removal_steps(command: &str) -> String {
+    format!(
+        "in three steps. (1) Point clients at this EtcdCluster. (2) {DISABLE_RESTARTS_HINT}. (3) \
+         Run this command as is: {command}"
+    )
 }
 
 /// Returns the name of a StorageClass for a message. The empty name is shown as in a manifest.

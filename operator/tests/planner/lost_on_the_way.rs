@@ -83,10 +83,7 @@ fn restore_is_not_repeated_without_a_new_request() {
         let waits = plan(&desired, &observed, NOW);
         assert_eq!((waits.replicas, waits.restoring, waits.tasks), (None, None, vec![]));
         let waiting = waits.waiting.expect("a reason");
-        assert!(
-            waiting.is_fault()
-                && waiting.to_string().contains("writes to the restored data are lost")
-        );
+        assert!(waiting.is_fault() && waiting.to_string().contains("those writes are lost"));
         assert!(waits.approvals[0].value.starts_with("c/b/anyway/outage-"));
     }
 }

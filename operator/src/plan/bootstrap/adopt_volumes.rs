@@ -46,8 +46,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             // A new member's PVC is annotated only once the member answers. Half of the members overlap every quorum.
             None if annotated * 2 >= observed.left.len() => {
                 return Some(format!(
-                    "PVC {name} does not record which member's data it holds, probably because \
-                     its member had just joined. If none of that cluster's PVCs is missing, \
+                    "PVC {name} does not record which member's data it holds, probably because its \
+                     member had just joined. If all PVCs of the deleted cluster still exist, \
                      delete PVC {name}. The operator then replaces the member, or explains how to \
                      recover quorum if too few voters remain. If PVCs are missing, restore the \
                      data into an EtcdCluster with another name"
@@ -56,14 +56,13 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             None => {
                 return Some(format!(
                     "PVC {name} does not record which member's data it holds, so it cannot be \
-                     adopted. Instead, {RESTORE_FROM_PVC_ADVICE}"
+                     adopted. {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
-                    "PVC {name} is a copy of the PVC that its member used, and may be older or \
-                     newer than the other members' data, so it cannot be adopted. Instead, \
-                     {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} cannot be adopted, because it is a copy of an original PVC, and \
+                     its data may not match the other PVCs. {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
@@ -77,9 +76,9 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
     why_version_is_incompatible(desired, observed)
 }
 
-const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name. In \
-    the new spec.bootstrap.restore, set store.volume.claimName to the PVC's name, and set file to \
-    the path on the volume that ends in member/snap/db";
+const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
+    name. In its spec.bootstrap.restore, set store.volume.claimName to the PVC's name, and set the \
+    file field to the path of member/snap/db within the volume";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

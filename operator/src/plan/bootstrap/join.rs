@@ -92,9 +92,10 @@ fn why_member_blocks_join(
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
         let ours = identity.member_name(ordinal);
         return Some(format!(
-            "has the peer URL that the new member {ours} needs. If the existing member is left \
-             over from a deleted EtcdCluster with the same name as this one, remove the member by \
-             its ID with {leave}. Otherwise give this EtcdCluster another name"
+            "of that cluster already has the peer URL that this EtcdCluster needs for its own pod \
+             {ours}. If the existing member is left over from a deleted EtcdCluster with the same \
+             name as this one, remove the member by its ID with {leave}. Otherwise give this \
+             EtcdCluster another name"
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {

@@ -86,11 +86,11 @@ pub(super) fn why_peer_is_inaccessible(
              not restrict peers with --peer-cert-allowed-cn or --peer-cert-allowed-hostname"
         ),
         PeerTlsProblem::Rejected => format!(
-            "rejects the new members' peer certificate at {url}. To let the operator sign with \
-             the existing peer CA, add that CA's key as peer-ca.key to the Secret in \
-             spec.bootstrap.join.secretRef. Or, to trust the operator's CA, append peer.crt of \
-             Secret {} to each existing member's --peer-trusted-ca-file and restart those members \
-             one at a time",
+            "rejects the new members' peer certificate at {url}. To let the operator sign with the \
+             existing peer CA, add that CA's key as peer-ca.key to the Secret in \
+             spec.bootstrap.join.secretRef. Or append peer.crt of Secret {}, which is the \
+             operator's CA certificate, to each existing member's --peer-trusted-ca-file and \
+             restart those members one at a time",
             identity.ca_secret_name()
         ),
         PeerTlsProblem::Unreachable(why) => format!(

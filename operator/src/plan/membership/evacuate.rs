@@ -206,8 +206,8 @@ fn why_pod_needs_restart(
 ) -> Option<&'static str> {
     if lost_ca::pod_trusts_only_lost_authorities(observed, pod) {
         return Some(
-            "it trusts only a CA whose private key was lost, so no replacement member can connect \
-             until the member's pod is recreated",
+            "it needs a new pod, because it trusts only a CA whose private key was lost. Until \
+             then, no new member can connect to it",
         );
     }
     let keeps_exiting = !pod.running

@@ -68,8 +68,8 @@ pub(in crate::plan) fn remove_surplus_member(
                 |id| cluster.why_member_is_unhealthy(id),
             );
             let why = format!(
-                "{reason}. The operator is scaling the cluster down, and will remove the leader \
-                 {name} once another voter is healthy enough to lead"
+                "{reason}. This holds up the scale-down, which can remove the leader {name} only \
+                 once another voter is healthy enough to lead"
             );
             let member = successor.map_or(name, |id| cluster.member_name(id));
             PlannerRuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })

@@ -212,8 +212,8 @@ fn restart_healthy_member(
         }
         if let Some(ahead) = &observed.release_waits {
             return wait(format!(
-                "other clusters have finished their restarts. An operator upgrade requires the \
-                 restarts, but {ahead}"
+                "other clusters have finished their restarts. This cluster must restart because \
+                 the operator was upgraded, but {ahead}"
             ));
         }
     }
@@ -226,7 +226,7 @@ fn restart_healthy_member(
         return wait(why);
     }
     if let Err(refusal) = cluster.gate.check_restart(member.id) {
-        return wait(format!("that is safe. Right now, {refusal}"));
+        return wait(format!("that is safe. If it were restarted now, {refusal}"));
     }
     if Some(member.id) != observed.leader() || cluster.gate.voter_count() == 1 {
         let restart = match keeps_version {

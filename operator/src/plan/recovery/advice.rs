@@ -26,9 +26,9 @@ use crate::{
 /// The manual step that the conditions ask for if a running external member blocks a quorum recovery.
 pub const STOP_EXTERNAL_MEMBERS_ADVICE: &str = "stop the external members permanently";
 
-const RECREATE_UNUSED_CLUSTER_HINT: &str = ". Alternatively, if no client has ever written data, \
-    delete the EtcdCluster and its PVCs and start over (the operator has never seen this cluster \
-    serve requests)";
+const RECREATE_UNUSED_CLUSTER_HINT: &str = ". The operator has never seen this cluster serve \
+    requests. If no client has ever written data, you can instead delete the EtcdCluster and its \
+    PVCs and start over";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
 pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, and the data lasts \
@@ -59,8 +59,8 @@ pub(in crate::plan) fn quorum_loss_advice(
             .filter(|it| is_learner_ahead_of_survivor_and_backups(it, survivor, observed))
         {
             Some(learner) => format!(
-                "{}. A second option, which loses more data, is to",
-                advice_for_restore_from_learner(desired, observed, &learner)
+                "there are two options. {}. The second option, which loses more data, is to",
+                capitalize(&advice_for_restore_from_learner(desired, observed, &learner))
             ),
             None => "if you cannot bring back the missing members,".to_owned(),
         };
@@ -99,7 +99,7 @@ pub(in crate::plan) fn advice_for_deleted_pvc(
     let Some((stored, restore)) = stored.zip(restore_request_for_latest_backup(observed, now))
     else {
         let message = format!(
-            "a quorum recovery would have to restart {member}, but {}",
+            "member {member} cannot be restarted to recover quorum: {}",
             advice_for_saving_member_data(desired, observed, ordinal)
         );
         return RecoveryAdvice { message, ..RecoveryAdvice::default() };
@@ -107,9 +107,9 @@ pub(in crate::plan) fn advice_for_deleted_pvc(
     let RecoveryAdvice { message: steps, approvals } =
         restore_steps(&desired.identity, observed, restore);
     let message = format!(
-        "a quorum recovery would restart {member} and so destroy its data, because its PVC was \
-         deleted. Instead, restore revision {stored}, the latest in the backup store, which \
-         includes every write that {member} has. To restore, {steps}"
+        "member {member} cannot be restarted to recover quorum: its PVC was deleted, and the data \
+         lasts only as long as the pod. Instead, restore revision {stored}, the latest in the \
+         backup store, which includes every write that {member} has. To restore, {steps}"
     );
     RecoveryAdvice { message, approvals }
 }
@@ -176,10 +176,10 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Recov
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {name} still runs and may have the newest data, but the operator \
-         cannot log in to it. A recovery now could cause a split brain. If you cannot bring back \
-         the missing voters, save the data directory of {name}, {STOP_EXTERNAL_MEMBERS_ADVICE}, and \
-         delete any Service that points their addresses at this cluster. This message will then \
-         show how to recover",
+         cannot log in to it. If you cannot bring back the missing voters, prepare a quorum \
+         recovery. (1) Save the data directory of {name}. (2) To avoid a split brain, \
+         {STOP_EXTERNAL_MEMBERS_ADVICE}. (3) Delete any Service that routes their client URLs to \
+         this cluster. This message will then show how to recover",
         name = voter.name
     );
     Some(RecoveryAdvice { message, ..RecoveryAdvice::default() })
@@ -202,9 +202,10 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
-            "if you cannot bring back the missing voters, {STOP_EXTERNAL_MEMBERS_ADVICE} to avoid a \
-             split brain. This message will then show how to recover from {member}, which has the \
-             newest data of the voters that answer"
+            "if you cannot bring back the missing voters, you can recover from {member}, which has \
+             the newest data of the voters that answer. Recovering while any external member runs \
+             could cause a split brain, so first {STOP_EXTERNAL_MEMBERS_ADVICE}. This message will \
+             then show the next step"
         ));
     }
     let (url, _) = newest?;
@@ -214,10 +215,10 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let stored = highest_revision_in_backup_store(observed).map(|it| format!(" (revision {it})"));
     let stored = stored.unwrap_or_default();
     Some(format!(
-        "an external member has the newest data, but the operator can recover only from its own \
-         members. If you cannot bring back the missing voters, run `etcdctl snapshot save \
+        "an external member has the newest data, but the operator cannot restart that member to \
+         recover quorum. If you cannot bring back the missing voters, run `etcdctl snapshot save \
          --endpoints={url} etcd.db`. Then create an EtcdCluster with another name from that file \
-         (spec.bootstrap.restore.file). To use a backup{stored} or a remaining volume instead, \
+         (spec.bootstrap.restore.file). For other options, such as a backup{stored}, \
          {STOP_EXTERNAL_MEMBERS_ADVICE}, and this message will show the next step"
     ))
 }
@@ -234,8 +235,8 @@ fn unresponsive_voter_advice(
     let (mut steps, mut approvals) = (Vec::new(), Vec::new());
     if let Some((member, _)) = silent {
         steps.push(format!(
-            "{member} still has its volume, so get its pod running again. If its node is down, \
-             bring the node back"
+            "However, {member} still has its volume, so get its pod running again. If its node is \
+             down, bring the node back"
         ));
     }
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
@@ -280,8 +281,8 @@ fn advice_for_restore_from_learner(
     }
     let steps = describe_database_restore_steps(identity, learner.ordinal, learner.id);
     format!(
-        "{copy}, which you can restore only into a new cluster. If you cannot bring back the \
-         voters, {steps}"
+        "{copy}, which you can restore only into a new cluster. To use that copy if the voters are \
+         gone for good, {steps}"
     )
 }
 
@@ -292,20 +293,20 @@ fn describe_database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id:
     let (claim, directory) = (identity.pvc_name(ordinal), data_dir(id));
     let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
     format!(
-        "free the PVC with `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`, which \
-         keeps the data. Then create an EtcdCluster with another name, and copy this into its spec \
-         as is: `bootstrap: {{restore: {{store: {{volume: {{claimName: {claim}}}}}, file: \
+        "stop this cluster with `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`, \
+         which keeps the data. Then create an EtcdCluster with another name, and copy this into \
+         its spec as is: `bootstrap: {{restore: {{store: {{volume: {{claimName: {claim}}}}}, file: \
          {directory}/member/snap/db}}}}`"
     )
 }
 
 /// Returns a hint for the user that a former member's volume may hold the last copy of the data. For example, a quorum
-/// recovery leaves such volumes behind. The hint has two parts, which go before and after the restore command.
+/// recovery leaves such volumes behind. The hint has two parts, which go before and after the restore advice.
 fn hint_about_former_member_data(
     identity: &ClusterIdentity,
     observed: &Observed,
 ) -> Option<(String, String)> {
-    const MAY_BE_NEWER: &str = ", which may hold newer data than any backup";
+    const MAY_BE_NEWER: &str = "may hold newer data than any backup";
     let on_claim = observed.claims.iter().find_map(|(ordinal, claim)| {
         let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
         let id = parse_member_id(&data.member)?;
@@ -315,13 +316,17 @@ fn hint_about_former_member_data(
             let member = identity.member_name(*ordinal);
             let steps = describe_database_restore_steps(identity, *ordinal, id);
             (
-                format!(". But first consider the PVC of the former member {member}{MAY_BE_NEWER}"),
-                format!(". To use the data of {member} instead, {steps}"),
+                format!(
+                    "The PVC of the former member {member} {MAY_BE_NEWER}, so read both \
+                    options first. "
+                ),
+                format!(". To use the PVC of {member} instead, {steps}"),
             )
         })
     });
-    let retained =
-        format!(". But first check the PersistentVolumes in status.keptVolumes{MAY_BE_NEWER}");
+    let retained = format!(
+        "The PersistentVolumes in status.keptVolumes {MAY_BE_NEWER}, so check them first. "
+    );
     let has_retained = !observed.status.kept_volumes.is_empty();
     on_claim.or_else(|| has_retained.then(|| (retained, String::new())))
 }
@@ -350,8 +355,9 @@ fn advice_when_no_voter_survives(
     };
     let command = restore.as_ref().unwrap_or(&any).kubectl_command(&desired.identity);
     let fence = external_members_warning(&desired.identity, observed);
-    let how = if restore.is_some() { "as is" } else { "with the backup's name in place of BACKUP" };
-    let run = format!("To restore, {fence}run this command {how}: {command}");
+    let how =
+        if restore.is_some() { "as is" } else { "with only BACKUP replaced by the backup's name" };
+    let run = format!("To do so, {fence}run this command {how}: {command}");
     let learner =
         learner.map(|it| (it.revision, advice_for_restore_from_learner(desired, observed, it)));
     let message = match learner {
@@ -363,8 +369,8 @@ fn advice_when_no_voter_survives(
                 }
             };
             format!(
-                "no reachable member has the data. Unless you can get a lost volume or node back, \
-                 {what}{before}. {run}{after}"
+                "no reachable member has the data. {before}Unless you can get a lost volume or \
+                 node back, {what}. {run}{after}"
             )
         }
         Some((_, steps)) if restore.is_none() => {
@@ -376,7 +382,8 @@ fn advice_when_no_voter_survives(
             capitalize(&steps)
         ),
         Some((_, steps)) => format!(
-            "no reachable voter has the data. {}. Alternatively, {what}. {run}",
+            "no reachable voter has the data. There are two options. {}. The second option is to \
+             {what}. {run}",
             capitalize(&steps)
         ),
     };
@@ -429,17 +436,17 @@ fn advice_for_recovery_from_survivor(
         let RecoveryAdvice { message: steps, mut approvals } =
             restore_steps(identity, observed, restore);
         let message = format!(
-            "{start} restore revision {stored}, the latest in the backup store. To restore, \
-             {steps}. Or recover from {member} alone, which has only revision {revision}, and lose \
-             all later writes. To recover, {recover}"
+            "{start} restore revision {stored}, the latest in the backup store. To do so, {steps}. \
+             Another option is to recover from {member} alone, which has only revision {revision}, \
+             and lose all later writes. For that option, {recover}"
         );
         approvals.push(recovery);
         return RecoveryAdvice { message, approvals };
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_newest_archived_revision_known(observed) => {
-            ". The continuous backup may have more recent data, so first try to fix the backup \
-             pod, which does not answer"
+            ". The continuous backup may have more recent data, but its pod does not answer. If \
+             you can, fix that pod first, and then read this message again"
                 .to_owned()
         }
         (Some(revision), Some(stored)) if revision == stored => {
@@ -537,8 +544,8 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
     let stop = observed.second_cluster.map(|_| {
         let first = desired.identity.member_name(0);
         format!(
-            "stop the clients now, because {first} has restarted as a separate, empty cluster and \
-             accepts writes that will be lost"
+            "stop the clients now. After losing its data, {first} restarted as a separate, empty \
+             cluster, and anything that clients write there will be lost"
         )
     });
     mismatch.into_iter().chain(stop).collect()

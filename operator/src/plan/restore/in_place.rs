@@ -144,8 +144,8 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
 /// How long member pods may take to stop for an in-place restore before the status reports a problem.
 const POD_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-const FIX_SPEC_HINT: &str = ". If the cause is in the EtcdCluster's spec, fix the spec, \
-    and the operator will recreate the pod";
+const FIX_SPEC_HINT: &str = ". If the cause is in the EtcdCluster's spec, fix the spec, and the \
+    operator will recreate the member's pod";
 
 fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
@@ -219,17 +219,19 @@ fn why_deleted_pvc_blocks_restore(desired: &Desired, observed: &Observed) -> Opt
     let member = deleted_claim::name_of_member_with_deleted_pvc(desired, observed)?;
     let mut deleted = observed.claims.values().filter(|it| it.terminating);
     let remedy = if !has_corrupt_alarm(observed) {
-        "The operator replaces that member automatically, and the restore can start after that"
+        "The operator first copies the data to a replacement member, and the restore can start \
+         after that"
     } else if deleted.any(|it| it.kept == Some(DroppedMemberDataRetention::Claim)) {
-        "The operator lacks permission to set the PersistentVolume to Retain. To continue, keep a \
-         copy of that data with `etcdctl snapshot save`, and only then delete the pod"
+        "The operator lacks permission to protect the data by setting the PersistentVolume to \
+         Retain. To continue, save the data with `etcdctl snapshot save`, and only then delete the \
+         pod"
     } else {
         // The alarm blocks the replacement, so the restore retains the volume instead.
         return None;
     };
     Some(format!(
-        "the restore must stop {member}, but that would destroy the member's data, because its \
-         PVC was deleted. {remedy}"
+        "the restore must stop {member}, but its PVC was deleted, and the data lasts only as long \
+         as the pod. {remedy}"
     ))
 }
 
@@ -237,8 +239,8 @@ fn has_corrupt_alarm(observed: &Observed) -> bool {
     observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm)
 }
 
-const STOP_WRITES_MESSAGE_SUFFIX: &str =
-    ". Stop all writes now, because that backup may miss them and the restore will erase them";
+const STOP_WRITES_MESSAGE_SUFFIX: &str = ". Stop all writes now, because the restore will erase \
+    any write that comes too late for that backup";
 
 fn describe_pre_restore_backup(name: &str) -> String {
     format!(

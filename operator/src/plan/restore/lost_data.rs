@@ -44,8 +44,8 @@ pub(in crate::plan) fn wait_for_restore_retry_request(
     let command = request.iter().map(|it| it.kubectl_command(&desired.identity));
     let advice = command.map(|command| format!(". To retry, run this command as is: {command}"));
     let problem = format!(
-        "{member} lost its data after the backup was written to its volume. Any writes to the \
-         restored data are lost{}",
+        "{member} lost its data before the restore had finished. If clients had already written to \
+         that member, those writes are lost{}",
         advice.collect::<String>()
     );
     Some(Plan {

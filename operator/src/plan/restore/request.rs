@@ -64,7 +64,8 @@ pub(crate) fn why_restore_request_is_rejected(
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_outage_ended(observed, outage) => {
-            "That value was meant for an outage that has ended, and could now erase newer writes"
+            "That request was valid only during an outage that has ended. Restoring now could \
+             erase newer writes"
                 .to_owned()
         }
         // A recorded request has been checked, so one failed call must not reject it.
@@ -136,8 +137,8 @@ fn why_restore_target_is_in_future(
             let obstacle = why_restore_or_its_backup_is_delayed(desired, observed, now)?;
             Some(format!(
                 "Revision {revision} was ahead of the cluster (revision {current}), so it may be a \
-                 typo. If you meant a revision that a quorum recovery discarded, fix the following \
-                 before you retry: {obstacle}"
+                 typo, and the operator does not keep such a request waiting. If the revision is \
+                 correct, fix the cause of the wait before you retry: {obstacle}"
             ))
         }
     }
