@@ -166,13 +166,8 @@ fn remove_voter_with_outdated_pvc(cluster: &ClusterWithKnownMembers<'_>) -> Plan
         voters_with_outdated_pvc(cluster).max_by_key(|(ordinal, it)| (is_follower(it), *ordinal));
     let Some((ordinal, member)) = next else { return PlannerRuleOutcome::Settled };
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
-        return postpone_volume_replacement(
-            cluster,
-            format!(
-                "that is safe. If the next member were \
-            removed now, {refusal}"
-            ),
-        );
+        let why = format!("that is safe. If the next member were removed now, {refusal}");
+        return postpone_volume_replacement(cluster, why);
     }
     if is_follower(member) {
         let why = RemovalReason::VolumeOutdated;
