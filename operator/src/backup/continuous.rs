@@ -51,7 +51,7 @@ pub(super) fn continuous_backup_status_reason_message(
                 .to_owned(),
         };
         let message = format!(
-            "continuous backup has stalled: writes have not been archived since {since}. {why}{}",
+            "continuous backup stalled at {since}, and new writes are not being archived. {why}{}",
             latest.unwrap_or_default()
         );
         return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));

@@ -291,7 +291,7 @@ fn is_tls_enabled_without_certificates(desired: &Desired) -> bool {
 
 fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let mut next: Vec<String> = plan.tasks.iter().map(ToString::to_string).collect();
-    next.extend(plan.seeding.as_ref().map(ToString::to_string));
+    next.extend(plan.seeding.as_ref().map(|it| it.describe(&desired.identity)));
     if let Some(files) = &plan.config
         && observed.config.as_ref() != Some(files)
     {

@@ -695,7 +695,7 @@ impl Waiting {
                 message!(
                     "{LOGIN_REQUIRED_MESSAGE}. The cluster serves requests but cannot be scaled, \
                      upgraded or repaired. Run `etcdctl auth disable` before such a change, and enable \
-                     authentication again afterwards"
+                     authentication again afterwards. In between, every client can read and write all keys"
                 ),
             ),
             Self::KubernetesRefuses { what, why } => (

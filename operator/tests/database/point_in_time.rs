@@ -192,7 +192,7 @@ async fn log_gap_error_names_the_nearest_restorable_revisions() {
         let this = ["--name", "before", "--time", &time, "--leads-to", &lost];
         let refused = folders.run_agent("größe", &[&job, this.as_slice()].concat()).await;
         let refused = refused.expect_err("the preflight check rejects an unreachable target");
-        assert!(refused.contains(&format!("cannot restore {lost}")), "{refused}");
+        assert!(refused.contains(&format!("cannot restore revision {lost}")), "{refused}");
         for moment in [&noted[5], &noted[7]] {
             fetch_snapshot(&folders, &["--to", &to(moment)]).await.expect("it is beside the gap");
         }

@@ -165,8 +165,8 @@ fn a_silent_majority_is_doubted_before_it_is_called_lost() {
 #[test]
 fn a_full_database_is_no_service() {
     let (desired, mut observed) = read(THREE);
-    let report = observed.reports.get_mut(&1).unwrap().as_mut().unwrap();
-    report.errors = vec!["memberID:1 alarm:NOSPACE ".to_owned()];
+    let report = observed.reports.get_mut(&0).unwrap().as_mut().unwrap();
+    report.errors = vec!["memberID:17 alarm:NOSPACE ".to_owned()];
     let status = status(&desired, &observed);
     let mut conditions = status.conditions.iter();
     let available = conditions.find(|it| it.type_ == AVAILABLE).unwrap();

@@ -166,7 +166,7 @@ fn backed_up_condition_turns_false_when_no_backup_succeeds() {
         sleep(Duration::from_secs(11 * 60)).await;
         let (status, reason, message) = backed_up().await;
         assert_eq!((status.as_str(), reason.as_str()), ("False", "TooOld"));
-        assert!(message.contains("A new backup is delayed or has failed"), "{message}");
+        assert!(message.contains("A new backup has not completed"), "{message}");
     })
     .unwrap();
 }

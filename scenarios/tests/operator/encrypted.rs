@@ -174,7 +174,7 @@ fn members_keep_running_if_the_backup_cannot_be_decrypted() {
             wait_for_condition_text(
                 &stage,
                 &format!(
-                    "which is encrypted for public key {}: the file is encrypted with a different",
+                    "which is encrypted for public key {}: none of the configured secret keys",
                     key.public_key()
                 ),
             )
@@ -218,7 +218,7 @@ fn log_archiving_continues_across_key_changes() {
         let id = restore_in_place(&stage, &format!("@{moment}")).await;
         wait_for_condition_text(
             &stage,
-            ".jsonl.zst.age: the file is encrypted with a different key",
+            ".jsonl.zst.age: none of the configured secret keys matches",
         )
         .await;
         assert_eq!(first_pod_uid(&stage).await, pod);

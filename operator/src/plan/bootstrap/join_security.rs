@@ -18,7 +18,7 @@ pub(super) fn find_client_access_problem(
         "authentication is enabled in that cluster, and the operator has no credentials with the \
          root role. Set spec.bootstrap.join.secretRef to a Secret with the credentials of a user \
          with that role (username and password, or a client certificate). Alternatively, run \
-         `etcdctl auth disable`"
+         `etcdctl auth disable`, which lets every client read and write all keys"
     } else if target.authenticates && !has_certificates {
         "authentication is enabled in that cluster, and will also apply to the members that this \
          EtcdCluster adds. The operator logs in to those members with a client certificate, so \
