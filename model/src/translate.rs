@@ -200,7 +200,7 @@ impl ModelPlannerConverter {
             learner_since: learner.then(|| Time(last_change_time(view))),
             volume: match volume {
                 Volume::None => None,
-                Volume::Same => Some(claim_uid(slot)),
+                Volume::Same => Some(pvc_uid_for_member_slot(slot)),
                 Volume::Other => Some("another".into()),
             },
             version: Some(self.version.clone()),
@@ -217,7 +217,7 @@ impl ModelPlannerConverter {
             learner: member.learner,
             volume: match &member.volume {
                 Some(_) if !is_present => Volume::None,
-                Some(uid) if *uid == claim_uid(slot) => Volume::Same,
+                Some(uid) if *uid == pvc_uid_for_member_slot(slot) => Volume::Same,
                 Some(_) => Volume::Other,
                 None => Volume::None,
             },
@@ -364,7 +364,7 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
 fn pvc_view_for_ordinal(view: &OperatorView, slot: usize) -> Option<ClaimView> {
     let seen = &view.kube.slots[slot];
     (seen.claim != Claim::None).then(|| ClaimView {
-        uid: claim_uid(slot),
+        uid: pvc_uid_for_member_slot(slot),
         revision: String::new(),
         terminating: seen.claim == Claim::Going,
         bound: true,
@@ -388,7 +388,7 @@ fn id_for_removed_member(slot: usize) -> u64 {
     0xea00 + u64::from(ordinal_to_u8(slot))
 }
 
-fn claim_uid(slot: usize) -> String {
+fn pvc_uid_for_member_slot(slot: usize) -> String {
     format!("claim-{slot}")
 }
 

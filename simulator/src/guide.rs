@@ -24,7 +24,7 @@
 //! use serde_json::json;
 //! use simulator::{
 //!     determinism::simulate,
-//!     net::KillMode,
+//!     net::HostKillMode,
 //!     world::{CallCounter, SimWorld, WorldOptions},
 //! };
 //! use tokio::time::{sleep, timeout};
@@ -101,7 +101,7 @@
 //!         wait_for_data(&maps, "a-mirror", Some("1")).await;
 //!
 //!         // Kill and restart the API server while the operator is watching.
-//!         net.kill(world.api_server_host(), KillMode::Process);
+//!         net.kill(world.api_server_host(), HostKillMode::Process);
 //!         sleep(Duration::from_secs(60)).await;
 //!         world.start_api_server().await.unwrap();
 //!         let patch = Patch::Merge(json!({"data": {"k": "2"}}));
@@ -109,7 +109,7 @@
 //!         wait_for_data(&maps, "a-mirror", Some("2")).await;
 //!
 //!         // Delete the copy while the operator is down. The restarted operator recreates it.
-//!         net.kill(host, KillMode::Process);
+//!         net.kill(host, HostKillMode::Process);
 //!         maps.delete("a-mirror", &DeleteParams::default()).await.unwrap();
 //!         start_operator();
 //!         wait_for_data(&maps, "a-mirror", Some("2")).await;

@@ -122,12 +122,12 @@ impl FaultDefinition {
     /// fault's original syntax, so it stays the same when the syntax is reworded.
     #[must_use]
     pub fn name(&self) -> String {
-        let name = self.legacy_or_current_syntax().replace("its <nth> <call>", "a call");
+        let name = self.original_scenario_syntax().replace("its <nth> <call>", "a call");
         let name = name.split(" <").next().unwrap_or_default();
         name.trim_end_matches(" for").to_owned()
     }
 
-    fn legacy_or_current_syntax(&self) -> &'static str {
+    fn original_scenario_syntax(&self) -> &'static str {
         self.older_words.unwrap_or(self.words)
     }
 
@@ -305,7 +305,7 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;
         let words = if f.alternate() {
-            self.definition.legacy_or_current_syntax()
+            self.definition.original_scenario_syntax()
         } else {
             self.definition.words
         };

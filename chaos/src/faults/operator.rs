@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simulator::{
-    net::{HostId, KillMode, Net},
+    net::{HostId, HostKillMode, Net},
     world::{OutgoingCallInterceptor, operator_options},
 };
 
@@ -106,7 +106,7 @@ fn run_second_operator(
 }
 
 pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
-    net.kill(host, KillMode::Process);
+    net.kill(host, HostKillMode::Process);
     let net = Arc::clone(net);
     tokio::spawn(async move {
         tokio::time::sleep(HOST_REMOVAL_AFTER_KILL_DELAY).await;

@@ -24,12 +24,12 @@ impl User {
         self.annotate_cluster(cluster, &key, Some(value)).await
     }
 
-    pub(crate) async fn save_approval_requested_by_operator(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn remember_requested_approval_for_later(&self, cluster: &str) -> WorldResult {
         *self.saved_approval.lock() = Some(self.read_requested_approval(cluster).await?);
         Ok(())
     }
 
-    /// Sets the approval annotation that `save_approval_requested_by_operator` saved earlier, even if it is now outdated.
+    /// Sets the approval annotation that `remember_requested_approval_for_later` saved, even if it is now outdated.
     pub(crate) async fn apply_saved_approval_annotation(&self, cluster: &str) -> WorldResult {
         // The parser rejects a scenario that has not saved an approval first.
         let Some((key, value)) = self.saved_approval.lock().clone() else { return Ok(()) };

@@ -55,7 +55,7 @@ impl User {
                 }
             }
         }
-        Ok(FlattenedObjectFields::from_objects(&objects, name, uid))
+        Ok(FlattenedObjectFields::from_objects_masking_cluster_identity(&objects, name, uid))
     }
 
     /// Whether the pod has etcd data. True if its member answers. In a simulation, also true if the pod is scheduled

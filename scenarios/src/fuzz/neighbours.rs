@@ -34,7 +34,7 @@ pub(super) fn maybe_add_other_tenant_clusters(mut scenario: Scenario, seed: Seed
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
     if !random.random_bool(FAULTY_NEIGHBOUR_CLUSTERS_PROBABILITY)
-        || scenario.instructions().any(is_older_crd_fault)
+        || scenario.instructions().any(is_fault_that_installs_older_crd)
     {
         return scenario;
     }
@@ -70,7 +70,7 @@ fn instructions_for_join_attempt(is_unscripted: bool, random: &mut SmallRng) -> 
     consent.into_iter().chain([ATTEMPT_JOIN_FROM_OTHER_NAMESPACE.to_instruction()]).collect()
 }
 
-fn is_older_crd_fault(line: &Instruction) -> bool {
+fn is_fault_that_installs_older_crd(line: &Instruction) -> bool {
     matches!(line, Instruction::Do(Action::Strike(it))
         if it.fault.definition().damage == Some(FaultDamageKind::Schema))
 }

@@ -20,7 +20,7 @@ pub fn fault_combinations_to_cover(kinds: &[Fault]) -> BTreeSet<String> {
     for kind in kinds.iter().filter(is_drawn) {
         let met = ClusterStateAtFault::ALL
             .into_iter()
-            .filter(|(_, it)| is_required_for_full_coverage(kind, *it));
+            .filter(|(_, it)| must_fuzzer_cover_fault_in_state(kind, *it));
         all.extend(met.map(|(name, _)| format!("{} {name}", kind.kind_name())));
         let calls = OperatorCall::ALL.into_iter();
         all.extend(calls.filter_map(|(_, call)| (kind.definition().meets)(call)));
@@ -28,7 +28,7 @@ pub fn fault_combinations_to_cover(kinds: &[Fault]) -> BTreeSet<String> {
     all
 }
 
-fn is_required_for_full_coverage(fault: &Fault, circumstance: ClusterStateAtFault) -> bool {
+fn must_fuzzer_cover_fault_in_state(fault: &Fault, circumstance: ClusterStateAtFault) -> bool {
     // A fault cannot target a member while no cluster exists.
     let is_hit = fault.target().is_none() || circumstance != ClusterStateAtFault::NoCluster;
     // A fault that an operator call triggers is counted per call, not per cluster state.

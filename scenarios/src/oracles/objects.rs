@@ -28,7 +28,11 @@ const FIELDS_IGNORED_IN_COMPARISON: [&str; 6] = [
 const IGNORED_CONFIG_PREFIXES: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];
 
 impl FlattenedObjectFields {
-    pub(crate) fn from_objects(objects: &[Value], name: &str, uid: &str) -> Self {
+    pub(crate) fn from_objects_masking_cluster_identity(
+        objects: &[Value],
+        cluster_name: &str,
+        cluster_uid: &str,
+    ) -> Self {
         let mut settings = BTreeMap::new();
         for object in objects {
             let metadata = &object["metadata"];
@@ -45,7 +49,7 @@ impl FlattenedObjectFields {
             });
             flatten_json_into(&comparable, &format!("{kind}/{own_name}"), &mut settings);
         }
-        let anonymous = |text: String| mask_cluster_name_and_ids(&text, name, uid);
+        let anonymous = |text: String| mask_cluster_name_and_ids(&text, cluster_name, cluster_uid);
         Self(settings.into_iter().map(|(path, it)| (anonymous(path), anonymous(it))).collect())
     }
 
@@ -133,7 +137,7 @@ mod tests {
                 "spec": {"nodeName": hash, "volumes": [{"name": format!("data-{hash}")}]},
             }),
         ];
-        FlattenedObjectFields::from_objects(&objects, name, "uid")
+        FlattenedObjectFields::from_objects_masking_cluster_identity(&objects, name, "uid")
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::sync::{
 
 use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest};
 use simulator::{
-    net::{HostId, KillMode},
+    net::{HostId, HostKillMode},
     world::{
         CallCounter, Operator, OperatorExit, OutgoingCallInterceptor, World, operator_options,
     },
@@ -88,7 +88,7 @@ impl OperatorUnderTest for InProcessOperator {
     }
 
     fn kill(&self) {
-        self.operator.kill(KillMode::Process);
+        self.operator.kill(HostKillMode::Process);
     }
 
     fn keep_away(&self, away: bool) {

@@ -10,7 +10,7 @@ use operator::{LeaderElectionConfig, Options};
 use parking_lot::Mutex;
 use simulator::{
     kubernetes::api::resource::LEASES,
-    net::{HostId, KillMode},
+    net::{HostId, HostKillMode},
     world::{
         CallCounter, Operator, OperatorExit, OutgoingCallInterceptor, World, operator_options,
     },
@@ -136,14 +136,14 @@ impl OperatorUnderTest for ReplicatedOperator {
     }
 
     fn kill(&self) {
-        self.deployment.leader_or_first_replica().kill(KillMode::Process);
+        self.deployment.leader_or_first_replica().kill(HostKillMode::Process);
     }
 
     fn keep_away(&self, away: bool) {
         self.deployment.state.lock().is_scaled_to_zero = away;
         for (replica, operator) in self.deployment.operators.iter().enumerate() {
             if away {
-                operator.kill(KillMode::Process);
+                operator.kill(HostKillMode::Process);
             } else {
                 self.deployment.restart_if_killed(replica);
             }

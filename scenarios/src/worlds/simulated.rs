@@ -32,7 +32,7 @@ use simulator::{
     determinism::Seed,
     etcd::StatusSnapshot,
     kubernetes::kubelet::NodePowerState,
-    net::{BoxFuture, HostId, KillMode},
+    net::{BoxFuture, HostId, HostKillMode},
     world::{CallCounter, OutgoingCallInterceptor, World as Kubernetes},
 };
 use tokio::{task::JoinSet, time::sleep};
@@ -279,7 +279,7 @@ impl World for SimulatedWorld {
 
     async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
-        kubernetes.net().kill(kubernetes.api_server_host(), KillMode::Process);
+        kubernetes.net().kill(kubernetes.api_server_host(), HostKillMode::Process);
         it.add_async_undo(move || start_api_server(kubernetes.clone(), Arc::clone(&state)));
         Ok(())
     }

@@ -13,7 +13,7 @@ use operator::tls::{
     split_pem_bundle,
 };
 use serde_json::json;
-use simulator::{determinism::simulate, net::KillMode, world::CallCounter};
+use simulator::{determinism::simulate, net::HostKillMode, world::CallCounter};
 use tokio::time::sleep;
 
 use crate::stage::{Stage, options};
@@ -114,7 +114,7 @@ fn restarted_operator_renews_expired_certificates() {
         stage.until_ready(3).await;
         assert!(stage.can_client_write().await);
 
-        operator.kill(KillMode::Process);
+        operator.kill(HostKillMode::Process);
         stage.expire_all_certificates().await;
         // Wait for the kubelets to refresh the mounted Secrets.
         sleep(Duration::from_secs(180)).await;

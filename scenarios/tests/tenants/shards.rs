@@ -9,7 +9,7 @@ use operator::{
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use simulator::{
-    net::KillMode,
+    net::HostKillMode,
     world::{
         CallDestination, InterceptDecision, Operator, OutgoingCall, OutgoingCallInterceptor,
         operator_options,
@@ -169,7 +169,7 @@ fn a_relabelled_cluster_moves_and_finishes_its_scale_up() {
 #[test]
 fn a_cluster_moves_away_from_a_shard_that_was_killed() {
     simulate_fleet(async |fleet| {
-        move_during_scale_up(fleet, &WriteLog::default(), |old| old.kill(KillMode::Node)).await;
+        move_during_scale_up(fleet, &WriteLog::default(), |old| old.kill(HostKillMode::Node)).await;
     });
 }
 

@@ -8,7 +8,7 @@ use tokio::runtime::Builder;
 
 pub mod root {
     #[deprecated]
-    pub use crate::KillMode as Death;
+    pub use crate::HostKillMode as Death;
     #[deprecated]
     pub use crate::{
         AcceptFuture as Accepting, ConnectionFilter as Guard, GIGABIT_BYTES_PER_SEC as GIGABIT,

@@ -10,7 +10,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{HostId, KillMode, LoopbackNet, Net, Stream};
+use super::{HostId, HostKillMode, LoopbackNet, Net, Stream};
 use crate::{clock::Clock, determinism::simulate, trace::Trace};
 
 type DynNetwork = Arc<dyn Net>;
@@ -161,7 +161,7 @@ async fn writing_to_a_closed_stream_fails_in_the_end(net: DynNetwork) {
 async fn a_killed_process_resets_and_refuses_connections(net: DynNetwork) {
     let (client, server, mut stream) = connect_client_to_echo_server(&net).await;
     echo_round_trip(&mut stream, "alive").await.unwrap();
-    net.kill(server, KillMode::Process);
+    net.kill(server, HostKillMode::Process);
     let mut buffer = [0; 1];
     let error = timeout(IO_TIMEOUT, stream.read(&mut buffer)).await.unwrap().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionReset);
@@ -171,7 +171,7 @@ async fn a_killed_process_resets_and_refuses_connections(net: DynNetwork) {
 
 async fn a_lost_node_never_responds(net: DynNetwork) {
     let (client, server, mut stream) = connect_client_to_echo_server(&net).await;
-    net.kill(server, KillMode::Node);
+    net.kill(server, HostKillMode::Node);
     let read = timeout(SHORT_DELAY, stream.read(&mut [0; 1])).await;
     assert!(read.is_err(), "a read from the lost node returned instead of hanging");
     let dialled = timeout(SHORT_DELAY, dial(&net, client, server)).await;
@@ -179,7 +179,7 @@ async fn a_lost_node_never_responds(net: DynNetwork) {
 }
 
 async fn a_killed_host_runs_again(net: DynNetwork) {
-    for death in [KillMode::Process, KillMode::Node] {
+    for death in [HostKillMode::Process, HostKillMode::Node] {
         let (client, server, _) = connect_client_to_echo_server(&net).await;
         let address = net.ip(server);
         net.kill(server, death);
@@ -200,7 +200,7 @@ async fn killing_a_host_aborts_its_tasks(net: DynNetwork) {
     };
     net.spawn(host, Box::pin(heart));
     beats.recv().await.unwrap();
-    net.kill(host, KillMode::Process);
+    net.kill(host, HostKillMode::Process);
     let why = "the task is still running or was never dropped";
     while timeout(IO_TIMEOUT, beats.recv()).await.expect(why).is_some() {}
 }
@@ -255,10 +255,10 @@ async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: DynNetwork)
             _ = &mut dialling => {}
             () = std::future::ready(()) => {}
         }
-        net.kill(client, KillMode::Process);
+        net.kill(client, HostKillMode::Process);
     }
     sleep(SHORT_DELAY).await;
-    net.kill(server, KillMode::Process);
+    net.kill(server, HostKillMode::Process);
     start_echo_server(&net, server).await;
 }
 
@@ -290,7 +290,7 @@ async fn a_host_reusing_an_address_responds(net: DynNetwork) {
                 timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap().unwrap();
             assert_eq!(echo_round_trip(&mut stream, "new").await.unwrap(), "new");
             if round % 20 == 0 {
-                net.kill(server, KillMode::Node);
+                net.kill(server, HostKillMode::Node);
             }
         }
         net.remove_host(server);
@@ -307,7 +307,7 @@ async fn active_faults_are_reported(net: DynNetwork) {
     net.pause(other);
     assert!(!net.is_whole(), "while a host is paused");
     net.resume(other);
-    net.kill(other, KillMode::Node);
+    net.kill(other, HostKillMode::Node);
     assert!(!net.is_whole(), "after a node was lost");
     net.remove_host(other);
     assert!(net.is_whole(), "a removed host must not count as a fault");
@@ -331,7 +331,7 @@ fn reachability_reflects_faults() {
         net.pause(other);
         assert_eq!(seen(), (false, false));
         net.resume(other);
-        net.kill(other, KillMode::Node);
+        net.kill(other, HostKillMode::Node);
         assert_eq!(seen(), (false, false));
         net.remove_host(other);
         assert!(net.is_whole(), "a removed host must not count as a fault");

@@ -63,7 +63,7 @@ pub type AcceptFuture<'a> =
 pub struct HostId(pub u32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KillMode {
+pub enum HostKillMode {
     /// The process is killed: peers get a RST, and new connections are refused.
     Process,
     /// The machine is lost: peers get no response, and new connections time out.
@@ -95,7 +95,7 @@ pub trait Net: Send + Sync {
     fn spawn(&self, host: HostId, task: BoxFuture<()>);
 
     /// Kills the host, which immediately ends all its tasks and connections. To restart the host, call [`Net::spawn`].
-    fn kill(&self, host: HostId, mode: KillMode);
+    fn kill(&self, host: HostId, mode: HostKillMode);
 
     /// Pauses a host like `SIGSTOP`: its kernel still accepts connections, but its tasks do not run.
     fn pause(&self, host: HostId);

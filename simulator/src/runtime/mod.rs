@@ -43,7 +43,7 @@ use crate::{
             StartFailed,
         },
     },
-    net::{HostId, KillMode, Net},
+    net::{HostId, HostKillMode, Net},
 };
 
 const SIGKILL_EXIT_CODE: i32 = 137;
@@ -245,7 +245,7 @@ impl SimRuntime {
             pod.filter(|_| !running.is_sidecar).map(|pod| pod.host)
         };
         if let Some(host) = host {
-            self.net.kill(host, KillMode::Process);
+            self.net.kill(host, HostKillMode::Process);
         }
         self.report_exit(container, SIGKILL_EXIT_CODE, out_of_memory);
     }
@@ -302,7 +302,7 @@ impl SimRuntime {
             let is_running = runtime.inner.lock().containers.get(&container).is_some_and(is_main);
             if is_running {
                 // The kernel closes what the process left open.
-                runtime.net.kill(host, KillMode::Process);
+                runtime.net.kill(host, HostKillMode::Process);
             }
             runtime.report_exit(container, code, false);
         });

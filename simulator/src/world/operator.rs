@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    net::{HostId, KillMode},
+    net::{HostId, HostKillMode},
 };
 
 pub(super) const OPERATOR_USER_AGENT: &str = "operator";
@@ -151,7 +151,7 @@ impl Operator {
         let (ended, killed) = (Arc::clone(&self.ended), Arc::clone(&self.killed));
         let die = Arc::new(move || {
             let Some(inner) = world.upgrade() else { return };
-            inner.platform.net.kill(host, KillMode::Process);
+            inner.platform.net.kill(host, HostKillMode::Process);
             *ended.lock() = Some(OperatorExit::Killed);
             killed.notify_one();
         });
@@ -184,7 +184,7 @@ impl Operator {
     }
 
     /// Kills the operator, as SIGKILL or the loss of its node would.
-    pub fn kill(&self, kill_mode: KillMode) {
+    pub fn kill(&self, kill_mode: HostKillMode) {
         self.world.net().kill(self.host, kill_mode);
         *self.ended.lock() = Some(OperatorExit::Killed);
         self.killed.notify_one();
@@ -192,7 +192,7 @@ impl Operator {
 
     /// Kills the operator if it is running, and starts it again.
     pub fn restart(&self, options: Options) {
-        self.kill(KillMode::Process);
+        self.kill(HostKillMode::Process);
         *self.ended.lock() = None;
         self.stop.send_replace(false);
         self.spawn_process(options);

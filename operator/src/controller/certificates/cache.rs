@@ -109,7 +109,7 @@ pub(super) fn hash_certificate_inputs(
 
 /// Whether the next certificate reconcile can wait for [`WATCHED_CERTS_RECHECK_INTERVAL`]. True if the operator issues
 /// every certificate itself, and no rotation step is due within that interval.
-pub(super) fn can_skip_certificate_polling(
+pub(super) fn can_delay_next_certificate_reconcile(
     active: &ActiveCertificates,
     target: &DesiredCertificates<'_>,
     policy: ExternalCaClientCertPolicy,

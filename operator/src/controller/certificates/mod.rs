@@ -36,7 +36,7 @@ use crate::{
     },
 };
 use cache::{
-    CertRecheckUrgency, can_skip_certificate_polling, extended_certificate_cache_ttl,
+    CertRecheckUrgency, can_delay_next_certificate_reconcile, extended_certificate_cache_ttl,
     hash_certificate_inputs, is_initial_ca_bundle_missing,
 };
 use join::JoinSecretSettings;
@@ -282,7 +282,7 @@ impl CertificateReconciler<'_> {
             true if self.join.is_join_secret_in_use() => {
                 CertRecheckUrgency::from_settled(self.join.is_bootstrapped)
             }
-            true if can_skip_certificate_polling(active, target, policy) => {
+            true if can_delay_next_certificate_reconcile(active, target, policy) => {
                 CertRecheckUrgency::Lasting
             }
             _ => CertRecheckUrgency::from_settled(is_settled),

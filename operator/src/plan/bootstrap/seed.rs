@@ -125,7 +125,7 @@ pub(in crate::plan) fn plan_next_bootstrap_step(
     let annotations = observed.claims.values().map(|claim| claim.first_seed.as_deref());
     let limit = observed.claims.get(&0).and_then(|claim| claim.seed_limit.as_deref());
     let cluster = InitialCluster::new(desired, annotations, limit);
-    let first = VolumeSeedingPlanner { desired, observed, cluster, now };
+    let first = InitialDataDirectoryPlanner { desired, observed, cluster, now };
     let (wanted, seeded) = (first.cluster.members, first.seed_pods_with_data().count());
     let progress = format!("{seeded} of {wanted} volumes are initialized");
     let trouble = Some(match first.find_volume_init_problem() {
@@ -157,14 +157,14 @@ fn plan_seed_pod_deletion<'a>(
     (!pods.is_empty()).then_some(EmptyClusterBootstrapStep::Delete { pods, how: mode })
 }
 
-struct VolumeSeedingPlanner<'a> {
+struct InitialDataDirectoryPlanner<'a> {
     desired: &'a Desired,
     observed: &'a Observed,
     cluster: InitialCluster,
     now: Timestamp,
 }
 
-impl VolumeSeedingPlanner<'_> {
+impl InitialDataDirectoryPlanner<'_> {
     fn next_step(&self) -> Option<EmptyClusterBootstrapStep> {
         let seeds = self.observed.seeds.iter();
         let useless =

@@ -19,7 +19,7 @@ const REJECTION_IS_FINAL_INVARIANT: &str = "a rejected request never takes effec
 
 /// How long a restore or recovery request must look rejected before the test treats it as rejected. This gives the
 /// operator time to finish a check or retry. A fault resets the timer.
-const REQUEST_REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
+const RESTORE_OR_RECOVERY_REJECTION_CONFIRMATION_DELAY: Duration = Duration::from_secs(20);
 
 /// Identifies one continuous history of a cluster's data. A restore, quorum recovery or new cluster starts another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -210,7 +210,7 @@ impl PendingRecoveryRequests {
                 request.looks_rejected_since = None;
             } else if observation.at
                 >= *request.looks_rejected_since.get_or_insert(observation.at)
-                    + REQUEST_REJECTION_GRACE_PERIOD
+                    + RESTORE_OR_RECOVERY_REJECTION_CONFIRMATION_DELAY
             {
                 request.rejected_at = request.rejected_at.or(request.looks_rejected_since);
             }

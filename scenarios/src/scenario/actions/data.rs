@@ -166,7 +166,7 @@ static SAVE_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
         state.noted = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.save_approval_requested_by_operator(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.remember_requested_approval_for_later(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 

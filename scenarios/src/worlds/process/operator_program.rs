@@ -18,7 +18,7 @@ use chaos::world::{
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use simulator::{
-    net::{HostId, KillMode},
+    net::{HostId, HostKillMode},
     world::{API_PORT, CallCounter, CallCounterAndInterceptor, OutgoingCallInterceptor, World},
 };
 use tokio::{
@@ -171,7 +171,7 @@ impl OperatorSupervisor {
     }
 
     fn record_exit(&self, exit_reason: String) {
-        self.world.net().kill(self.host, KillMode::Process);
+        self.world.net().kill(self.host, HostKillMode::Process);
         let mut state = self.state.lock();
         state.process = None;
         if !state.was_killed {
@@ -184,7 +184,7 @@ impl OperatorSupervisor {
         (state.process, state.was_killed) = (None, true);
         state.last_kill = Some((Instant::now(), self.write_request_count()));
         drop(state);
-        self.world.net().kill(self.host, KillMode::Process);
+        self.world.net().kill(self.host, HostKillMode::Process);
     }
 }
 

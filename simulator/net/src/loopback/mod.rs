@@ -20,7 +20,7 @@ use tokio::{
     sync::watch,
 };
 
-use super::{BoxFuture, HostId, KillMode, Listener, Net, Stream, hosts::Hosts};
+use super::{BoxFuture, HostId, HostKillMode, Listener, Net, Stream, hosts::Hosts};
 use crate::trace::Trace;
 use socket::{LoopbackListener, SocketRegistry};
 
@@ -114,7 +114,7 @@ impl Net for LoopbackNet {
         if self.shared.hosts.is_removed(host) {
             return;
         }
-        self.kill(host, KillMode::Process);
+        self.kill(host, HostKillMode::Process);
         self.shared.faults.send_modify(|faults| faults.clear_faults_of_host(host));
         self.shared.hosts.remove(host);
         let (name, ip) = (self.shared.hosts.name(host), self.ip(host));
@@ -165,11 +165,11 @@ impl Net for LoopbackNet {
         self.shared.hosts.register_task(host, self.shared.runtime.spawn(root).abort_handle());
     }
 
-    fn kill(&self, host: HostId, mode: KillMode) {
+    fn kill(&self, host: HostId, mode: HostKillMode) {
         if self.shared.hosts.is_removed(host) {
             return;
         }
-        if mode == KillMode::Node {
+        if mode == HostKillMode::Node {
             self.shared.faults.send_if_modified(|faults| faults.lost.insert(host));
             self.shared.links.stall_reads_from_peer(host);
         }

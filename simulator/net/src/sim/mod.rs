@@ -36,7 +36,8 @@ use self::{
     switch::{HostTcpStackId, NetworkSwitch},
 };
 use super::{
-    BoxFuture, ConnectionFilter, GIGABIT_BYTES_PER_SEC, HostId, KillMode, Listener, Net, Stream,
+    BoxFuture, ConnectionFilter, GIGABIT_BYTES_PER_SEC, HostId, HostKillMode, Listener, Net,
+    Stream,
     hosts::{HostBootId, Hosts},
 };
 use crate::trace::Trace;
@@ -239,7 +240,7 @@ impl Net for SimNet {
         if self.shared.hosts.is_removed(host) {
             return;
         }
-        self.kill(host, KillMode::Process);
+        self.kill(host, HostKillMode::Process);
         let ip = self.ip(host);
         self.shared.with_switch(|switch| switch.links.release_address(ip));
         self.shared.hosts.remove(host);
@@ -284,7 +285,7 @@ impl Net for SimNet {
         self.shared.hosts.register_task(host, handle);
     }
 
-    fn kill(&self, host: HostId, death: KillMode) {
+    fn kill(&self, host: HostId, death: HostKillMode) {
         if self.shared.hosts.is_removed(host) {
             return;
         }

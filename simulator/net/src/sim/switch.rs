@@ -15,7 +15,7 @@ use super::{
     links::NetworkLinks,
     tcp_workarounds::{ConnectionAddrs, PacketArrivalAction, TcpWorkarounds, tcp_rst_packet},
 };
-use crate::KillMode;
+use crate::HostKillMode;
 
 /// Identifies a kernel, which is turmoil-net's term for the simulated TCP stack of one host.
 pub(super) type HostTcpStackId = turmoil_net::HostId;
@@ -70,7 +70,7 @@ impl NetworkSwitch {
     pub(super) fn deliver_due_packets(&mut self, now: Instant) -> bool {
         let mut may_respond = false;
         while let Some(packet) = self.links.pop_arrived_packet(now) {
-            may_respond |= self.flow.record_arrival_and_check_if_may_send(&packet);
+            may_respond |= self.flow.record_arrival_and_check_if_receiver_may_send(&packet);
             self.deliver(now, packet);
         }
         may_respond
@@ -120,11 +120,16 @@ impl NetworkSwitch {
         }
     }
 
-    /// Resets all connections of the killed host at `ip`. If only the process died ([`KillMode::Process`]), each peer
-    /// receives a RST after the usual latency. If the machine died ([`KillMode::Node`]), the peers receive nothing.
-    pub(super) fn reset_connections(&mut self, now: Instant, ip: Ipv4Addr, kill_mode: KillMode) {
+    /// Resets all connections of the killed host at `ip`. If only the process died ([`HostKillMode::Process`]), each peer
+    /// receives a RST after the usual latency. If the machine died ([`HostKillMode::Node`]), the peers receive nothing.
+    pub(super) fn reset_connections(
+        &mut self,
+        now: Instant,
+        ip: Ipv4Addr,
+        kill_mode: HostKillMode,
+    ) {
         self.flush_packets(now);
-        if kill_mode == KillMode::Node {
+        if kill_mode == HostKillMode::Node {
             self.links.mark_host_down(IpAddr::V4(ip));
         }
         for entry in tcp_sockets(ip) {

@@ -33,16 +33,16 @@ fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {
     vec![
         slice.name().into(),
         non_empty_str_or(&slice["addressType"], "").into(),
-        join_truncated(&ports, "<unset>").into(),
-        join_truncated(&addresses, "<unset>").into(),
+        join_first_three_and_count_rest(&ports, "<unset>").into(),
+        join_first_three_and_count_rest(&addresses, "<unset>").into(),
         age::age_cell(now, slice),
     ]
 }
 
-/// Formats a list for a table cell, as in `a,b,c + 2 more...`. Returns `placeholder` if the list is empty.
-pub(super) fn join_truncated(items: &[String], placeholder: &str) -> String {
+/// Formats a list for a table cell, as in `a,b,c + 2 more...`. Returns `text_if_empty` if the list is empty.
+pub(super) fn join_first_three_and_count_rest(items: &[String], text_if_empty: &str) -> String {
     match items.len() {
-        0 => placeholder.to_owned(),
+        0 => text_if_empty.to_owned(),
         1..=3 => items.join(","),
         more => format!("{} + {} more...", items[..3].join(","), more - 3),
     }

@@ -48,5 +48,5 @@ fn format_addresses(endpoints: &Value) -> String {
             all.extend(ports.iter().map(|port| format!("{ip}:{}", port["port"])));
         }
     }
-    endpoint_slice::join_truncated(&all, "<none>")
+    endpoint_slice::join_first_three_and_count_rest(&all, "<none>")
 }
