@@ -61,11 +61,11 @@ states! {
         Pending,
         /// The etcd process in the pod is running and responds to requests.
         Running,
-        /// Exited for a reason unrelated to its data.
+        /// The etcd process in the pod exited for a reason unrelated to its data.
         Crashed,
-        /// Exited because its data directory is empty.
+        /// The etcd process in the pod exited because its data directory is empty.
         ExitedNoData,
-        /// Exited because it has no configuration file.
+        /// The etcd process in the pod exited because its configuration file is missing.
         ExitedNoConfig,
         Ending,
     }

@@ -32,8 +32,10 @@ pub struct ExternalMembersKeepMajority {
     original: BTreeSet<u64>,
     /// The IDs of all voters seen so far, used to detect promotions.
     voters: BTreeSet<u64>,
-    /// Whether, at the previous observation, the user had approved removing all external voters. If so, a learner
-    /// promotion seen now is allowed, because it may have happened before the user withdrew the approval.
+    /// Whether the previous observation showed the user's approval to remove all external voters.
+    ///
+    /// Only with that approval may the operator promote so many learners that the external voters lose their majority.
+    /// A promotion happens between two observations, so an approval in either observation counts.
     was_approved: bool,
     /// For each external member ID, the last time that the `remove-members` annotation was seen to list that member.
     last_named: BTreeMap<u64, Duration>,

@@ -94,8 +94,10 @@ struct RowsSurvivingCompaction {
     is_empty: bool,
 }
 
-/// A placeholder row number for rows newer than the compaction revision. Compaction never removes such rows, so their
-/// real numbers need not be tracked.
+/// The row number used for every row that is newer than the compaction revision.
+///
+/// A row is an entry in etcd's `key` bucket, and its number is its position in that bucket. The hash uses the numbers
+/// to skip the rows that compaction removes. Compaction never removes newer rows, so they need no real number.
 const DUMMY_ROW_NUMBER_AFTER_COMPACTION: u64 = u64::MAX;
 
 impl RowsSurvivingCompaction {

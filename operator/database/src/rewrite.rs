@@ -41,8 +41,8 @@ pub struct RewriteOptions {
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
     /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// The revision at which to compact the output. Ignored if no writes are replayed. Also ignored if `begin_at` is
-    /// set, which compacts the entire history.
+    /// The revision at which to compact the rewritten database. This applies only if later writes are replayed onto the
+    /// snapshot and `begin_at` is `None`. Setting `begin_at` compacts the entire history instead.
     pub compact: Option<i64>,
 }
 

@@ -41,11 +41,12 @@ const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Returns the validation keywords, such as `required`, that stay in the installed CRD of `kind`.
+/// Returns the validation keywords, such as `required`, that are not stripped from the CRD of `kind` when its
+/// validation is relaxed for installation.
 ///
-/// They make the API server reject objects that an older operator cannot parse, such as one with the shorthand
-/// `clusterRef: demo`. Otherwise, after a rollback, one such object would stop the older operator from listing any
-/// objects of that kind.
+/// After a rollback, a single object that the older operator cannot parse would stop that operator from listing any
+/// objects of the kind. The kept keywords make the API server reject such objects, for example one with the shorthand
+/// `clusterRef: demo`.
 fn schema_keywords_kept_in_crd(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.

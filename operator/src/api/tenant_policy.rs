@@ -31,7 +31,7 @@ pub struct TenantPolicy {
 }
 
 impl TenantPolicy {
-    /// Adds an error to the spec for each setting that the policy forbids.
+    /// Records a validation error in `cluster.spec.refused` for each setting that the policy forbids.
     pub(crate) fn enforce_on_cluster(&self, cluster: &mut EtcdCluster) {
         if !self.restricted {
             return;

@@ -41,8 +41,8 @@ use crate::{
 pub struct UnownedObject {
     pub kind: String,
     pub name: String,
-    /// Description of the object's owner, to be placed at the end of a sentence in a message. The description may
-    /// itself continue with advice for the user.
+    /// Describes who owns the object instead of this cluster, such as `Deployment web (apps/v1)`. More sentences with
+    /// advice for the user may follow the description, so put this text last in a sentence.
     pub owner: String,
 }
 

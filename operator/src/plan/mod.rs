@@ -95,7 +95,8 @@ pub struct Plan {
     pub seeding: Option<EmptyClusterBootstrapStep>,
     /// Why the last restore attempt failed.
     pub restore_failure: Option<String>,
-    /// The annotations that the advice in `waiting` asks the user to set.
+    /// The approvals that the status message for [`Self::waiting`] asks the user for. An approval is an annotation that
+    /// the user sets on the EtcdCluster.
     pub approvals: Vec<Approval>,
     /// Additional tasks to run in order, regardless of the outcome of the action.
     pub tasks: Vec<Task>,

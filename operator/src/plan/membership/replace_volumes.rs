@@ -113,8 +113,9 @@ fn should_replace_outdated_pvc(cluster: &ClusterWithKnownMembers<'_>, now: Times
 /// Whether recreating the StatefulSet is blocked by a pending pre-upgrade backup, a rejected etcd version, or a pod
 /// template from a newer operator.
 ///
-/// Because these blockers can last indefinitely, the operator does not keep the extra member that it added to replace
-/// volumes. The status reports the blocker.
+/// To replace volumes, the operator adds an extra member and needs a StatefulSet with the new volume claim template. If
+/// recreating the StatefulSet is blocked, the operator does not keep that extra member, because the blocker can last
+/// indefinitely. The status reports the blocker.
 fn is_stateful_set_recreation_blocked(
     cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,

@@ -17,8 +17,8 @@ use crate::oracles::{
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
 const AVAILABILITY_LOOKBACK_PERIOD: Duration = Duration::from_secs(3);
 
-/// How long a restore may stay blocked (condition reason `RestorePending`) and still start. The test fails if the
-/// operator starts the restore later than that. The value comes from the operator's documentation.
+/// A restore request expires after it has been blocked (condition reason `RestorePending`) for this long. The test
+/// fails if the operator starts an expired restore. The value comes from the operator's documentation.
 const BLOCKED_RESTORE_EXPIRY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
