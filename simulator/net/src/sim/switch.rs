@@ -120,8 +120,8 @@ impl NetworkSwitch {
         }
     }
 
-    /// Resets all connections of the killed host at `ip`. If only the process died ([`HostKillMode::Process`]), each peer
-    /// receives a RST after the usual latency. If the machine died ([`HostKillMode::Node`]), the peers receive nothing.
+    /// Resets all connections of the killed host at `ip`. If only the process died ([`HostKillMode::Process`]), each
+    /// peer receives a RST after the usual latency. If the machine died ([`HostKillMode::Node`]), peers get nothing.
     pub(super) fn reset_connections(
         &mut self,
         now: Instant,
