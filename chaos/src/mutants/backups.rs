@@ -108,9 +108,9 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "made-under-an-old-name",
-        story: "takes a new backup although the store already has a backup of that name. An \
-                EtcdBackup that is recreated under its old name then no longer refers to its \
-                original data",
+        story: "takes a new backup instead of reusing the stored backup of the same name. An \
+                EtcdBackup that is recreated under its old name then refers to the new backup, not \
+                to its original data",
         calls: NO_INTERCEPTED_CALLS,
         how: Agents(agents::ignore_existing_backups_bug),
     },

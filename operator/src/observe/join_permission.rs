@@ -36,15 +36,16 @@ enum JoinDenied {
     )]
     NoConsent { target: String, joiner: String },
     #[error(
-        "the operator has no permission to check whether the cluster to join belongs to another \
-         namespace, whose owner would have to approve the join. To skip that check, ask the \
-         operator's administrator to add the hosts of the existing members' peer URLs to \
-         --allowed-join-targets"
+        "the target cluster may belong to an EtcdCluster in another namespace, whose owner would \
+         have to approve the join. The operator has no permission to read EtcdClusters there to \
+         check. To skip that check, ask the operator's administrator to add the hosts of the \
+         existing members' peer URLs to --allowed-join-targets"
     )]
     Forbidden,
     #[error(
-        "the operator got an error while checking whether the cluster to join belongs to another \
-         namespace, whose owner would have to approve the join. The operator retries the check"
+        "the target cluster may belong to an EtcdCluster in another namespace, whose owner would \
+         have to approve the join. The operator got an error while checking this, and retries the \
+         check"
     )]
     Unchecked,
     #[error(

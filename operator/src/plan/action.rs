@@ -280,7 +280,7 @@ impl Action {
     }
 
     pub(crate) fn describe_as_finished(&self, identity: &ClusterIdentity) -> String {
-        format!("the operator finished this step: {}", self.describe(identity))
+        format!("the operator completed the step to {}", self.describe(identity))
     }
 
     fn fmt_maintenance_action(&self, f: &mut dyn fmt::Write, member: &str) -> fmt::Result {
@@ -351,8 +351,9 @@ impl Action {
             }
             Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
                 f,
-                "remove learner {member}{before_reason} it started with the outdated ID of an \
-                 earlier member with the same name. Adding the learner again is a later step"
+                "remove learner {member}{before_reason} the learner started with the outdated ID \
+                 of an earlier member with the same name. The operator adds the learner again \
+                 later"
             ),
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
                 write!(f, "remove member {member} to replace it{before_reason} {loss}")
@@ -377,9 +378,9 @@ impl Action {
             Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
             Self::KeepVolume { volume, .. } => write!(
                 f,
-                "keep volume {volume} of member {member} from being deleted with its PVC, because \
-                 the volume may hold the only copy of some writes. When the PersistentVolume is \
-                 no longer needed, set its persistentVolumeReclaimPolicy to Delete"
+                "keep volume {volume} of member {member} even if its PVC is deleted, because the \
+                 volume may hold the only copy of some writes. When the PersistentVolume is no \
+                 longer needed, set its persistentVolumeReclaimPolicy to Delete"
             ),
             other => other.fmt_maintenance_action(f, &member),
         }

@@ -149,7 +149,7 @@ fn etcd_reads_config_written_by_an_init_container() {
 fn adapter_expression_that_never_has_a_value_is_reported() {
     let checkout = Checkout::with_steps("");
     checkout.edit_adapter("read: {", "read: {available: object.status.serves, ");
-    let says = ["read.version     3.5.21", "read.available   NEVER", "serves"];
+    let says = ["read.version     3.5.21", "read.available   FAILS", "serves"];
     checkout.assert_command(&[&["adapter", "adapter.yaml", "--operator", "./operator"]], 2, &says);
 }
 

@@ -25,10 +25,10 @@ use crate::{
     etcd::{EtcdCallError, MemberClient},
 };
 
-const POD_REPLACEMENT_NOTE: &str = "This can follow a restore or quorum recovery, after which the \
-    operator replaces the log archiver pod automatically";
+const POD_REPLACEMENT_NOTE: &str = "A restore or quorum recovery can cause this mismatch. In that \
+    case, the operator replaces the log archiver automatically";
 const RECOVERIES_FLAG_HINT: &str =
-    "If you run the archiver by hand, set --recoveries to the number of quorum recoveries";
+    "If you run the log archiver by hand, set --recoveries to the number of quorum recoveries";
 
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;
@@ -139,8 +139,8 @@ impl ChangeLogWriter {
         }
         if revision < last {
             return Err(ArchiverError::OtherHistory(format!(
-                "the log ends at revision {last}, but the cluster is only at revision {revision}. \
-                 {POD_REPLACEMENT_NOTE}. {RECOVERIES_FLAG_HINT}"
+                "the log is ahead of the cluster. The log ends at revision {last}, but the cluster \
+                 is only at revision {revision}. {POD_REPLACEMENT_NOTE}. {RECOVERIES_FLAG_HINT}"
             )));
         }
         Ok(())

@@ -134,16 +134,17 @@ pub(in crate::plan) fn advice_for_saving_member_data(
     let is_voter = |id: u64| members.iter().any(|it| it.id == id && !it.learner);
     let has_external_copy = observed.others.reports().any(|it| is_voter(it.member_id));
     let save = format!(
-        "{SAVE_DATA_FIRST_HINT}. To restore the saved file, set spec.bootstrap.restore.file in an \
-         EtcdCluster with another name"
+        "{SAVE_DATA_FIRST_HINT}. You can then restore the saved file by setting \
+         spec.bootstrap.restore.file in an EtcdCluster with another name"
     );
     if !has_backup && !has_external_copy && !observed.pods.keys().any(has_lasting_copy) {
         return save;
     }
     let member = desired.identity.member_name(ordinal);
     format!(
-        "{save}. Deleting the pod loses the writes that only {member} has, unless the saved file \
-         has them. If you accept that, run `kubectl delete pod {member} -n {namespace}`"
+        "{save}. The alternative to that restore is to delete the pod, which loses the writes that \
+         only {member} has, unless the saved file has them. If you accept that loss, run `kubectl \
+         delete pod {member} -n {namespace}`"
     )
 }
 
@@ -377,8 +378,9 @@ fn advice_when_no_voter_survives(
             format!("no reachable voter has the data. {}", capitalize(&steps))
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => format!(
-            "no reachable voter has the data. Unless you can bring one back, {what}. {run}. There \
-             is a second option, but its data is no newer. {}",
+            "no reachable voter has the data. Unless you can get a lost volume or node back, \
+             {what}. {run}. The alternative is to restore from a learner, whose data is no newer \
+             than the data in the backup store. {}",
             capitalize(&steps)
         ),
         Some((_, steps)) => format!(

@@ -222,9 +222,9 @@ fn why_deleted_pvc_blocks_restore(desired: &Desired, observed: &Observed) -> Opt
         "The operator first copies the data to a replacement member, and the restore can start \
          after that"
     } else if deleted.any(|it| it.kept == Some(DroppedMemberDataRetention::Claim)) {
-        "The operator lacks permission to protect the data by setting the PersistentVolume to \
-         Retain. To continue, save the data with `etcdctl snapshot save`, and only then delete the \
-         pod"
+        "To let the restore start, save the data with `etcdctl snapshot save`, and only then \
+         delete the pod, which destroys the member's data. The operator cannot protect that data, \
+         because it lacks permission to set the PersistentVolume to Retain"
     } else {
         // The alarm blocks the replacement, so the restore retains the volume instead.
         return None;

@@ -61,10 +61,10 @@ pub(super) fn run_adapter_smoke_test(
             println!("{key:<16} {}", last.unwrap_or(unevaluated));
         } else {
             let detail = match last {
-                Some(last) => format!("Last result: {last}"),
-                None => format!("The expression was {unevaluated}"),
+                Some(last) => format!("never had a usable value. Last result: {last}"),
+                None => format!("was {unevaluated}"),
             };
-            println!("{key:<16} NEVER had a usable value, so the test fails. {detail}");
+            println!("{key:<16} FAILS the test. This expression in the adapter file {detail}");
             verdict = verdict.worse(Verdict::Liveness);
         }
     }

@@ -240,9 +240,9 @@ impl ScenarioRun<'_> {
             && has_external_copy
             && advice::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_ADVICE)
         {
-            let why = "quorum can be recovered only after a user stops the members that the \
-                       operator does not manage. The EtcdCluster status asks for that manual step, \
-                       which this test does not perform";
+            let why = "this test does not perform a manual step that quorum recovery needs. The \
+                       cluster has external members, which the operator does not manage, and the \
+                       EtcdCluster status asks the user to stop them";
             return Some(DeadEnd(why.to_owned()));
         }
         let copies = || observed.pods.iter().filter(|pod| self.user.pod_has_etcd_data(pod));
@@ -412,8 +412,9 @@ impl ScenarioRun<'_> {
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
                 return Ok(DeadEnd(
-                    "the check compares Kubernetes objects with those of a second cluster, and the \
-                     nodes lack the resources to run that cluster"
+                    "the nodes lack the resources to run a second EtcdCluster. The check needs \
+                     that new EtcdCluster to compare its Kubernetes objects with those of the \
+                     tested one"
                         .to_owned(),
                 ));
             }
