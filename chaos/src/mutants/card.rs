@@ -39,15 +39,10 @@ impl BugDetectionResult {
         let seeds =
             self.seeds.map_or("misses it".to_owned(), |run| format!("detects it on run {run}"));
         let symptom: String = self.symptom.chars().take(70).collect();
-        let symptom = match symptom.split_once(": ") {
-            Some(("safety", what)) => format!("The safety check \"{what}\" failed"),
-            Some((verdict, what)) => format!("Symptom ({verdict}): {what}"),
-            None => format!("Symptom: {symptom}"),
-        };
         format!(
             "{name:<26} found (search time {seconds:.1} s). A fault-free scaling test {walk} this \
              bug, and fuzzing {seeds}. Smallest failing scenario (lines + faults): {} + {}. \
-             {symptom}",
+             Symptom: {symptom}",
             self.lines, self.faults
         )
     }

@@ -19,7 +19,7 @@ const PLUGIN_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Returns the runbook section for a condition reason or alert name, ignoring case.
 ///
 /// # Errors
-/// Fails if no section matches. The error lists the similar names, or all names if none is similar.
+/// Fails if no section matches. The error lists the known names.
 pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
     let found = runbook_sections()
         .find(|text| parse_reason_and_alert_names(text).any(|it| it.eq_ignore_ascii_case(name)));
@@ -27,26 +27,10 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
         let mut all: Vec<&str> =
             runbook_sections().flat_map(parse_reason_and_alert_names).collect();
         all.sort_unstable();
-        let mut entries = suggest_similar_names(name, &all);
-        if entries.is_empty() {
-            entries = format!("\nAvailable entries: {}", all.join(", "));
-        }
-        PluginError::Refused(format!("there is no manual entry for {name}{entries}"))
+        let all = all.join(", ");
+        let why = format!("there is no manual entry for {name}. Available entries: {all}");
+        PluginError::Refused(why)
     })
-}
-
-/// Returns a sentence that lists the `known` names that share a word with `name`, or nothing if there are none.
-fn suggest_similar_names(name: &str, known: &[&str]) -> String {
-    const MIN_WORD_LENGTH: usize = 4;
-    // Splitting CamelCase this way drops each word's first letter, which does not matter for a substring search.
-    let words = name.split(|it: char| !it.is_ascii_lowercase());
-    let words: Vec<&str> = words.filter(|it| it.len() >= MIN_WORD_LENGTH).collect();
-    let mut similar = known.to_vec();
-    similar.retain(|it| words.iter().any(|word| it.to_ascii_lowercase().contains(*word)));
-    if similar.is_empty() {
-        return String::new();
-    }
-    format!(". Similar entries: {}", similar.join(", "))
 }
 
 /// Rewrites the relative links in a runbook section, so that they can be followed from a terminal. In a release build
@@ -127,13 +111,6 @@ mod tests {
         for file in files {
             assert!(root.join(file).is_file(), "{file}");
         }
-    }
-
-    #[test]
-    fn names_that_share_a_word_are_suggested() {
-        let known = ["NoSpace", "QuorumLost"];
-        assert_eq!(suggest_similar_names("NoQuorum", &known), ". Similar entries: QuorumLost");
-        assert_eq!(suggest_similar_names("Nonsense", &known), "");
     }
 
     #[test]

@@ -177,7 +177,6 @@ fn first_error_if_all_queries_failed(explanation: &Explanation) -> Option<&str> 
     let mut running =
         explanation.members.iter().filter(|it| it.has_query_failed.is_some()).peekable();
     let first = running.peek()?.says.as_str();
-    let first = first.strip_prefix("unknown: ").unwrap_or(first);
     running.all(|it| it.has_query_failed == Some(true)).then_some(first)
 }
 

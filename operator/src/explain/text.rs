@@ -3,7 +3,6 @@
 use std::fmt;
 
 use super::{Explanation, MemberSummary, TlsSummary};
-use crate::etcd::LOGIN_REQUIRED_MESSAGE;
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -25,10 +24,7 @@ impl fmt::Display for Explanation {
                 gate.quorum,
                 describe_quorum_margin(gate.healthy, gate.quorum)
             )?,
-            None => {
-                let quorum = describe_quorum_without_members(self.membership_unknown.as_deref());
-                writeln!(f, "quorum      {quorum}")?;
-            }
+            None => writeln!(f, "quorum      not counted, because the member list is unknown")?,
         }
         writeln!(f, "members")?;
         for member in &self.members {
@@ -50,17 +46,6 @@ impl fmt::Display for Explanation {
             writeln!(f, "note        {note}")?;
         }
         Ok(())
-    }
-}
-
-/// Describes the quorum when the member list is unknown. If authentication withholds the list, etcd has still confirmed
-/// a linearizable read.
-fn describe_quorum_without_members(why_unknown: Option<&str>) -> &'static str {
-    if why_unknown == Some(LOGIN_REQUIRED_MESSAGE) {
-        "confirmed, because etcd checks quorum before it denies a read. The voters cannot be \
-         counted without the member list"
-    } else {
-        "unknown: the voters cannot be counted without the member list"
     }
 }
 
@@ -100,17 +85,5 @@ fn write_tls_summary(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Resul
             writeln!(f, "    tls     presents {shows}, and trusts the CAs in ConfigMap {list}")
         }
         None => writeln!(f, "    tls     presents {shows}, and requires no client certificate"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_withheld_member_list_still_confirms_quorum() {
-        let withheld = describe_quorum_without_members(Some(LOGIN_REQUIRED_MESSAGE));
-        assert!(withheld.starts_with("confirmed"), "{withheld}");
-        assert!(describe_quorum_without_members(Some("request timed out")).starts_with("unknown"));
     }
 }

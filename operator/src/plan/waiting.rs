@@ -11,7 +11,6 @@ use super::{QuorumLoss, TooFewHealthyVotersError};
 use crate::{
     api::{
         FENCED_ANNOTATION,
-        legacy_messages::ABORTING_RESTORE_MESSAGE,
         version::{EtcdVersion, VersionChangeError},
     },
     cluster::identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
@@ -323,11 +322,6 @@ impl Waiting {
                     format_or_empty(trouble, |trouble| format!(". Details: {trouble}"))
                 ),
             ),
-            Self::Restoring { trouble: Some(why), fault: false }
-                if why == ABORTING_RESTORE_MESSAGE =>
-            {
-                ("Restoring", Step, message!("{why}"))
-            }
             Self::Restoring { trouble, fault } => {
                 let what = if *fault { RESTORE_PROBLEM_MESSAGE } else { RESTORING_MESSAGE };
                 (
@@ -672,8 +666,8 @@ impl Waiting {
                 message!(
                     "this EtcdCluster needs a {kind} named {name}, but one already exists, and the \
                      operator leaves it unchanged. The existing {kind} belongs to {owner}. If this \
-                     EtcdCluster has no data yet, give it another name. Otherwise rename the \
-                     existing {kind}"
+                     EtcdCluster has no data yet, give it another name. Otherwise recreate the \
+                     existing {kind} under another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -814,13 +808,6 @@ fn round_down_to_one_significant_digit(number: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_cancelled_restore_is_not_said_to_be_running() {
-        let trouble = Some(ABORTING_RESTORE_MESSAGE.to_owned());
-        let waiting = Waiting::Restoring { trouble, fault: false };
-        assert_eq!(waiting.to_string(), ABORTING_RESTORE_MESSAGE);
-    }
 
     #[test]
     fn each_earlier_cluster_with_extra_pvcs_gets_its_own_warning() {

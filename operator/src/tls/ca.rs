@@ -287,16 +287,8 @@ pub(super) fn generate_ca_with_key(
 /// Generates an ECDSA P-256 key. Takes its random numbers from libc, so that the simulator can substitute seeded ones
 /// and get the same key in every run. Fails only if no random numbers are available.
 fn generate_key() -> Result<KeyPair, TlsError> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(key_generation_error)
-}
-
-/// Returns the operating system's error if it provides no random numbers, and `error` otherwise. ring hides the cause
-/// of its failures, so this function asks the operating system again.
-fn key_generation_error(error: rcgen::Error) -> TlsError {
-    match getrandom::fill(&mut [0_u8; 1]) {
-        Ok(()) => TlsError::Make(error),
-        Err(cause) => TlsError::Random(cause),
-    }
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256);
+    key.map_err(|_| TlsError::Random(getrandom::Error::UNEXPECTED))
 }
 
 fn subject_with_common_name(name: &str) -> DistinguishedName {
@@ -312,15 +304,4 @@ fn set_validity(params: &mut CertificateParams, now: Timestamp, lifetime: Signed
     };
     params.not_before = at(now - CERTIFICATE_BACKDATE_PERIOD);
     params.not_after = at(now + lifetime);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_key_generation_error_keeps_its_cause() {
-        let error = key_generation_error(rcgen::Error::RemoteKeyError);
-        assert!(matches!(error, TlsError::Make(rcgen::Error::RemoteKeyError)), "{error:?}");
-    }
 }

@@ -17,9 +17,6 @@ use crate::{
     validate::Desired,
 };
 
-/// The reason in [`QuorumLoss::silent`] for a voter that the operator does not run.
-const EXTERNAL_REASON: &str = "external";
-
 /// The state of the last known voters of a cluster without quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumLoss {
@@ -119,7 +116,7 @@ impl QuorumLoss {
         let (Some(ordinal), Some(id)) = (desired.identity.ordinal_of_name(&name), id) else {
             return match report {
                 Some(_) => self.external += 1,
-                None => self.silent.push((name, EXTERNAL_REASON.to_owned())),
+                None => self.silent.push((name, "external member".to_owned())),
             };
         };
         if let Some(loss) = data_loss::detect_data_loss(observed, ordinal, id, now) {
@@ -154,11 +151,9 @@ impl fmt::Display for QuorumLoss {
         }
         let silent = self.silent.iter().map(|it| (&it.0, it.1.as_str()));
         for (names, is_plural, why) in group_by_state(silent) {
-            parts.push(match (is_plural, why) {
-                (false, EXTERNAL_REASON) => format!("The external member {names} does not answer"),
-                (true, EXTERNAL_REASON) => format!("The external members {names} do not answer"),
-                (false, _) => format!("{names} does not answer ({why})"),
-                (true, _) => format!("{names} do not answer (for each, {why})"),
+            parts.push(match is_plural {
+                false => format!("{names} does not answer ({why})"),
+                true => format!("{names} do not answer (for each, {why})"),
             });
         }
         let survivors = self.survivors.iter().map(|it| (&it.member, it.term.is_some()));
