@@ -333,7 +333,7 @@ async fn plain_etcd_snapshots_can_be_restored() {
     for (file, told) in [
         ("changed.db", "does not match its checksum"),
         ("cut.db", "the snapshot is truncated after"),
-        ("packed.db.gz", "restore another backup. The file is Büro/packed.db.gz"),
+        ("packed.db.gz", "failed to unpack Büro/packed.db.gz, because the file is corrupt"),
         ("packed.db.xz", "unsupported format xz: extract the snapshot"),
         ("notes.txt", "not an etcd database"),
         ("empty.db", "Büro/empty.db is empty"),

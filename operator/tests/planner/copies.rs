@@ -370,7 +370,7 @@ fn volumes_are_retained_before_force_new_cluster() {
     observed.config = plan(&desired, &observed, NOW).config;
     for ordinal in [1, 2] {
         let line = audited_plan_summary(&desired, &observed);
-        assert!(line.contains(&format!("of member {ordinal}, because")), "{line}");
+        assert!(line.contains(&format!("of member {ordinal} even if")), "{line}");
         let claim = observed.claims.get_mut(&ordinal).expect("a claim");
         claim.kept = Some(operator::observe::DroppedMemberDataRetention::Volume);
     }

@@ -318,7 +318,7 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
     let time: Timestamp = "2026-12-20T07:30:00Z".parse().expect("a time");
     assert_eq!((restore.phase, restore.revision), (RestorePhase::Completed, Some(77)));
     assert_eq!(restore.time.map(|it| it.0), Some(time));
-    assert!(restore.message.is_some_and(|it| it.contains("backup newer is missing")));
+    assert!(restore.message.is_some_and(|it| it.contains("no snapshot of backup newer")));
 }
 
 #[test]

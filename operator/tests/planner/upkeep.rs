@@ -104,7 +104,7 @@ fn healthy_members_restart_only_in_a_window_or_on_approval() {
         assert_eq!(planned_step(&desired, &observed), expected, "{approval}");
     }
     let (_, _, message) = condition_fields(&desired, &observed, "Progressing");
-    assert!(message.contains("\"yes\" is not a valid timestamp"), "{message}");
+    assert!(message.contains("\"yes\", which is not a valid timestamp"), "{message}");
     // A broken member is repaired outside the window too.
     let sick = "want 3 on 3.5.21 bootstrapped
         demo-0 leader

@@ -72,10 +72,8 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
             let churn_verdict = if more.is_empty() { Verdict::Pass } else { Verdict::Safety };
             worst = worst.worse(attempt.verdict()).worse(churn_verdict);
             let reason = attempt.reason.as_deref().unwrap_or_default();
-            println!("{scheduled}");
-            for line in describe_failure(attempt.verdict(), reason, &more) {
-                println!("  {line}");
-            }
+            let lines = describe_failure(attempt.verdict(), reason, &more);
+            println!("{scheduled}\n  {}", lines.join("\n  "));
             let command = save_failing_scenario(options, &entry, index, &with_fault)?;
             println!("  reproduce: {command}");
         }
