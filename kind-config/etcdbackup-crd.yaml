@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "38"
+    etcd.etcd.io/crd-revision: "39"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdbackups.etcd.etcd.io
@@ -60,7 +60,7 @@ spec:
                     nullable: true
                     properties:
                       account:
-                        description: Name of the storage account. Required with serviceAccountName. A string.
+                        description: Name of the storage account. Required if `serviceAccountName` is set. A string.
                         nullable: true
                         type: string
                       container:
@@ -141,8 +141,8 @@ spec:
                         type: string
                       checksums:
                         description: |-
-                          Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
-                          Amazon's endpoints; some other stores reject it. Either true or false.
+                          Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true only for
+                          Amazon's endpoints, because some other stores reject the checksum. Either true or false.
                         nullable: true
                         type: boolean
                       credentialsSecretRef:
@@ -179,9 +179,9 @@ spec:
                         nullable: true
                         type: string
                       region:
-                        description: |-
-                          Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
-                          does. A string.
+                        description: >-
+                          Region of the bucket. Defaults to us-east-1. Amazon S3 and many S3-compatible
+                          stores require the correct region. A string.
                         nullable: true
                         type: string
                       serverSideEncryption:
@@ -316,7 +316,7 @@ spec:
                     nullable: true
                     properties:
                       account:
-                        description: Name of the storage account. Required with serviceAccountName.
+                        description: Name of the storage account. Required if `serviceAccountName` is set.
                         nullable: true
                         type: string
                       container:
@@ -397,8 +397,8 @@ spec:
                         type: string
                       checksums:
                         description: |-
-                          Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
-                          Amazon's endpoints; some other stores reject it.
+                          Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true only for
+                          Amazon's endpoints, because some other stores reject the checksum.
                         nullable: true
                         type: boolean
                       credentialsSecretRef:
@@ -433,9 +433,9 @@ spec:
                         nullable: true
                         type: string
                       region:
-                        description: |-
-                          Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
-                          does.
+                        description: >-
+                          Region of the bucket. Defaults to us-east-1. Amazon S3 and many S3-compatible
+                          stores require the correct region.
                         nullable: true
                         type: string
                       serverSideEncryption:

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "38"
+    etcd.etcd.io/crd-revision: "39"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -145,7 +145,7 @@ spec:
                         nullable: true
                         properties:
                           account:
-                            description: Name of the storage account. Required with serviceAccountName. A string.
+                            description: Name of the storage account. Required if `serviceAccountName` is set. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           container:
@@ -220,8 +220,8 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           checksums:
                             description: |-
-                              Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
-                              Amazon's endpoints; some other stores reject it. Either true or false.
+                              Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true only for
+                              Amazon's endpoints, because some other stores reject the checksum. Either true or false.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           credentialsSecretRef:
@@ -256,9 +256,9 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           region:
-                            description: |-
-                              Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
-                              does. A string.
+                            description: >-
+                              Region of the bucket. Defaults to us-east-1. Amazon S3 and many S3-compatible
+                              stores require the correct region. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           serverSideEncryption:
@@ -372,7 +372,7 @@ spec:
                             nullable: true
                             properties:
                               account:
-                                description: Name of the storage account. Required with serviceAccountName. A string.
+                                description: Name of the storage account. Required if `serviceAccountName` is set. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               container:
@@ -447,8 +447,8 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               checksums:
                                 description: |-
-                                  Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
-                                  Amazon's endpoints; some other stores reject it. Either true or false.
+                                  Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true only for
+                                  Amazon's endpoints, because some other stores reject the checksum. Either true or false.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               credentialsSecretRef:
@@ -483,9 +483,9 @@ spec:
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               region:
-                                description: |-
-                                  Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
-                                  does. A string.
+                                description: >-
+                                  Region of the bucket. Defaults to us-east-1. Amazon S3 and many S3-compatible
+                                  stores require the correct region. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               serverSideEncryption:
@@ -1634,8 +1634,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   mode:
                     description: >-
-                      Whether clients connect over TLS. Members are restarted one at a time when it
-                      is changed. One of Required, Preferred, Disabled.
+                      Whether clients connect over TLS. Changing this field restarts the members one
+                      at a time. One of Required, Preferred, Disabled.
                     x-kubernetes-preserve-unknown-fields: true
                   secretRef:
                     description: |-
@@ -1657,7 +1657,8 @@ spec:
                   trustJoinedCAForClients:
                     description: |-
                       Whether members accept client certificates signed by the CA of the etcd cluster that they joined (see
-                      `spec.bootstrap.join.secretRef`). If unset, they do, and the `CertificatesValid` condition says so. Either true or false.
+                      `spec.bootstrap.join.secretRef`). If unset, members accept these certificates, and the `CertificatesValid`
+                      condition warns about it. Either true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
@@ -1685,9 +1686,9 @@ spec:
                         description: "Whether continuous backup is up to date: the store has all writes except those of the last few seconds."
                         type: boolean
                       since:
-                        description: >-
-                          Earliest time available for point-in-time recovery. Times older than `keep` may
-                          no longer be available.
+                        description: |-
+                          Earliest time available for point-in-time recovery. The actual earliest time may be later, because data older
+                          than the retention period (`spec.backup.continuous.keep`) may have been deleted.
                         format: date-time
                         nullable: true
                         type: string
@@ -1810,9 +1811,9 @@ spec:
                 type: array
               guest:
                 description: |-
-                  Whether this EtcdCluster has joined an existing etcd cluster (`spec.bootstrap.join`) whose original members
-                  still own it. Those members are not run by this EtcdCluster. Until the user approves their removal, they also
-                  hold the data and could continue on their own.
+                  Whether this EtcdCluster only adds members to an etcd cluster that is managed elsewhere, as after
+                  `spec.bootstrap.join`. That cluster's external members also hold the data and could continue on their own. Stays
+                  true until the last of them is removed, which needs the user's approval.
                 type: boolean
               join:
                 description: >-
@@ -1833,8 +1834,8 @@ spec:
                     type: string
                   users:
                     description: |-
-                      etcd users inherited from the joined cluster, where EtcdUser objects managed them. The operator leaves such a
-                      user unchanged until this cluster has an EtcdUser of the same name.
+                      etcd users that already existed in the joined cluster and were managed by that cluster's EtcdUser objects. The
+                      operator leaves such a user unchanged until an EtcdUser of the same name is created for this cluster.
                     items:
                       type: string
                     type: array
@@ -1852,8 +1853,9 @@ spec:
                 type: string
               loggedRevision:
                 description: |-
-                  Last etcd revision that continuous backup has stored. Set while quorum is lost and after continuous backup is
-                  disabled, so that the backup can be compared with the surviving members' data.
+                  Last etcd revision that continuous backup has stored. Set in two cases: while quorum is lost, to compare the
+                  backup with the surviving members' data, and after continuous backup is disabled, because this revision can
+                  still be restored.
                 format: int64
                 nullable: true
                 type: integer
@@ -1906,8 +1908,8 @@ spec:
                       type: boolean
                     learnerSince:
                       description: |-
-                        Time at which this learner last made progress. Initially, the time at which the member became a learner. Absent
-                        for a voting member.
+                        Time at which this learner's database last grew, or at which the member became a learner if the database has not
+                        grown since. Absent for a voting member.
                       format: date-time
                       nullable: true
                       type: string
@@ -1952,8 +1954,8 @@ spec:
                   annotation is listed first.
                 items:
                   description: |-
-                    An action that is waiting for the user's approval, such as a quorum recovery. The user approves the action by
-                    setting this annotation.
+                    An action that is waiting for the user's approval, such as a quorum recovery. To approve the action, set the
+                    annotation named in `annotation` on the EtcdCluster.
                   properties:
                     annotation:
                       description: Key of the annotation.
@@ -2079,8 +2081,8 @@ spec:
                 type: string
               settledRecoveries:
                 description: |-
-                  Number of quorum recoveries for which the operator has finished retaining the old volumes. A recovery removes
-                  all members but one, and the operator then protects their volumes from deletion.
+                  Number of quorum recoveries whose leftover volumes the operator has protected from deletion. A recovery leaves
+                  volumes behind because it removes all members but one.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -2102,8 +2104,9 @@ spec:
                     type: string
                   notAfter:
                     description: |-
-                      Expiry time of the server certificate. The operator renews its client and peer certificates four months before
-                      they expire. If one of those has missed its renewal and expires sooner, its expiry time is shown instead.
+                      Expiry time of the server certificate. If one of the operator's client or peer certificates is overdue for
+                      renewal and expires sooner, this field shows that earlier time instead. Renewal is due four months before
+                      expiry.
                     format: date-time
                     nullable: true
                     type: string
