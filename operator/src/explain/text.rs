@@ -24,7 +24,7 @@ impl fmt::Display for Explanation {
                 gate.quorum,
                 describe_quorum_margin(gate.healthy, gate.quorum)
             )?,
-            None => writeln!(f, "quorum      not counted, because the member list is unknown")?,
+            None => writeln!(f, "quorum      unknown: the member list could not be read")?,
         }
         writeln!(f, "members")?;
         for member in &self.members {
