@@ -107,8 +107,7 @@ fn own_member_versions_from_status(desired: &Desired, observed: &Observed) -> Ve
     let ours =
         status.members.iter().filter(|it| desired.identity.ordinal_of_name(&it.name).is_some());
     let has_external = observed.external_members_in_status(&desired.identity).next().is_some();
-    // `status.version` is only an extra source. It also covers external members, and is unset after the volumes of a
-    // deleted cluster are adopted.
+    // `status.version` is only an extra source. It also covers external members.
     let overall = status.version.iter().filter(|_| !has_external);
     let versions = ours.filter_map(|it| it.version.as_ref()).chain(overall);
     versions.filter_map(|it| it.parse().ok()).collect()
@@ -138,7 +137,7 @@ fn is_waiting_for_pre_upgrade_backup(
     observed: &Observed,
     running: EtcdVersion,
 ) -> bool {
-    // No backup is requested before members on reused volumes have answered, and none is observed at size 0.
+    // No backup is requested before the status has a version, and none is observed at size 0.
     let is_early = observed.status.version.is_none();
     let is_missing =
         observed.backups.as_ref().is_some_and(|it| it.before_upgrade.is_some() || is_early);
