@@ -15,6 +15,7 @@ use super::{
     find::{BackupQuery, select_backup},
     packing::DecryptionKeys,
 };
+use crate::api::restore_target::RestoreTarget;
 
 /// If `job` is the backup that precedes a restore, checks that the data to restore exists and can be decrypted.
 ///
@@ -46,9 +47,20 @@ pub(super) async fn check_planned_restore_is_possible(
         };
         let found =
             select_backup(store, &query, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
+        // The snapshot is newer than the request, so it has every revision that the user can have seen. A higher
+        // revision is valid only if it is from before a quorum recovery.
+        if let (Some(RestoreTarget::Revision(revision)), Ok(AgentOutcome { backup, .. })) =
+            (job.leads_to, &outcome)
+            && revision > backup.revision
+            && backup.history.is_some()
+            && found.stored.manifest.history == backup.history
+        {
+            return Err(BackupFetchError::WrittenAfterRequest { revision, saved: backup.revision });
+        }
         found.check_keys_can_decrypt(store, keys).await
     };
-    match check.await {
+    let checked = check.await;
+    match checked {
         Ok(()) => outcome,
         Err(why @ (BackupFetchError::Encrypted(..) | BackupFetchError::Keys(_))) => {
             Err(BackupError::NoKey(target, why.into()))
