@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use object_store::ObjectStore;
+use object_store::{ObjectStore, ObjectStoreExt};
 
 use super::{
     AgentContext, AgentOutcome, BackupJob, LATEST_BACKUP, LATEST_RESTORE_TARGET,
@@ -47,6 +47,8 @@ pub(super) async fn check_planned_restore_is_possible(
         };
         let found =
             select_backup(store, &query, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
+        let snapshot = found.stored.snapshot_path();
+        store.head(&snapshot).await.map_err(|it| BackupFetchError::Read(snapshot.to_string(), it))?;
         // The snapshot is newer than the request, so it has every revision that the user can have seen. A higher
         // revision is valid only if it is from before a quorum recovery.
         if let (Some(RestoreTarget::Revision(revision)), Ok(AgentOutcome { backup, .. })) =

@@ -125,7 +125,7 @@ pub(super) async fn args_for_restore_preflight_check(
     }
     // The cache drops the location of completed backups.
     let status = find_by_name(backups, goal).await?.and_then(|it| it.status);
-    let cluster = status.filter(|it| it.is_encrypted()).and_then(|it| it.cluster);
+    let cluster = status.and_then(|it| it.cluster);
     let args = cluster.map(|cluster| ["--opens", goal, "--opens-of", &cluster].map(str::to_owned));
     Ok(args.into_iter().flatten().collect())
 }
