@@ -13,7 +13,7 @@ use operator::{
 pub use crate::compat::approve::*;
 use crate::{
     PluginError, Session, fail_with_message,
-    restore::{DEFAULT_TIMEOUT, request::request_restore_and_await_acceptance},
+    restore::{DEFAULT_TIMEOUT, request::request_restore_and_await_acceptance, verdict::is_restoring},
 };
 
 /// The approval annotations whose actions cannot lose any etcd writes. `kubectl etcd approve` therefore sets them
@@ -133,7 +133,9 @@ pub async fn approve_with_confirmation(
     }
     let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();
     let value = &offer.value.clone().unwrap_or_else(now);
-    if offer.annotation == RESTORE_ANNOTATION {
+    // A running restore offers only its own retry. Submitting that as a new request would cancel the restore first.
+    let is_retry = cluster.status.as_ref().is_some_and(is_restoring);
+    if offer.annotation == RESTORE_ANNOTATION && !is_retry {
         request_restore_and_await_acceptance(
             session,
             &cluster,

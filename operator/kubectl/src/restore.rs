@@ -4,7 +4,7 @@
 //! restore changes that ID, so the annotation no longer matches afterwards.
 
 pub(crate) mod request;
-mod verdict;
+pub(crate) mod verdict;
 
 use std::time::Duration;
 

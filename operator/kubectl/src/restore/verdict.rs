@@ -55,7 +55,7 @@ pub(super) fn verdict_on_restore_request<'a>(
 
 /// Whether the `Progressing` or `Degraded` condition has the reason `Restoring`. Both are checked, because
 /// `Progressing` has a different reason during some steps of a restore.
-pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
+pub(crate) fn is_restoring(status: &EtcdClusterStatus) -> bool {
     let says_restoring = |type_: &str| find_condition(status, type_, &[REASON_RESTORING]).is_some();
     says_restoring(PROGRESSING) || says_restoring(DEGRADED)
 }

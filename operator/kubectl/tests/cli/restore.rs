@@ -112,3 +112,17 @@ async fn the_request_of_another_client_is_left_alone() {
         .assert_failed(&["another client"]);
     assert_eq!(mock.annotation("restore"), Some(format!("{CLUSTER_ID}/other")));
 }
+
+#[tokio::test]
+async fn the_retry_of_a_running_restore_can_be_approved() {
+    let mock = MockApiServer::start_idle().await;
+    let retry = format!("{CLUSTER_ID}/b/anyway/outage-20261220T100300Z");
+    mock.set_restore_annotation(&format!("{CLUSTER_ID}/b"));
+    mock.set_conditions(restoring_conditions());
+    mock.update_cluster(|cluster| {
+        cluster["status"]["pendingApprovals"] =
+            json!([{"annotation": "etcd.etcd.io/restore", "value": retry, "reason": "Restoring"}]);
+    });
+    mock.run_plugin("approve demo restore --yes").await.assert_succeeded();
+    assert_eq!(mock.annotation("restore"), Some(retry));
+}
