@@ -366,3 +366,17 @@ fn the_data_of_a_withdrawn_latest_restore_is_not_used_again() {
     assert!(matches!(tasks("c")[..], [Task::DiscardRestoredData { .. }]));
     assert_eq!(tasks("a"), [], "that restore has completed");
 }
+
+#[test]
+fn the_data_of_any_cancelled_restore_is_discarded_once() {
+    let tasks = |restored: &str| {
+        let (desired, mut observed) = read(THREE_VOTERS);
+        let claim = observed.claims.get_mut(&0).expect("a claim");
+        (claim.restored, claim.replaces) = (Some(restored.into()), Some("c".into()));
+        plan(&desired, &observed, NOW).tasks
+    };
+    for restored in ["nightly", "@42"] {
+        assert!(matches!(tasks(restored)[..], [Task::DiscardRestoredData { .. }]), "{restored}");
+    }
+    assert_eq!(tasks("@withdrawn"), []);
+}

@@ -14,9 +14,9 @@ use super::{
     restore::lost_data,
 };
 use crate::{
-    agent::protocol::LATEST_RESTORE_TARGET,
     backup::{DrillStep, find_due_scheduled_backup, plan_drill},
     observe::{Membership, Observed, ObservedBackupState, PreRestoreBackupProgress, RestoreView},
+    resources::stateful_set::BACKUP_NAME_OF_DISCARDED_RESTORE,
     validate::Desired,
 };
 
@@ -63,12 +63,12 @@ fn task_to_stop_restore(observed: &Observed) -> Option<Task> {
 }
 
 /// Returns the task that discards unusable restored data, so that the next restore downloads the backup again. The data
-/// is unusable if it is damaged, or if it is left over from a cancelled restore of the latest state (`@latest`).
+/// is unusable if it is damaged, or if it is left over from a cancelled restore.
 fn task_to_discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {
         Membership::Known { cluster_id, .. } => {
-            claim.restored.as_deref() == Some(LATEST_RESTORE_TARGET)
+            claim.restored.as_deref().is_some_and(|it| it != BACKUP_NAME_OF_DISCARDED_RESTORE)
                 && claim.replaces == Some(format!("{cluster_id:x}"))
         }
         _ => !desired.paused && lost_data::is_restore_retry_approved(desired, observed),
