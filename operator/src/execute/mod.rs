@@ -112,7 +112,11 @@ impl Executor<'_> {
         };
         let result = match &action {
             Action::DeleteClaim { ordinal, uid } => {
-                self.delete_member_pvc(*ordinal, claim(ordinal, uid)).await?
+                let preconditions = action.preconditions(observed);
+                match self.check_preconditions(preconditions, Instant::now(), observed).await? {
+                    Ok(()) => self.delete_member_pvc(*ordinal, claim(ordinal, uid)).await?,
+                    Err(why) => Err(why),
+                }
             }
             Action::RestartPod { ordinal, uid, why } => {
                 let pod = pod(ordinal, uid);

@@ -111,6 +111,11 @@ impl Action {
             Self::RestartPod { ordinal, why, .. } => {
                 restart_preconditions(*ordinal, *why, observed)
             }
+            // The planner deletes a volume without retaining it only because a voter still has its own.
+            Self::DeleteClaim { ordinal, .. } => {
+                let voter = last_copy::ordinal_of_voter_with_intact_pvc(observed);
+                vec![voter.filter(|it| it != ordinal).map(Precondition::KeepsVolume)]
+            }
             _ => Vec::new(),
         };
         all.into_iter().flatten().collect()

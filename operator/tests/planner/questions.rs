@@ -69,3 +69,10 @@ fn a_scale_down_to_external_members_rechecks_the_pvc_of_the_leaving_member() {
     let removal = Action::RemoveMember { ordinal: 1, id: 7, why: RemovalReason::ScaleDown };
     assert!(removal.preconditions(&observed).contains(&Precondition::KeepsVolume(1)));
 }
+
+#[test]
+fn deleting_the_pvc_of_a_removed_member_rechecks_the_pvc_of_a_voter() {
+    let (_, observed) = read("want 1 on 3.5.21 bootstrapped\ndemo-0 leader");
+    let deletion = Action::DeleteClaim { ordinal: 1, uid: String::new() };
+    assert_eq!(deletion.preconditions(&observed), [Precondition::KeepsVolume(0)]);
+}

@@ -64,7 +64,7 @@ pub(super) fn has_voter_with_durable_data(observed: &Observed) -> bool {
 }
 
 /// Returns the ordinal of a responding voter that still has the PVC on which it last responded.
-fn ordinal_of_voter_with_intact_pvc(observed: &Observed) -> Option<u32> {
+pub(in crate::plan) fn ordinal_of_voter_with_intact_pvc(observed: &Observed) -> Option<u32> {
     observed.claims.iter().find_map(|(&ordinal, claim)| {
         let voter = observed
             .status_response_by_ordinal(ordinal)
