@@ -1,6 +1,7 @@
 //! The observed state of a cluster's backups, including the backup that must complete before an etcd upgrade starts.
 //!
-//! Invariants: each upgrade gets exactly one such backup, even if the spec is edited during the upgrade.
+//! Invariants: each upgrade gets one such backup, even if the spec is edited during the upgrade. It gets another only
+//! if it has not started by the time that the newest backup is [`MAX_BACKUP_AGE_AT_UPGRADE`] old.
 
 pub(super) mod agents;
 pub(super) mod archiver;
@@ -12,13 +13,17 @@ pub(super) mod restore_annotation;
 pub(super) mod restores;
 mod skip_backup;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{ContinuousBackupView, LatestBackup, ObjectCaches};
 use crate::{
     api::{BackupOptions, DrillStatus, EtcdCluster, EtcdClusterStatus, version::EtcdVersion},
     cluster::{desired::Desired, identity::ClusterIdentity},
 };
+
+/// How long ago the newest backup may have completed when a minor version change starts. Pre-upgrade backups are never
+/// pruned, so a shorter limit would fill the store while an upgrade is blocked.
+const MAX_BACKUP_AGE_AT_UPGRADE: SignedDuration = SignedDuration::from_hours(6);
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ObservedBackupState {
@@ -80,12 +85,14 @@ impl ObservedBackupState {
             latest.store_url = None;
             latest.before_restore = None;
         }
+        let before_upgrade =
+            backup_required_before_version_change(desired, status, latest.as_ref(), now);
         Some(Self {
             log,
             options,
             since: created.map(|it| it.0),
             scheduled: known.and_then(|it| it.scheduled.as_ref()).map(|it| it.0),
-            before_upgrade: backup_required_before_version_change(desired, status, latest.as_ref()),
+            before_upgrade,
             latest,
             drill: known.and_then(|it| it.drill.clone()).unwrap_or_default(),
         })
@@ -97,6 +104,7 @@ fn backup_required_before_version_change(
     desired: &Desired,
     status: &EtcdClusterStatus,
     latest: Option<&LatestBackup>,
+    now: Timestamp,
 ) -> Option<String> {
     let runs = highest_version_of_managed_members(&desired.identity, status)?;
     let downgrade = desired.downgrade.as_ref().map(|it| it.to);
@@ -105,7 +113,8 @@ fn backup_required_before_version_change(
     if !leaves {
         return None;
     }
-    pending_pre_upgrade_backup_name(&desired.identity, target, &latest.cloned().unwrap_or_default())
+    let latest = latest.cloned().unwrap_or_default();
+    pending_pre_upgrade_backup_name(&desired.identity, target, &latest, now)
 }
 
 /// Returns the highest etcd version among the members that the operator runs. This can be lower than `status.version`,
@@ -130,14 +139,20 @@ fn pending_pre_upgrade_backup_name(
     identity: &ClusterIdentity,
     target: EtcdVersion,
     latest: &LatestBackup,
+    now: Timestamp,
 ) -> Option<String> {
     let (ClusterIdentity { name, uid, .. }, made) = (identity, &latest.upgrades);
     // Include part of the UID, because an earlier cluster with this name may have left backups.
     let id = uid.get(..4).unwrap_or(uid);
     let first = format!("{name}-to-{}-{}-{id}", target.major, target.minor);
     let own = made.iter().filter(|(name, _)| name.split('-').any(|part| part == id));
+    // An earlier attempt at this upgrade may have been reverted or postponed long ago.
+    let is_outdated =
+        latest.completed.is_some_and(|it| now.duration_since(it) >= MAX_BACKUP_AGE_AT_UPGRADE);
     match own.max_by_key(|(_, it)| it.created) {
-        Some((name, it)) if name.starts_with(&first) => (!it.is_complete).then(|| name.clone()),
+        Some((name, it)) if name.starts_with(&first) && !(it.is_complete && is_outdated) => {
+            (!it.is_complete).then(|| name.clone())
+        }
         _ => {
             let again = (2..).map(|number| format!("{first}-{number}"));
             let mut names = [first.clone()].into_iter().chain(again);
@@ -170,13 +185,30 @@ mod tests {
     }
 
     #[test]
+    fn an_upgrade_does_not_rely_on_the_old_backup_of_an_earlier_attempt() {
+        let identity = ClusterIdentity { uid: "ab12cd34".to_owned(), ..ClusterIdentity::example() };
+        let created = Timestamp::UNIX_EPOCH;
+        let backup = PreUpgradeBackup { created, is_complete: true };
+        let upgrades = [("demo-to-3-6-ab12".to_owned(), backup)].into();
+        let latest = LatestBackup { upgrades, completed: Some(created), ..LatestBackup::default() };
+        let awaited = |hours| {
+            let now = created + SignedDuration::from_hours(hours);
+            let target = "3.6.17".parse().expect("a version");
+            pending_pre_upgrade_backup_name(&identity, target, &latest, now)
+        };
+        assert_eq!(awaited(1), None);
+        assert_eq!(awaited(24).as_deref(), Some("demo-to-3-6-ab12-2"));
+    }
+
+    #[test]
     fn each_upgrade_gets_exactly_one_backup() {
         let identity = ClusterIdentity { uid: "ab12cd34".to_owned(), ..ClusterIdentity::example() };
         let mut latest = LatestBackup::default();
         let (up, down) = ("3.6.17".parse(), "3.5.36".parse());
         let (up, down) = (up.expect("a version"), down.expect("a version"));
-        let awaited =
-            |to, latest: &LatestBackup| pending_pre_upgrade_backup_name(&identity, to, latest);
+        let awaited = |to, latest: &LatestBackup| {
+            pending_pre_upgrade_backup_name(&identity, to, latest, Timestamp::UNIX_EPOCH)
+        };
         let ways = [
             (up, "demo-to-3-6-ab12"),
             (down, "demo-to-3-5-ab12"),
