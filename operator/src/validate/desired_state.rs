@@ -8,14 +8,18 @@ use super::{
     DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec,
     client_certificates::{keep_client_certs_for_operator_login, keep_client_certs_required},
     defaults::apply_defaults,
-    switch_to_downgrade_target, validate_without_template_hash,
+    running_versions, switch_to_downgrade_target, validate_for_running_versions,
 };
 use crate::{
-    api::{EtcdCluster, PeerConnections},
+    api::{
+        EtcdCluster, PeerConnections,
+        version::{EtcdVersion, RunningVersionRange},
+    },
     cluster::desired::{Desired, PeerListenerTlsMode},
     observe::LiveObjects,
     resources::{
         member_annotation::{PVC_MEMBER_IDENTITY_ANNOTATION, PvcMemberAnnotation},
+        stateful_set::ADOPTED_AT_ANNOTATION,
         template_hash,
     },
     tls::Certificates,
@@ -30,8 +34,10 @@ pub(crate) fn desired_state(
     inputs: &DesiredStateInputs<'_>,
 ) -> Result<Desired, InvalidSpec> {
     let (cluster, setup) = (&*valid.cluster, inputs.setup);
-    let mut desired = valid
-        .attach_spec_and_fallback_reason(validate_without_template_hash(cluster, &setup.domain)?);
+    let running =
+        running_versions(cluster.status.as_ref()).or_else(|| versions_on_adopted_pvcs(inputs.live));
+    let validated = validate_for_running_versions(cluster, &setup.domain, running)?;
+    let mut desired = valid.attach_spec_and_fallback_reason(validated);
     desired.identity.volumes.clone_from(&inputs.live.volumes);
     apply_defaults(&mut desired, cluster, inputs.live);
     if let Some(EtcdRelease { version, image }) = setup.held.clone() {
@@ -68,6 +74,17 @@ pub(crate) fn desired_state(
     desired.identity.secure_peers = peers == PeerConnections::Secure;
     desired.template_hash = template_hash(&desired);
     Ok(if setup.may_go_back { switch_to_downgrade_target(desired) } else { desired })
+}
+
+/// Returns the etcd versions that last ran on the adopted PVCs. The StatefulSet is created before the status has them.
+fn versions_on_adopted_pvcs(live: &LiveObjects) -> Option<RunningVersionRange> {
+    let versions = live.claims.values().filter_map(|claim| {
+        let annotations = claim.annotations();
+        annotations.get(ADOPTED_AT_ANNOTATION)?;
+        let data = annotations.get(PVC_MEMBER_IDENTITY_ANNOTATION)?;
+        data.parse::<PvcMemberAnnotation>().ok()?.version.parse::<EtcdVersion>().ok()
+    });
+    Some(RunningVersionRange { latest: versions.clone().max()?, earliest: versions.min()? })
 }
 
 fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
@@ -109,7 +126,35 @@ fn peer_tls_from_pvc_annotations(live: &LiveObjects) -> Option<PeerConnections> 
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::validate::last_valid_spec::check_spec_against_newer_rules;
+    use super::*;
+    use crate::validate::{
+        CurrentMemberConfig, last_valid_spec::check_spec_against_newer_rules, resolve_valid_spec,
+    };
+
+    #[test]
+    fn adopted_pvcs_keep_their_version_before_the_status_has_it() {
+        let cluster = json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+            "metadata": {"name": "demo", "namespace": "n", "uid": "5f3e1c00-1111"},
+            "spec": {"size": 1, "version": "3.5.26"},
+        });
+        let cluster: EtcdCluster = serde_json::from_value(cluster).expect("a cluster");
+        let claim = json!({"metadata": {"annotations": {
+            ADOPTED_AT_ANNOTATION: "2026-12-20T10:00:00Z",
+            PVC_MEMBER_IDENTITY_ANNOTATION: "c/1/u-1/3.6.17",
+        }}});
+        let claims = [(0, serde_json::from_value(claim).expect("a PVC"))].into();
+        let inputs = DesiredStateInputs {
+            setup: &CurrentMemberConfig::from_status(&cluster, "cluster.local"),
+            live: &LiveObjects { claims, ..LiveObjects::default() },
+            pods: &[].into(),
+            users: None,
+            certificates: None,
+        };
+        let valid = resolve_valid_spec(&cluster, None).expect("a valid spec");
+        let desired = desired_state(&valid, &inputs).expect("a desired state");
+        assert_eq!(desired.version.to_string(), "3.6.17");
+    }
 
     fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
         let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});

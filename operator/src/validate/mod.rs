@@ -155,10 +155,19 @@ fn validate_without_template_hash(
     cluster: &EtcdCluster,
     domain: &str,
 ) -> Result<Desired, InvalidSpec> {
+    validate_for_running_versions(cluster, domain, running_versions(cluster.status.as_ref()))
+}
+
+/// Like [`validate_without_template_hash`], but checks `spec.version` against `running` instead of the status.
+fn validate_for_running_versions(
+    cluster: &EtcdCluster,
+    domain: &str,
+    running: Option<RunningVersionRange>,
+) -> Result<Desired, InvalidSpec> {
     let spec = &cluster.spec;
     let target = validate_fields(spec)?;
     let ChosenEtcdVersion { version, version_refused, mut refused, downgrade, image } =
-        choose_version(spec, running_versions(cluster.status.as_ref()), target)?;
+        choose_version(spec, running, target)?;
     let tls = match spec.tls.as_ref().map(sanitize_tls_options) {
         None => None,
         Some((tls, None)) => tls,
