@@ -159,6 +159,8 @@ fn could_edited_spec_repair_cluster(
     // The repair of a full database is a larger quota.
     observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         || lost_ca::has_member_trusting_only_lost_cas(observed)
+        // A pod that admission rejects, for example because of a quota, is missing from `pods`.
+        || !observed.refused_pods.is_empty()
         || observed.pods.iter().any(is_broken)
 }
 

@@ -70,6 +70,16 @@ fn a_survivor_that_cannot_start_gets_a_pod_from_the_current_template() {
 }
 
 #[test]
+fn an_edit_reaches_a_member_whose_pod_is_rejected() {
+    let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
+    cluster.1.pods.remove(&2);
+    cluster.1.reports.remove(&2);
+    assert!(keeps_template(&cluster));
+    cluster.1.refused_pods.insert(2, "failed quota: must specify limits.memory".to_owned());
+    assert!(!keeps_template(&cluster));
+}
+
+#[test]
 fn lost_trust_is_repaired_outside_the_window() {
     let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
     cluster.1.pods.values_mut().for_each(|pod| pod.accepted = Some("lost".to_owned()));
