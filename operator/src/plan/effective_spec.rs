@@ -23,6 +23,10 @@ use crate::{
 /// those that wait for a maintenance window, because they may fix the pod.
 const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
+/// Like [`POD_START_TIMEOUT`], for a pod that reports no error. That is also how a missing ConfigMap or a failing init
+/// container looks. The limit exceeds the six minutes that detaching a volume from a lost node takes.
+const POD_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+
 /// The spec that new pods are rendered from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SpecSourceForNewPods {
@@ -168,10 +172,11 @@ fn could_edited_spec_repair_cluster(
 /// its data, because no spec edit fixes that.
 fn is_pod_unable_to_start(pod: &PodView, now: Timestamp) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
-    let is_starting = ["", "ContainerCreating", "PodInitializing"].contains(&problem);
-    let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= POD_START_TIMEOUT);
+    let is_starting = ["ContainerCreating", "PodInitializing"].contains(&problem);
+    let timeout = if is_starting { POD_CREATION_TIMEOUT } else { POD_START_TIMEOUT };
+    let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= timeout);
     let has_lost_data = data_loss::last_exit_cause(pod).is_some_and(|cause| cause.is_data_loss());
-    !pod.running && is_late && !is_starting && !has_lost_data
+    !pod.running && is_late && !problem.is_empty() && !has_lost_data
 }
 
 /// Whether a voter's pod has run for `POD_START_TIMEOUT` without becoming ready, although the cluster has quorum. This

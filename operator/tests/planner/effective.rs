@@ -103,6 +103,15 @@ fn an_edit_reaches_a_member_that_runs_but_never_gets_ready() {
 }
 
 #[test]
+fn an_edit_reaches_a_pod_that_cannot_mount_a_volume() {
+    let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
+    let pod = cluster.1.pods.get_mut(&2).expect("a pod");
+    (pod.running, pod.trouble) = (false, Some("ContainerCreating".to_owned()));
+    pod.created = Some(NOW - jiff::SignedDuration::from_mins(10));
+    assert!(!keeps_template(&cluster));
+}
+
+#[test]
 fn a_fenced_member_releases_no_pending_edit() {
     let sketch = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down old crashes 3");
     let mut cluster = with_pending_edit(&sketch);
