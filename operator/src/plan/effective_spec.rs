@@ -49,10 +49,14 @@ pub(crate) fn choose_effective_spec(
             || is_waiting_for_pre_upgrade_backup(desired, observed, running.version)
             || external_members::is_any_external_member_on_other_minor(desired, observed)
     });
-    let is_applied = observed.stateful_set_replicas() > 0 && !observed.pods.is_empty();
+    let is_applied = observed.stateful_set_replicas() > 0;
     // If all pods match the spec, no edit is pending. The template may still hold an edit that the user has reverted.
-    let has_pending_edit =
-        observed.pods.values().any(|pod| pod.template.as_ref() != Some(&desired.template_hash));
+    let is_outdated = |hash: &Option<String>| hash.as_ref() != Some(&desired.template_hash);
+    let has_pending_edit = if observed.pods.is_empty() {
+        observed.stateful_set.as_ref().is_some_and(|set| is_outdated(&set.template))
+    } else {
+        observed.pods.values().any(|pod| is_outdated(&pod.template))
+    };
     let waits = is_outside_window && has_pending_edit || held.is_some();
     if waits && is_applied && !could_edited_spec_repair_cluster(desired, observed, now) {
         return SpecSourceForNewPods::Applied;

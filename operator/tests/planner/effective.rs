@@ -42,6 +42,14 @@ const APPROVED_RECOVERY: &str = "want 3 on 3.5.21 bootstrapped
     word c/1";
 
 #[test]
+fn an_edit_keeps_waiting_while_all_pods_are_being_recreated() {
+    let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
+    cluster.1.pods.clear();
+    cluster.1.reports.clear();
+    assert!(keeps_template(&cluster));
+}
+
+#[test]
 fn a_quorum_recovery_uses_the_applied_settings() {
     let (desired, observed) = with_pending_edit(APPROVED_RECOVERY);
     let plan = plan(&desired, &observed, NOW);
