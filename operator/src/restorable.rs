@@ -3,7 +3,12 @@
 //! The result drives restores, recovery advice and backup retention. Do not mix revisions from before and after a
 //! quorum recovery: the recovered cluster may reuse revision numbers for different writes.
 
-use std::ops::RangeInclusive;
+use std::{
+    cmp::Reverse,
+    iter::{self, Peekable},
+    ops::RangeInclusive,
+    slice,
+};
 
 /// The etcd revisions in a cluster's backups and volumes. Do not mix revisions from before and after a quorum recovery,
 /// because the recovered cluster may reuse revision numbers for different writes.
@@ -57,10 +62,7 @@ impl RestorableRevisions {
             if ranges.last().is_some_and(|range| range.contains(&snapshot)) {
                 continue;
             }
-            let mut end = snapshot;
-            while let Some((_, last)) = log.next_if(|(first, _)| *first <= end.saturating_add(1)) {
-                end = end.max(*last);
-            }
+            let (_, end) = follow_log(&mut log, |span| *span, snapshot, i64::MAX);
             ranges.push(snapshot..=end);
         }
         let logged = copies.log.iter().map(|(_, last)| last);
@@ -88,6 +90,26 @@ impl RestorableRevisions {
         let known = self.known.filter(|known| Some(*known) > restorable)?;
         Some(RevisionGap { restorable, known })
     }
+}
+
+/// Follows `log` from revision `snapshot` to revision `to` or the next gap. Returns the files to replay and the revision
+/// that they reach. `span` returns a file's `(first, last)` revisions, and `log` must be sorted by the first revision.
+pub(crate) fn follow_log<'a, T>(
+    log: &mut Peekable<slice::Iter<'a, T>>,
+    span: impl Fn(&T) -> (i64, i64),
+    snapshot: i64,
+    to: i64,
+) -> (Vec<&'a T>, i64) {
+    let (mut files, mut end) = (Vec::new(), snapshot);
+    while end < to {
+        // Of the files that continue from `end`, take the first one that reaches furthest.
+        let candidates = iter::from_fn(|| log.next_if(|&it| span(it).0 <= end + 1));
+        let furthest = candidates.min_by_key(|&it| Reverse(span(it).1));
+        let Some(file) = furthest.filter(|&it| span(it).1 > end) else { break };
+        end = span(file).1;
+        files.push(file);
+    }
+    (files, end.min(to))
 }
 
 #[cfg(test)]

@@ -8,12 +8,17 @@ use jiff::Timestamp;
 use object_store::{ObjectStore, path::Path};
 
 use super::{ArchiverError, watch::WriteEventsInRevision};
-use crate::agent::{
-    ArchiveChangeLogJob,
-    catalog::{CatalogError, list_cluster_files, read_manifest_if_valid},
-    log::{BackupLogEntry, LogFileRange, RevisionHistoryId, RevisionPutsFingerprint, read_entries},
-    manifest::MANIFEST_SUFFIX,
-    packing::stream_raw_file,
+use crate::{
+    agent::{
+        ArchiveChangeLogJob,
+        catalog::{CatalogError, list_cluster_files, read_manifest_if_valid},
+        log::{
+            BackupLogEntry, LogFileRange, RevisionHistoryId, RevisionPutsFingerprint, read_entries,
+        },
+        manifest::MANIFEST_SUFFIX,
+        packing::stream_raw_file,
+    },
+    restorable::{RestorableRevisions, RevisionsInBackupsAndVolumes},
 };
 
 /// The point at which the log archiver resumes: the last revision in the backup store, and what is known about it.
@@ -106,16 +111,12 @@ pub(super) async fn find_resume_position(
 
 /// Returns the last revision of the last gap in the change log, or 0 if the log is complete from revision 1. For
 /// example, files with revisions 1-10 and 21-30 give 20.
-fn last_revision_missing_from_change_log(mut file_ranges: Vec<LogFileRange>) -> i64 {
-    file_ranges.sort_unstable();
-    let (mut start, mut end) = (0, 0);
-    for span in file_ranges {
-        if span.first > end + 1 {
-            start = span.first - 1;
-        }
-        end = end.max(span.last);
-    }
-    start
+fn last_revision_missing_from_change_log(file_ranges: Vec<LogFileRange>) -> i64 {
+    let log: Vec<_> = file_ranges.into_iter().map(|it| (it.first, it.last)).collect();
+    // With a snapshot just before every file, a new range starts only after a gap.
+    let snapshots = log.iter().map(|(first, _)| (first - 1).max(0)).collect();
+    let copies = RevisionsInBackupsAndVolumes { snapshots, log, ..Default::default() };
+    RestorableRevisions::from_backups_and_volumes(copies).ranges.last().map_or(0, |it| *it.start())
 }
 
 /// Returns the revision of the newest full backup with the given history ID (cluster ID and number of quorum

@@ -3,6 +3,7 @@
 use object_store::path::Path;
 
 use super::LogFileRange;
+use crate::restorable::follow_log;
 
 pub(in super::super) type LogFileRangeAndPath = (LogFileRange, Path);
 
@@ -20,36 +21,9 @@ pub(in super::super) fn select_contiguous_log_files(
     after: i64,
     to: i64,
 ) -> ContiguousLogFiles {
-    let (mut found, mut last): (Vec<LogFileRangeAndPath>, i64) = (Vec::new(), after);
-    let mut best: Option<&LogFileRangeAndPath> = None;
-    for file in files {
-        let (span, _) = file;
-        if span.first > last + 1 {
-            // Of the files that continue from `last`, take the one that reaches furthest.
-            last = push_file_and_get_last_revision(&mut found, best.take(), last);
-        }
-        if last >= to {
-            return ContiguousLogFiles { files: found, last: to };
-        }
-        if span.first > last + 1 {
-            return ContiguousLogFiles { files: found, last };
-        }
-        if span.last > best.map_or(last, |(it, _)| it.last) {
-            best = Some(file);
-        }
-    }
-    last = push_file_and_get_last_revision(&mut found, best, last);
-    ContiguousLogFiles { files: found, last: last.min(to) }
-}
-
-fn push_file_and_get_last_revision(
-    chain: &mut Vec<LogFileRangeAndPath>,
-    file: Option<&LogFileRangeAndPath>,
-    last_revision: i64,
-) -> i64 {
-    let Some(file) = file else { return last_revision };
-    chain.push(file.clone());
-    file.0.last
+    let span = |(it, _): &LogFileRangeAndPath| (it.first, it.last);
+    let (files, last) = follow_log(&mut files.iter().peekable(), span, after, to);
+    ContiguousLogFiles { files: files.into_iter().cloned().collect(), last }
 }
 
 #[cfg(test)]
