@@ -6,13 +6,15 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::{AVAILABLE, DEGRADED, PROGRESSING, READY, external_members, truncate_to_seconds};
+use super::{
+    AVAILABLE, DEGRADED, PROGRESSING, READY, external_members, nospace::nospace_alarm_message,
+    truncate_to_seconds,
+};
 use crate::{
     api::{
-        BACKED_UP, CERTIFICATES_VALID, Defragmentation, PAUSED_ANNOTATION, Phase,
-        REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST,
-        REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, RestorePhase,
-        version::EtcdVersion,
+        BACKED_UP, CERTIFICATES_VALID, PAUSED_ANNOTATION, Phase, REASON_BOOTSTRAPPING,
+        REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED,
+        REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, RestorePhase,
     },
     backup,
     error::abbreviate,
@@ -332,75 +334,6 @@ fn is_scaling_up_from_zero(observed: &Observed, now: Timestamp) -> bool {
     let mut created = observed.pods.values().filter_map(|pod| pod.created);
     stopped && created.all(|it| now.duration_since(it) < MEMBER_START_TIMEOUT)
 }
-
-/// Returns the condition message if a `NOSPACE` alarm blocks writes (etcd documentation, "Maintenance", space quota).
-fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> Option<String> {
-    let mut reports = observed.reports.values().flatten();
-    let id = reports.find_map(|report| report.member_ids_with_nospace_alarm().next())?;
-    let identity = &desired.identity;
-    let quota = format!("its quota of {} MiB", desired.options.effective_quota_bytes() >> 20);
-    let advice = desired.defaults.advice_for_raising_quota();
-    let full = observed.membership.members().unwrap_or_default().iter().find(|it| it.id == id);
-    let (member, quota, advice) = match full {
-        None => ("a member".to_owned(), quota.as_str(), advice),
-        Some(full) => match identity.ordinal_of_member(&full.peer_urls) {
-            Some(ordinal) => (identity.member_name(ordinal), quota.as_str(), advice),
-            None => (
-                format!("external member {}", identity.external_member_name(id, &full.name)),
-                "its quota",
-                "raise that member's --quota-backend-bytes",
-            ),
-        },
-    };
-    let mut running =
-        observed.all_reports().filter_map(|it| it.version.parse::<EtcdVersion>().ok());
-    let is_safe = desired.version.is_defragmentation_safe()
-        && running.all(EtcdVersion::is_defragmentation_safe);
-    let upgrade = if is_safe {
-        ""
-    } else {
-        "first upgrade to the latest etcd patch release, because defragmentation may lose data on \
-         the running version. Then "
-    };
-    let rest = describe_steps_after_compaction(desired, observed);
-    Some(format!(
-        "the database of {member} has reached {quota}, and etcd rejects writes. To allow more \
-         data, {advice}. To free space instead, {upgrade}delete keys and compact the history with \
-         `{COMPACT_COMMAND}` (copy it as is). {rest}"
-    ))
-}
-
-/// Says whether the operator or the user must defragment the members and disarm the `NOSPACE` alarm.
-fn describe_steps_after_compaction(desired: &Desired, observed: &Observed) -> String {
-    let manual = |when: &str| {
-        format!(
-            "Then run etcdctl defrag on each member. Once there is room, run etcdctl alarm disarm. \
-             The operator does neither while {when}"
-        )
-    };
-    let Some(members) = observed.membership.members() else {
-        return manual("it cannot read the member list");
-    };
-    if members.iter().any(|it| desired.identity.ordinal_of_member(&it.peer_urls).is_none()) {
-        return manual("the cluster has external members");
-    }
-    if desired.paused {
-        return manual("the cluster is paused");
-    }
-    let steps = match desired.defragmentation {
-        Defragmentation::Automatic => {
-            "The operator then defragments the members and disarms the NOSPACE alarm"
-        }
-        Defragmentation::Disabled => {
-            "Then run etcdctl defrag on each member. Once there is room, the operator disarms the \
-             NOSPACE alarm"
-        }
-    };
-    steps.to_owned()
-}
-
-const COMPACT_COMMAND: &str =
-    "etcdctl compact $(etcdctl get . --count-only -w fields | awk '/Revision/ {print $3}')";
 
 fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome) -> Condition {
     if desired.paused && !desired.deleting {

@@ -7,6 +7,7 @@ mod conditions;
 mod connections;
 mod external_members;
 mod members;
+mod nospace;
 mod restore;
 mod stopped;
 mod transitions;

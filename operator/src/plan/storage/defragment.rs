@@ -18,6 +18,7 @@ use crate::{
         pods::{maintenance, rollout, template},
     },
     resources::pod::max_defragmentable_bytes,
+    validate::Desired,
 };
 
 /// The minimum free space in a database that justifies defragmentation. etcd reuses free pages, so small gains do not
@@ -37,8 +38,7 @@ pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
     now: Timestamp,
 ) -> PlannerRuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    if !cluster.external_members.is_empty() {
-        // The operator neither knows the quotas of external members nor manages their disks.
+    if why_database_space_is_unmanaged(desired, observed).is_some() {
         return PlannerRuleOutcome::Settled;
     }
     let mut pods = observed.pods.values();
@@ -78,6 +78,19 @@ pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
     PlannerRuleOutcome::Act(
         handover.flatten().unwrap_or(Action::Defragment { ordinal, id: member.id }),
     )
+}
+
+/// Returns why the operator neither defragments members nor disarms the `NOSPACE` alarm, as a clause for a message.
+pub(crate) fn why_database_space_is_unmanaged(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<&'static str> {
+    let Some(members) = observed.membership.members() else {
+        return Some("it cannot read the member list");
+    };
+    // The operator neither knows the quotas of external members nor manages their disks.
+    let is_external = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_none();
+    members.iter().any(is_external).then_some("the cluster has external members")
 }
 
 /// Whether etcd rejects writes for lack of space, or soon will. Defragmentation then ignores the maintenance window.
