@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::SignedDuration;
 
-use super::{QuorumSafetyChecker, waiting::trim_full_stop};
+use super::{QuorumSafetyChecker, text::trim_full_stop};
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
 /// How many Raft log entries a member may be behind the leader and still count as caught up.

@@ -25,6 +25,7 @@ pub(crate) mod restore;
 mod rules;
 mod storage;
 mod task;
+mod text;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -399,7 +400,7 @@ fn describe_first_pod_problem(desired: &Desired, observed: &Observed) -> Option<
         pod.trouble.as_ref()?;
         let member = desired.identity.member_name(*ordinal);
         let why = observed.unresponsive_reason(*ordinal);
-        Some(format!("{member}: {}", waiting::trim_full_stop(&why)))
+        Some(format!("{member}: {}", text::trim_full_stop(&why)))
     })
 }
 

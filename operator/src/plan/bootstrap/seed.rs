@@ -17,7 +17,7 @@ use crate::{
     observe::{ClaimView, DataDirSeedPodView, Observed},
     plan::{
         Plan, Waiting, pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size,
-        waiting::display_storage_class,
+        text::display_storage_class,
     },
     resources::seed_pod::{InitialCluster, seed_pod_name},
     validate::Desired,

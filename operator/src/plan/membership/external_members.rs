@@ -16,7 +16,7 @@ use crate::{
     observe::Observed,
     plan::{
         Action, ClusterWithKnownMembers, Waiting, outcome::PlannerRuleOutcome, quorum_size,
-        recovery::advice::RecoveryAdvice, waiting::describe_external_members,
+        recovery::advice::RecoveryAdvice, text::describe_external_members,
     },
     validate::Desired,
 };

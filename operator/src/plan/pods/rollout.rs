@@ -27,7 +27,7 @@ use crate::{
         outcome::PlannerRuleOutcome,
         recovery::{approval, quorum_loss},
         storage::database_format,
-        waiting::describe_rollout,
+        text::describe_rollout,
     },
     resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION,
     validate::Desired,

@@ -17,7 +17,7 @@ use crate::{
     plan::{
         Approval, QuorumLoss, Survivor,
         membership::{deleted_claim, external_removal},
-        waiting::{capitalize, describe_external_members},
+        text::{capitalize, describe_external_members},
     },
     restorable::{HighestRevisionLocation, RestorableRevisions, RevisionsInBackupsAndVolumes},
     validate::Desired,

@@ -30,8 +30,8 @@ use crate::{
         recovery::{quorum_loss, recover},
         restore,
         storage::outdated_volumes::needs_storage_class_change,
+        text::trim_full_stop,
         wait_reason_for_rejected_pod,
-        waiting::trim_full_stop,
     },
     validate::Desired,
 };

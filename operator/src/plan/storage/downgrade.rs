@@ -14,7 +14,7 @@ use crate::{
         Action, ClusterWithKnownMembers, Waiting,
         outcome::PlannerRuleOutcome,
         pods::{maintenance, rollout},
-        waiting::describe_rollout,
+        text::describe_rollout,
     },
     validate::{Desired, switch_to_downgrade_target, version_from_image},
 };
