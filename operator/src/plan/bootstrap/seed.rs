@@ -70,49 +70,41 @@ pub enum SeedPodDeletionMode {
 impl EmptyClusterBootstrapStep {
     /// Describes the step for users. Unlike `Display`, it uses pod names instead of ordinals.
     pub(crate) fn describe(&self, identity: &ClusterIdentity) -> String {
+        self.description(|ordinal| format!("pod {}", seed_pod_name(identity, ordinal)))
+    }
+
+    fn description(&self, describe_pod: impl Fn(u32) -> String) -> String {
         match self {
-            Self::Resync { ordinal } => {
-                describe_resync(&format!("pod {}", seed_pod_name(identity, *ordinal)))
+            Self::Create { cluster, .. } if cluster.members == 1 => {
+                "create the PVC of the initial member, and the pod that initializes that volume"
+                    .to_owned()
             }
-            other => other.to_string(),
+            Self::Create { cluster, .. } => format!(
+                "create the PVCs of {} initial members, and the pods that initialize those volumes",
+                cluster.members
+            ),
+            Self::Resync { ordinal } => format!(
+                "annotate {}, which initializes a volume, so that the kubelet notices that the \
+                 pod's PVC is bound",
+                describe_pod(*ordinal)
+            ),
+            Self::Limit { members } => format!(
+                "start the cluster with only {members} members and add the rest later, because \
+                 preparing the volumes of the rest has timed out"
+            ),
+            Self::Record { .. } => {
+                "record the cluster ID and the initial members in the status".to_owned()
+            }
+            Self::Delete { pods, .. } => {
+                format!("delete {} of the temporary pods that initialize the volumes", pods.len())
+            }
         }
     }
 }
 
-fn describe_resync(pod: &str) -> String {
-    format!(
-        "annotate {pod}, which initializes a volume, so that the kubelet notices that the pod's \
-         PVC is bound"
-    )
-}
-
 impl fmt::Display for EmptyClusterBootstrapStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Create { cluster, .. } if cluster.members == 1 => f.write_str(
-                "create the PVC of the initial member, and the pod that initializes that volume",
-            ),
-            Self::Create { cluster, .. } => write!(
-                f,
-                "create the PVCs of {} initial members, and the pods that initialize those volumes",
-                cluster.members
-            ),
-            Self::Resync { ordinal } => {
-                f.write_str(&describe_resync(&format!("the pod with ordinal {ordinal}")))
-            }
-            Self::Limit { members } => write!(
-                f,
-                "start the cluster with only {members} members and add the rest later, because \
-                 preparing the volumes of the rest has timed out"
-            ),
-            Self::Record { .. } => f.write_str(
-                "record the cluster ID and the initial members in \
-                 the status",
-            ),
-            Self::Delete { pods, .. } => {
-                write!(f, "delete {} of the temporary pods that initialize the volumes", pods.len())
-            }
-        }
+        f.write_str(&self.description(|ordinal| format!("the pod with ordinal {ordinal}")))
     }
 }
 
@@ -171,7 +163,7 @@ impl InitialDataDirectoryPlanner<'_> {
             seeds.clone().filter(|(ordinal, seed)| self.should_delete_seed_pod(**ordinal, seed));
         let is_overdue = |by| self.now.duration_since(by) >= SEED_POD_TERMINATION_TIMEOUT;
         let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
-        self.record_step_if_volumes_ready()
+        self.plan_recording_initial_members()
             .or_else(|| self.plan_bootstrap_with_fewer_members())
             .or_else(|| plan_seed_pod_deletion(useless, SeedPodDeletionMode::Graceful))
             .or_else(|| plan_seed_pod_deletion(stuck, SeedPodDeletionMode::Forced))
@@ -179,7 +171,7 @@ impl InitialDataDirectoryPlanner<'_> {
             .or_else(|| self.plan_creating_missing_seed_pods())
     }
 
-    fn record_step_if_volumes_ready(&self) -> Option<EmptyClusterBootstrapStep> {
+    fn plan_recording_initial_members(&self) -> Option<EmptyClusterBootstrapStep> {
         let volume = |ordinal| Some((ordinal, self.non_terminating_pvc(ordinal)?.uid.clone()));
         let volumes: BTreeMap<_, _> =
             self.seed_pods_with_data().filter_map(|(it, _)| volume(it)).collect();
