@@ -15,7 +15,9 @@ use super::{
     },
 };
 use crate::{
-    api::{FENCED_ANNOTATION, version::VersionChangeError},
+    api::{
+        FENCED_ANNOTATION, legacy_messages::ABORTING_RESTORE_MESSAGE, version::VersionChangeError,
+    },
     cluster::identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     etcd::LOGIN_REQUIRED_MESSAGE,
     observe::{DeletedClusterWithRetainedPvcs, UnownedObject},
@@ -43,6 +45,8 @@ pub enum Waiting {
     Restoring {
         trouble: Option<String>,
         fault: bool,
+        /// Whether the user cancelled the restore, so that the cluster is returning to its previous data.
+        is_cancelled: bool,
     },
     /// A requested in-place restore cannot start yet. `fault` is set if the user has to act.
     RestorePending {
@@ -325,7 +329,10 @@ impl Waiting {
                     format_or_empty(trouble, |trouble| format!(". Details: {trouble}"))
                 ),
             ),
-            Self::Restoring { trouble, fault } => {
+            Self::Restoring { is_cancelled: true, .. } => {
+                ("Restoring", Step, message!("{ABORTING_RESTORE_MESSAGE}"))
+            }
+            Self::Restoring { trouble, fault, is_cancelled: false } => {
                 let what = if *fault { RESTORE_PROBLEM_MESSAGE } else { RESTORING_MESSAGE };
                 (
                     "Restoring",

@@ -8,7 +8,7 @@
 use crate::{
     api::{RestorePhase, legacy_messages},
     observe::{Observed, has_member_0_been_restored},
-    plan::{Plan, recovery::recover, restore},
+    plan::{Plan, Waiting, recovery::recover},
     validate::Desired,
 };
 
@@ -22,11 +22,7 @@ pub(in crate::plan) fn plan_restore_abort(desired: &Desired, observed: &Observed
     Some(Plan {
         config: (is_gone && !before.is_empty()).then_some(before),
         replicas: Some(0),
-        ..restore::plan_for_restore_in_progress(
-            None,
-            Some(legacy_messages::ABORTING_RESTORE_MESSAGE.to_owned()),
-            false,
-        )
+        ..Plan::wait(Waiting::Restoring { trouble: None, fault: false, is_cancelled: true })
     })
 }
 

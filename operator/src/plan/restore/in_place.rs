@@ -148,7 +148,8 @@ const FIX_SPEC_HINT: &str = ". If the cause is in the EtcdCluster's spec, fix th
     operator will recreate the member's pod";
 
 fn with_abort_hint(mut plan: Plan) -> Plan {
-    if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
+    if let Some(Waiting::Restoring { trouble: Some(problem), fault: true, .. }) = &mut plan.waiting
+    {
         *problem = format!("{}{ABORT_RESTORE_HINT}{RESTORE_ANNOTATION}", trim_full_stop(problem));
     }
     plan
@@ -163,7 +164,7 @@ fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp)
     let hint = if fault { FIX_SPEC_HINT } else { "" };
     let problem = problem.map(|problem| format!("{problem}{hint}"));
     with_abort_hint(Plan {
-        waiting: Some(Waiting::Restoring { trouble: problem, fault }),
+        waiting: Some(Waiting::Restoring { trouble: problem, fault, is_cancelled: false }),
         ..restore::plan_first_member_start(desired, observed)
     })
 }

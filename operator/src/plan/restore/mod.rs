@@ -278,6 +278,6 @@ pub(super) fn plan_for_restore_in_progress(
     Plan {
         restoring: step,
         restore_failure,
-        ..Plan::wait(Waiting::Restoring { trouble: problem, fault: is_fault })
+        ..Plan::wait(Waiting::Restoring { trouble: problem, fault: is_fault, is_cancelled: false })
     }
 }
