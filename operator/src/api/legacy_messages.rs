@@ -1,8 +1,9 @@
 //! Parses the status messages of older operator builds. Those builds reported some facts, such as why a restore failed,
 //! only as message text. Current builds have status fields for them.
 //!
-//! The functions here are used only if the status lacks the newer field. No other code parses the operator's own
-//! messages. To reword a message that is read here, add the new text and keep matching the old one.
+//! The functions here are used only if the status lacks the newer field. Two more such fallbacks are
+//! `rejection_message_from_conditions` in `plan/restore/request.rs` and `approvals_from_conditions` in the kubectl
+//! plugin's `approve.rs`. To reword a message that any of them reads, add the new text and keep matching the old one.
 
 use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 
