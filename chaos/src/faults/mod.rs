@@ -37,7 +37,7 @@ use std::fmt;
 use futures::future::BoxFuture;
 use simulator::determinism::Seed;
 
-pub use self::{injector::FaultInjector, nodes::node_zones};
+pub use self::{injector::FaultInjector, nodes::node_zones, operator::RUN_OTHER_OPERATOR_VERSION};
 use crate::{
     Observation, Span,
     targeting::{

@@ -30,6 +30,20 @@ pub(super) const SUSPEND_OPERATOR: FaultDefinition = FaultDefinition {
     ..OPERATOR_FAULT_DEFAULTS
 };
 
+/// The fault that runs a second operator, which imitates another version of this project's operator.
+pub const RUN_OTHER_OPERATOR_VERSION: FaultDefinition = FaultDefinition {
+    words: "run a second operator of another version for <duration>",
+    older_words: Some("run an operator of another build beside ours for <duration>"),
+    cause: "starts a second operator that imitates a different operator version. This \
+            simulates an operator left running on a developer's laptop or in another \
+            installation",
+    odds: 0.05,
+    begin: |it| {
+        ready_future(run_second_operator(it, Some(Arc::new(MimicOlderOperatorInterceptor))))
+    },
+    ..OPERATOR_FAULT_DEFAULTS
+};
+
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "kill the operator",
@@ -53,18 +67,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         begin: |it| ready_future(run_second_operator(it, None)),
         ..OPERATOR_FAULT_DEFAULTS
     },
-    FaultDefinition {
-        words: "run a second operator of another version for <duration>",
-        older_words: Some("run an operator of another build beside ours for <duration>"),
-        cause: "starts a second operator that imitates a different operator version. This \
-                simulates an operator left running on a developer's laptop or in another \
-                installation",
-        odds: 0.05,
-        begin: |it| {
-            ready_future(run_second_operator(it, Some(Arc::new(MimicOlderOperatorInterceptor))))
-        },
-        ..OPERATOR_FAULT_DEFAULTS
-    },
+    RUN_OTHER_OPERATOR_VERSION,
     // The call is never sent.
     FaultDefinition {
         words: "kill the operator before its <nth> <call>",

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use chaos::faults::RUN_OTHER_OPERATOR_VERSION;
+
 use super::offered::{first_line_needing_our_operator, wait_instruction_for_skipped_expectation};
 use crate::scenario::{
     Action, Expectation, Instruction, Scenario, Span, actions::manual_changes::DELETE_PVCS,
@@ -36,9 +38,7 @@ pub fn is_on_score_card_by_default(scenario: &Scenario) -> bool {
         _ => Duration::ZERO,
     });
     let is_special = |instruction: &Instruction| match instruction {
-        Instruction::Do(Action::Strike(it)) => {
-            it.fault.definition().words.contains("another version")
-        }
+        Instruction::Do(Action::Strike(it)) => *it.fault.definition() == RUN_OTHER_OPERATOR_VERSION,
         Instruction::Do(Action::User(it)) => it.row.words == DELETE_PVCS.words,
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
