@@ -13,7 +13,9 @@ use operator::{
 pub use crate::compat::approve::*;
 use crate::{
     PluginError, Session, fail_with_message,
-    restore::{DEFAULT_TIMEOUT, request::request_restore_and_await_acceptance, verdict::is_restoring},
+    restore::{
+        DEFAULT_TIMEOUT, request::request_restore_and_await_acceptance, verdict::is_restoring,
+    },
 };
 
 /// The approval annotations whose actions cannot lose any etcd writes. `kubectl etcd approve` therefore sets them

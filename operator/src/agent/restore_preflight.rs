@@ -48,7 +48,10 @@ pub(super) async fn check_planned_restore_is_possible(
         let found =
             select_backup(store, &query, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
         let snapshot = found.stored.snapshot_path();
-        store.head(&snapshot).await.map_err(|it| BackupFetchError::Read(snapshot.to_string(), it))?;
+        store
+            .head(&snapshot)
+            .await
+            .map_err(|it| BackupFetchError::Read(snapshot.to_string(), it))?;
         // The snapshot is newer than the request, so it has every revision that the user can have seen. A higher
         // revision is valid only if it is from before a quorum recovery.
         if let (Some(RestoreTarget::Revision(revision)), Ok(AgentOutcome { backup, .. })) =

@@ -108,9 +108,14 @@ impl ReconcileRound<'_> {
                 ..
             }
         );
-        let settled = too_young
-            .then(|| time_until_etcd_allows_member_add(observed, context.backend.clock.now()));
-        NextReconcileTiming::In(settled.unwrap_or_default().max(pause))
+        let left = too_young
+            .then(|| time_until_etcd_allows_member_add(observed, context.backend.clock.now()))
+            .unwrap_or_default();
+        if !left.is_zero() {
+            // This wait is expected, so it must not lengthen the delay between the retries that follow it.
+            context.memory.reset_backoff(self.cluster);
+        }
+        NextReconcileTiming::In(left.max(pause))
     }
 
     /// Returns the longest time until the next reconcile, if no watch event comes first.
