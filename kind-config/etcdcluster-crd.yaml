@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "39"
+    etcd.etcd.io/crd-revision: "40"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -2054,6 +2054,11 @@ spec:
                     type: string
                   revision:
                     description: Revision of the original cluster up to which the data was restored.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  revisionAtRequest:
+                    description: Revision of the cluster when a higher revision was requested.
                     format: int64
                     nullable: true
                     type: integer

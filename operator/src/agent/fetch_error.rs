@@ -69,12 +69,6 @@ pub enum BackupFetchError {
         /// The newest backups in the store.
         others: Vec<StoredBackup>,
     },
-    /// The cluster reached the target revision only after the user had requested the restore.
-    #[error(
-        "revision {revision} did not exist when you requested the restore (the cluster was at \
-         revision {saved} at most). Choose another restore target"
-    )]
-    WrittenAfterRequest { revision: i64, saved: i64 },
     /// The store lacks a snapshot or log file that is needed to restore the latest state.
     #[error(transparent)]
     Incomplete(#[from] LatestStateNotRestorableError),

@@ -15,7 +15,6 @@ use super::{
     find::{BackupQuery, select_backup},
     packing::DecryptionKeys,
 };
-use crate::api::restore_target::RestoreTarget;
 
 /// If `job` is the backup that precedes a restore, checks that the data to restore exists and can be decrypted.
 ///
@@ -52,20 +51,9 @@ pub(super) async fn check_planned_restore_is_possible(
             .head(&snapshot)
             .await
             .map_err(|it| BackupFetchError::Read(snapshot.to_string(), it))?;
-        // The snapshot is newer than the request, so it has every revision that the user can have seen. A higher
-        // revision is valid only if it is from before a quorum recovery.
-        if let (Some(RestoreTarget::Revision(revision)), Ok(AgentOutcome { backup, .. })) =
-            (job.leads_to, &outcome)
-            && revision > backup.revision
-            && backup.history.is_some()
-            && found.stored.manifest.history == backup.history
-        {
-            return Err(BackupFetchError::WrittenAfterRequest { revision, saved: backup.revision });
-        }
         found.check_keys_can_decrypt(store, keys).await
     };
-    let checked = check.await;
-    match checked {
+    match check.await {
         Ok(()) => outcome,
         Err(why @ (BackupFetchError::Encrypted(..) | BackupFetchError::Keys(_))) => {
             Err(BackupError::NoKey(target, why.into()))

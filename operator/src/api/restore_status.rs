@@ -20,6 +20,9 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub requested_at: Option<Time>,
+    /// Revision of the cluster when a higher revision was requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision_at_request: Option<i64>,
     /// Time since which the restore has been blocked by a problem that the user must fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]

@@ -39,7 +39,9 @@ pub(super) fn compute_restore_status(
         |it: &RestoreStatus| matches!(it.phase, RestorePhase::Restoring | RestorePhase::Reverting);
     let started = previous.clone().filter(|it| has_started(it) && new.request.is_none());
     let recorded = request::current_restore_request_status(observed).cloned();
-    let current = recorded.or(started.clone()).unwrap_or(new);
+    let mut current = recorded.or(started.clone()).unwrap_or(new);
+    current.revision_at_request =
+        current.revision_at_request.or_else(|| request::cluster_revision_if_below_target(observed));
     let runs = observed.stateful_set_replicas() > 0;
     match &plan.waiting {
         Some(Waiting::Restoring { .. }) if !(desired.paused && runs) || has_started(&current) => {
@@ -58,8 +60,8 @@ pub(super) fn compute_restore_status(
 }
 
 fn reset_to_pending(restore: RestoreStatus) -> RestoreStatus {
-    let RestoreStatus { request, requested_at, .. } = restore;
-    RestoreStatus { request, requested_at, ..RestoreStatus::default() }
+    let RestoreStatus { request, requested_at, revision_at_request, .. } = restore;
+    RestoreStatus { request, requested_at, revision_at_request, ..RestoreStatus::default() }
 }
 
 fn status_for_restore_in_progress(

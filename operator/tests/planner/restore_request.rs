@@ -176,6 +176,25 @@ fn after_a_recovery_a_revision_ahead_of_the_cluster_is_rejected_if_the_restore_i
 }
 
 #[test]
+fn a_request_is_rejected_once_the_cluster_reaches_a_revision_that_was_ahead() {
+    let phase_at_revision = |target, reached| {
+        let backup =
+            PreRestoreBackupProgress::Awaited { name: "n".into(), message: None, failed: false };
+        let to = Some(RestoreTarget::Revision(target));
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, to, backup);
+        cluster.observed.status.recoveries = 1;
+        cluster.reconcile(0);
+        cluster.observed.databases.get_mut(&0).expect("a database").revision = reached;
+        cluster.restore_view_mut().first = PreRestoreBackupProgress::Done;
+        cluster.reconcile(1);
+        cluster.restore_phase().expect("a phase")
+    };
+    assert_eq!(phase_at_revision(150, 150), RestorePhase::Rejected);
+    assert_ne!(phase_at_revision(150, 149), RestorePhase::Rejected);
+    assert_ne!(phase_at_revision(100, 150), RestorePhase::Rejected);
+}
+
+#[test]
 fn a_blocked_request_starts_only_if_it_is_fixed_within_ten_minutes() {
     let replicas = |fixed_after| {
         let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackupProgress::Done);

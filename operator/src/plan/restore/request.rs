@@ -122,16 +122,24 @@ fn why_restore_target_is_in_future(
             format!("The requested time {time} was in the future, so check its time zone")
         }),
         RestoreTarget::Revision(revision) => {
-            let current =
-                highest_possible_cluster_revision(observed).filter(|it| revision > *it)?;
+            let did_not_exist = |highest| {
+                format!(
+                    "Revision {revision} did not exist when you requested it (the cluster was at \
+                     revision {highest} at most)"
+                )
+            };
+            let current = highest_possible_cluster_revision(observed)?;
+            if revision <= current {
+                // If the cluster has reached the revision since the request, the number now means a different write.
+                return current_restore_request_status(observed)?
+                    .revision_at_request
+                    .map(did_not_exist);
+            }
             let reason = observed.restore_request.as_ref()?.backup_reason;
             if observed.status.recoveries == 0
                 || reason == Some(BackupWaitReason::RestoreSourceUnusable)
             {
-                return Some(format!(
-                    "Revision {revision} did not exist when you requested it (the cluster was at \
-                     revision {current} at most)"
-                ));
+                return Some(did_not_exist(current));
             }
             // After a quorum recovery, the store may have revisions that the cluster has not reached again.
             let obstacle = why_restore_or_its_backup_is_delayed(desired, observed, now)?;
@@ -142,6 +150,18 @@ fn why_restore_target_is_in_future(
             ))
         }
     }
+}
+
+/// Returns the cluster's current revision if the restore request names a higher one. Returns `None` without quorum,
+/// because the members that respond may then lag behind.
+pub(crate) fn cluster_revision_if_below_target(observed: &Observed) -> Option<i64> {
+    let RestoreTarget::Revision(target) = observed.restore_target_revision_or_time()? else {
+        return None;
+    };
+    let is_requested_of_serving_cluster =
+        observed.restore_request.is_some() && observed.membership.is_quorum_confirmed();
+    highest_possible_cluster_revision(observed)
+        .filter(|it| is_requested_of_serving_cluster && *it < target)
 }
 
 /// Returns the problem, if any, that delays a requested restore or its pre-restore backup.
