@@ -316,11 +316,11 @@ async fn find_history_and_revision_at_time(
         (nearest.before, nearest.after) = (Some(revision), Some(revision + 1));
         return Ok(None);
     }
-    // If the log ends before `time`, a full backup from in between may have writes that the log lacks. That backup
+    // If the log ends before `time`, a full backup requested by then may have writes that the log lacks. That backup
     // cannot replace the log, because its snapshot may have been taken after `time`.
     let unlogged = backups.iter().filter(|it| {
         revision_history_id_of(it) == Some(history)
-            && (logged..=time).contains(&it.manifest.time)
+            && it.manifest.time <= time
             && Some(it.manifest.revision) > end
     });
     if next == files.len()

@@ -15,7 +15,10 @@ use super::{
 };
 use crate::{
     backup::{DrillStep, find_due_scheduled_backup, plan_drill},
-    observe::{Membership, Observed, ObservedBackupState, PreRestoreBackupProgress, RestoreView},
+    observe::{
+        Membership, Observed, ObservedBackupState, PreRestoreBackupProgress, RestoreView,
+        has_member_0_been_restored,
+    },
     resources::stateful_set::BACKUP_NAME_OF_DISCARDED_RESTORE,
     validate::Desired,
 };
@@ -70,6 +73,7 @@ fn task_to_discard_restored_data(desired: &Desired, observed: &Observed) -> Opti
         Membership::Known { cluster_id, .. } => {
             claim.restored.as_deref().is_some_and(|it| it != BACKUP_NAME_OF_DISCARDED_RESTORE)
                 && claim.replaces == Some(format!("{cluster_id:x}"))
+                && !has_member_0_been_restored(&desired.identity, observed)
         }
         _ => !desired.paused && lost_data::is_restore_retry_approved(desired, observed),
     };
