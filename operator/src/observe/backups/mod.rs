@@ -21,8 +21,8 @@ use crate::{
     cluster::{desired::Desired, identity::ClusterIdentity},
 };
 
-/// How long ago the newest backup may have completed when a minor version change starts. Pre-upgrade backups are never
-/// pruned, so a shorter limit would fill the store while an upgrade is blocked.
+/// How long ago the newest backup may have completed when a minor version change starts. The backup of an earlier
+/// attempt can be older, if the user reverted or postponed that attempt.
 const MAX_BACKUP_AGE_AT_UPGRADE: SignedDuration = SignedDuration::from_hours(6);
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -114,7 +114,25 @@ fn backup_required_before_version_change(
         return None;
     }
     let latest = latest.cloned().unwrap_or_default();
-    pending_pre_upgrade_backup_name(&desired.identity, target, &latest, now)
+    let is_outdated =
+        latest.completed.is_some_and(|it| now.duration_since(it) >= MAX_BACKUP_AGE_AT_UPGRADE);
+    let needs_another = is_outdated && can_version_change_start(&desired.identity, status, target);
+    pending_pre_upgrade_backup_name(&desired.identity, target, &latest, needs_another)
+}
+
+/// Whether no member runs the minor version of `target` yet, and no unhealthy or external member blocks the change.
+/// Otherwise a repeated backup is useless or cannot complete.
+fn can_version_change_start(
+    identity: &ClusterIdentity,
+    status: &EtcdClusterStatus,
+    target: EtcdVersion,
+) -> bool {
+    status.members.iter().all(|member| {
+        let version = member.version.as_ref().and_then(|it| it.parse::<EtcdVersion>().ok());
+        member.healthy
+            && identity.ordinal_of_name(&member.name).is_some()
+            && version.is_some_and(|it| it.minor != target.minor)
+    })
 }
 
 /// Returns the highest etcd version among the members that the operator runs. This can be lower than `status.version`,
@@ -139,18 +157,15 @@ fn pending_pre_upgrade_backup_name(
     identity: &ClusterIdentity,
     target: EtcdVersion,
     latest: &LatestBackup,
-    now: Timestamp,
+    needs_another: bool,
 ) -> Option<String> {
     let (ClusterIdentity { name, uid, .. }, made) = (identity, &latest.upgrades);
     // Include part of the UID, because an earlier cluster with this name may have left backups.
     let id = uid.get(..4).unwrap_or(uid);
     let first = format!("{name}-to-{}-{}-{id}", target.major, target.minor);
     let own = made.iter().filter(|(name, _)| name.split('-').any(|part| part == id));
-    // An earlier attempt at this upgrade may have been reverted or postponed long ago.
-    let is_outdated =
-        latest.completed.is_some_and(|it| now.duration_since(it) >= MAX_BACKUP_AGE_AT_UPGRADE);
     match own.max_by_key(|(_, it)| it.created) {
-        Some((name, it)) if name.starts_with(&first) && !(it.is_complete && is_outdated) => {
+        Some((name, it)) if name.starts_with(&first) && !(it.is_complete && needs_another) => {
             (!it.is_complete).then(|| name.clone())
         }
         _ => {
@@ -186,18 +201,35 @@ mod tests {
 
     #[test]
     fn an_upgrade_does_not_rely_on_the_old_backup_of_an_earlier_attempt() {
-        let identity = ClusterIdentity { uid: "ab12cd34".to_owned(), ..ClusterIdentity::example() };
+        let cluster = serde_json::json!({
+            "metadata": {"name": "demo", "namespace": "n", "uid": "ab12cd34"},
+            "spec": {"size": 1, "version": "3.6.17"},
+        });
+        let cluster: EtcdCluster = serde_json::from_value(cluster).expect("a cluster");
+        let desired = crate::validate::validate(&cluster, "cluster.local").expect("a valid spec");
         let created = Timestamp::UNIX_EPOCH;
         let backup = PreUpgradeBackup { created, is_complete: true };
         let upgrades = [("demo-to-3-6-ab12".to_owned(), backup)].into();
         let latest = LatestBackup { upgrades, completed: Some(created), ..LatestBackup::default() };
-        let awaited = |hours| {
+        let awaited = |hours, healthy| {
+            let version = Some("3.5.26".to_owned());
+            let member = MemberStatus {
+                name: "demo-0".to_owned(),
+                version: version.clone(),
+                healthy,
+                ..MemberStatus::default()
+            };
+            let status = EtcdClusterStatus {
+                version,
+                members: vec![member],
+                ..EtcdClusterStatus::default()
+            };
             let now = created + SignedDuration::from_hours(hours);
-            let target = "3.6.17".parse().expect("a version");
-            pending_pre_upgrade_backup_name(&identity, target, &latest, now)
+            backup_required_before_version_change(&desired, &status, Some(&latest), now)
         };
-        assert_eq!(awaited(1), None);
-        assert_eq!(awaited(24).as_deref(), Some("demo-to-3-6-ab12-2"));
+        assert_eq!(awaited(1, true), None);
+        assert_eq!(awaited(24, true).as_deref(), Some("demo-to-3-6-ab12-2"));
+        assert_eq!(awaited(24, false), None, "an unhealthy member blocks the upgrade anyway");
     }
 
     #[test]
@@ -207,7 +239,7 @@ mod tests {
         let (up, down) = ("3.6.17".parse(), "3.5.36".parse());
         let (up, down) = (up.expect("a version"), down.expect("a version"));
         let awaited = |to, latest: &LatestBackup| {
-            pending_pre_upgrade_backup_name(&identity, to, latest, Timestamp::UNIX_EPOCH)
+            pending_pre_upgrade_backup_name(&identity, to, latest, false)
         };
         let ways = [
             (up, "demo-to-3-6-ab12"),
