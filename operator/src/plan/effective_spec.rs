@@ -10,6 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     membership::{data_loss, external_members},
     pods::{fence, lost_ca, maintenance},
+    recovery::quorum_loss::unavailable_since,
     restore::in_place,
 };
 use crate::{
@@ -25,7 +26,7 @@ const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Like [`POD_START_TIMEOUT`], for a pod that reports no error. That is also how a missing ConfigMap or a failing init
 /// container looks. The limit exceeds the six minutes that detaching a volume from a lost node takes.
-const POD_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+const CONTAINER_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// The spec that new pods are rendered from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -167,9 +168,22 @@ fn could_edited_spec_repair_cluster(
     // The repair of a full database is a larger quota.
     observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         || lost_ca::has_member_trusting_only_lost_cas(observed)
-        // A pod that admission rejects, for example because of a quota, is missing from `pods`.
-        || !observed.refused_pods.is_empty()
         || observed.pods.iter().any(is_broken)
+        || is_pod_creation_failing(desired, observed, now)
+}
+
+/// Whether admission has kept a voter without a pod for `POD_START_TIMEOUT`, for example because of a ResourceQuota.
+/// If no pod exists at all, the cause does not matter, because a failing webhook returns no rejection.
+fn is_pod_creation_failing(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    let is_late = |since| now.duration_since(since) >= POD_START_TIMEOUT;
+    let is_missing_voter = |ordinal: &u32| {
+        let name = desired.identity.member_name(*ordinal);
+        let voter = observed.status.members.iter().find(|it| it.name == name && !it.learner);
+        voter.and_then(|it| it.last_seen.as_ref()).is_some_and(|it| is_late(it.0))
+            && !fence::is_member_fenced_in_config(desired, observed, *ordinal)
+    };
+    observed.refused_pods.keys().any(is_missing_voter)
+        || observed.pods.is_empty() && unavailable_since(&observed.status).is_some_and(is_late)
 }
 
 /// Whether the pod was not scheduled or did not start in time, which a spec edit might fix. False if the member lost
@@ -177,7 +191,11 @@ fn could_edited_spec_repair_cluster(
 fn is_pod_unable_to_start(pod: &PodView, now: Timestamp) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
     let is_starting = ["ContainerCreating", "PodInitializing"].contains(&problem);
-    let timeout = if is_starting { POD_CREATION_TIMEOUT } else { POD_START_TIMEOUT };
+    // After a node reboot, an old pod briefly reports the same states.
+    if is_starting && pod.has_run() {
+        return false;
+    }
+    let timeout = if is_starting { CONTAINER_CREATION_TIMEOUT } else { POD_START_TIMEOUT };
     let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= timeout);
     let has_lost_data = data_loss::last_exit_cause(pod).is_some_and(|cause| cause.is_data_loss());
     !pod.running && is_late && !problem.is_empty() && !has_lost_data

@@ -1,5 +1,7 @@
 //! Tests which spec new pods get while an edit is pending, and which pending changes a repair may apply.
 
+use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::{
     api::{Maintenance, MemberStatus},
     cluster::desired::RestoreSource,
@@ -84,7 +86,12 @@ fn an_edit_reaches_a_member_whose_pod_is_rejected() {
     cluster.1.reports.remove(&2);
     assert!(keeps_template(&cluster));
     cluster.1.refused_pods.insert(2, "failed quota: must specify limits.memory".to_owned());
-    assert!(!keeps_template(&cluster));
+    let mut keeps_template_after = |seconds| {
+        let member = cluster.1.status.members.iter_mut().find(|it| it.name == "demo-2");
+        member.expect("a member").last_seen = Some(Time(NOW - SignedDuration::from_secs(seconds)));
+        keeps_template(&cluster)
+    };
+    assert_eq!([20, 60].map(&mut keeps_template_after), [true, false]);
 }
 
 #[test]
@@ -115,8 +122,10 @@ fn an_edit_reaches_a_pod_that_cannot_mount_a_volume() {
     let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
     let pod = cluster.1.pods.get_mut(&2).expect("a pod");
     (pod.running, pod.trouble) = (false, Some("ContainerCreating".to_owned()));
-    pod.created = Some(NOW - jiff::SignedDuration::from_mins(10));
+    (pod.created, pod.started) = (Some(NOW - SignedDuration::from_mins(10)), None);
     assert!(!keeps_template(&cluster));
+    cluster.1.pods.get_mut(&2).expect("a pod").restarts = 1;
+    assert!(keeps_template(&cluster), "a pod that has run before is only restarting");
 }
 
 #[test]
@@ -165,6 +174,7 @@ fn stopped_before_an_upgrade() -> (Desired, Observed) {
     desired.version = "3.6.16".parse().expect("a version");
     observed.status.members.iter_mut().for_each(|it| it.version = Some("3.5.26".to_owned()));
     observed.pods.clear();
+    observed.stateful_set.as_mut().expect("a StatefulSet").replicas = 0;
     (desired, observed)
 }
 
