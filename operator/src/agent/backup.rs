@@ -40,13 +40,10 @@ pub(super) async fn run_backup(
     job: &BackupJob,
     context: &AgentContext,
 ) -> Result<AgentOutcome, BackupError> {
-    let packer = CompressingEncryptor::new(
-        job.compress,
-        EncryptionRecipients::parse(&job.recipients)?.as_ref(),
-    )?;
-    let store =
-        open_store(&job.store, &job.cluster.directory_in_backup_store(job.store.prefix()), context)
-            .await?;
+    let recipients = EncryptionRecipients::parse(&job.recipients)?;
+    let packer = CompressingEncryptor::new(job.compress, recipients.as_ref())?;
+    let folder = job.cluster.directory_in_store(job.store.prefix());
+    let store = open_store(&job.store, &folder, context).await?;
     let taken = take_and_upload_backup(job, context, &store, packer).await;
     restore_preflight::check_planned_restore_is_possible(job, context, &store, taken).await
 }
@@ -232,7 +229,7 @@ fn build_manifest(
     snapshot: VerifiedSnapshot,
 ) -> BackupManifest {
     let history = |recoveries| RevisionHistoryId { cluster: member.cluster_id, recoveries };
-    let folder = job.cluster.directory_in_backup_store(job.store.prefix());
+    let folder = job.cluster.directory_in_store(job.store.prefix());
     let stem = backup_file_stem(job.time, content.keys.revision, &job.name);
     let suffix = snapshot_suffix(job.compress, &job.recipients);
     let is_plain = suffix == PLAIN_SNAPSHOT_SUFFIX;
@@ -305,9 +302,8 @@ mod tests {
         for (uid, hour) in has {
             let cluster: ClusterPathInStore = format!("shop/demo/{uid}").parse().expect("a name");
             let stem = backup_file_stem(time_at_hour(*hour), 100, "b");
-            let path = cluster
-                .directory_in_backup_store("")
-                .join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
+            let folder = cluster.directory_in_store("");
+            let path = folder.join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
             let (cluster, path) = (cluster.to_string(), path.to_string());
             let manifest = BackupManifest { cluster, path, ..manifest_at_hour(*hour, false) };
             upload_manifest(&store, &manifest).await.expect("room");

@@ -120,11 +120,8 @@ mod tests {
             BackupError::NotFound("shop/demo".to_owned()),
         ] {
             let message = format!("attempt 1 failed: {}", error_chain_to_string(&error));
-            assert_eq!(
-                infer_backup_wait_reason(&message),
-                error.to_backup_wait_reason(),
-                "{message}"
-            );
+            let inferred = infer_backup_wait_reason(&message);
+            assert_eq!(inferred, error.to_backup_wait_reason(), "{message}");
         }
     }
 }

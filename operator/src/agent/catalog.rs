@@ -93,17 +93,16 @@ pub(super) async fn list_cluster_files(
         })?;
         let is_at_depth = |file: &ObjectMeta| {
             // Log files are two levels deeper, in `log/HISTORY/`.
-            let deeper =
-                if LogFileRange::parse_history_and_range_from_path(&file.location).is_some() {
-                    2
-                } else {
-                    0
-                };
+            let deeper = if is_log_file(&file.location) { 2 } else { 0 };
             file.location.parts().count() == depth + deeper
         };
         found.extend(files.into_iter().filter(is_at_depth));
     }
     Ok(found)
+}
+
+fn is_log_file(file: &Path) -> bool {
+    LogFileRange::parse_path(file).is_some()
 }
 
 #[derive(Clone, Debug, Default)]
@@ -129,7 +128,7 @@ pub(super) fn group_log_files_by_history<'a>(
 ) -> BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>> {
     let mut found: BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>> = BTreeMap::new();
     for file in files {
-        if let Some((history, span)) = LogFileRange::parse_history_and_range_from_path(file) {
+        if let Some((history, span)) = LogFileRange::parse_path(file) {
             found.entry(history).or_default().push((span, file.clone()));
         }
     }
@@ -146,9 +145,7 @@ pub(super) async fn list_files_by_uid(
     let mut files: BTreeMap<String, Vec<Path>> = BTreeMap::new();
     for file in list_cluster_files(store, cluster, prefix).await? {
         let file = file.location;
-        let uid = file.parts().nth_back(
-            if LogFileRange::parse_history_and_range_from_path(&file).is_some() { 3 } else { 1 },
-        );
+        let uid = file.parts().nth_back(if is_log_file(&file) { 3 } else { 1 });
         if let Some(uid) = uid.map(|it| it.as_ref().to_owned()) {
             files.entry(uid).or_default().push(file);
         }

@@ -56,12 +56,8 @@ pub(super) async fn copy_data_dir_to_staging(
     if list_data_dir_files(&store, &folder).await? != files {
         return Err(RawSnapshotError::InUse(folder.to_string()).into());
     }
-    let name = job.folder.clone();
-    let backup = BackupManifest {
-        format: PLAIN_SNAPSHOT_MANIFEST_VERSION,
-        name,
-        ..BackupManifest::default()
-    };
+    let format = PLAIN_SNAPSHOT_MANIFEST_VERSION;
+    let backup = BackupManifest { format, name: job.folder.clone(), ..BackupManifest::default() };
     Ok(AgentOutcome { backup, pruned: Vec::new() })
 }
 

@@ -86,9 +86,8 @@ async fn fetch_cluster_backup(
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
 ) -> Result<(BackupManifest, RestoredRevisionAndTime), BackupFetchError> {
-    let store =
-        open_store(&job.store, &cluster.directory_in_backup_store(job.store.prefix()), context)
-            .await?;
+    let folder = cluster.directory_in_store(job.store.prefix());
+    let store = open_store(&job.store, &folder, context).await?;
     let FetchJob { from, by_name, to, .. } = job;
     let (prefix, reader, through_log) = (job.store.prefix(), Some(job.version), job.through_log);
     let keys = &DecryptionKeys::load(&job.identities, &*context.folder).await?;

@@ -147,10 +147,8 @@ impl BackupFetchError {
     pub(super) fn with_backup_name_and_recipients(self, backup: &BackupManifest) -> Self {
         let Self::Encrypted(_, why) = self else { return self };
         let keys = backup.recipients.join(" or ");
-        Self::Encrypted(
-            format!("backup {}, which is encrypted for public key {keys}", backup.name),
-            why,
-        )
+        let what = format!("backup {}, which is encrypted for public key {keys}", backup.name);
+        Self::Encrypted(what, why)
     }
 }
 

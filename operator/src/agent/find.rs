@@ -23,8 +23,8 @@ use super::{
     },
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     selection::{
-        BackupAndLogToRestore, ChangeLogFilesByHistoryId, log_files_for_backup,
-        revision_history_id_of, select_backup_and_following_log_files,
+        BackupAndLogToRestore, ChangeLogFilesByHistoryId, history_id_of, log_files_for_backup,
+        select_backup_and_following_log_files,
     },
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
@@ -70,8 +70,7 @@ pub(super) async fn select_backup(
     let clusters = list_files_by_uid(store, cluster, query.prefix).await?;
     let (mut found, mut nearest) = (Vec::new(), NearestRestorableRevisions::default());
     for of_uid in clusters.values() {
-        found
-            .extend(find_matching_backup_and_change_log(store, query, of_uid, &mut nearest).await?);
+        found.extend(find_matching_backups(store, query, of_uid, &mut nearest).await?);
     }
     match found.len() {
         0 => {
@@ -114,7 +113,7 @@ async fn backup_not_found_error(
 
 /// Searches one cluster's `files` for a backup and change log files that match `query`. Records the restorable
 /// revisions closest to the target in `nearest`, for the error message if nothing matches.
-async fn find_matching_backup_and_change_log(
+async fn find_matching_backups(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
     files: &ClusterBackupFiles,
@@ -122,10 +121,8 @@ async fn find_matching_backup_and_change_log(
 ) -> Result<Vec<BackupAndLogToRestore>, BackupFetchError> {
     let is_named = query.is_for_named_backup();
     if !is_named && query.to.is_none() && !query.through_log {
-        return Ok(latest::find_backup_and_log_for_latest_state(store, files)
-            .await?
-            .into_iter()
-            .collect());
+        let found = latest::find_latest_state(store, files).await?;
+        return Ok(found.into_iter().collect());
     }
     let mut backups = Vec::new();
     if is_named {
@@ -138,12 +135,11 @@ async fn find_matching_backup_and_change_log(
     let (to, time) = match query.to {
         Some(RestoreTarget::Revision(to)) => (to, None),
         Some(RestoreTarget::Time(time)) => {
-            let known = find_history_and_revision_at_time(
-                store, query.keys, &backups, &files.log, time, nearest,
-            )
-            .await?;
+            let known =
+                find_revision_at_time(store, query.keys, &backups, &files.log, time, nearest)
+                    .await?;
             let Some((history, to, logged)) = known else { return Ok(Vec::new()) };
-            backups.retain(|it| revision_history_id_of(it) == Some(history));
+            backups.retain(|it| history_id_of(it) == Some(history));
             (to, Some(logged))
         }
         None => {
@@ -183,13 +179,12 @@ async fn select_earlier_backup_and_change_log(
     backup: &StoredBackup,
     files: &ClusterBackupFiles,
 ) -> Result<Option<BackupAndLogToRestore>, BackupFetchError> {
-    let (of, history) = (&backup.manifest, revision_history_id_of(backup));
+    let (of, history) = (&backup.manifest, history_id_of(backup));
     for file in &files.manifests {
         let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
         let it = &stored.manifest;
-        let is_before = it.revision < of.revision
-            && history.is_some()
-            && revision_history_id_of(&stored) == history;
+        let is_before =
+            it.revision < of.revision && history.is_some() && history_id_of(&stored) == history;
         let has_same_authentication = it.authentication == of.authentication;
         if !is_before || !query.is_etcd_version_compatible(&stored) || !has_same_authentication {
             continue;
@@ -228,13 +223,11 @@ fn select_backup_for_revision(
     backups.sort_by_key(|it| it.manifest.revision);
     let mut found: BTreeMap<Option<RevisionHistoryId>, BackupAndLogToRestore> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
-        let ContiguousLogFiles { files, last } = select_contiguous_log_files(
-            log_files_for_backup(backup, log),
-            backup.manifest.revision,
-            to,
-        );
+        let log = log_files_for_backup(backup, log);
+        let ContiguousLogFiles { files, last } =
+            select_contiguous_log_files(log, backup.manifest.revision, to);
         nearest.record_revision_if_nearer(last, to);
-        let history = revision_history_id_of(backup);
+        let history = history_id_of(backup);
         if last == to && !found.contains_key(&history) {
             found.insert(history, BackupAndLogToRestore::with_log_files(backup.clone(), files, to));
         }
@@ -263,19 +256,18 @@ fn select_backup_for_revision(
 fn drop_superseded_backups(backups: &mut Vec<StoredBackup>, to: i64) {
     let has_target =
         |it: &&StoredBackup| (it.manifest.compact_revision..=it.manifest.revision).contains(&to);
-    let histories: Vec<_> =
-        backups.iter().filter(has_target).filter_map(revision_history_id_of).collect();
+    let histories: Vec<_> = backups.iter().filter(has_target).filter_map(history_id_of).collect();
     let is_superseded = |own: RevisionHistoryId| {
         histories.iter().any(|it| it.cluster == own.cluster && it.recoveries > own.recoveries)
     };
-    backups.retain(|it| !revision_history_id_of(it).is_some_and(is_superseded));
+    backups.retain(|it| !history_id_of(it).is_some_and(is_superseded));
 }
 
 /// Looks up in the change log which revision the cluster had at `time`.
 ///
 /// Returns `(history, revision, timestamp)` for the log's last timestamp at or before `time`. Returns `None` if the log
 /// does not cover `time`.
-async fn find_history_and_revision_at_time(
+async fn find_revision_at_time(
     store: &Arc<dyn ObjectStore>,
     keys: &DecryptionKeys,
     backups: &[StoredBackup],
@@ -284,7 +276,7 @@ async fn find_history_and_revision_at_time(
     nearest: &mut NearestRestorableRevisions,
 ) -> Result<Option<(RevisionHistoryId, i64, Timestamp)>, BackupFetchError> {
     let started = |history: &RevisionHistoryId| {
-        let own = backups.iter().filter(|it| revision_history_id_of(it) == Some(*history));
+        let own = backups.iter().filter(|it| history_id_of(it) == Some(*history));
         own.map(|it| it.manifest.time).min()
     };
     let histories =
@@ -319,7 +311,7 @@ async fn find_history_and_revision_at_time(
     // If the log ends before `time`, a full backup requested by then may have writes that the log lacks. That backup
     // cannot replace the log, because its snapshot may have been taken after `time`.
     let unlogged = backups.iter().filter(|it| {
-        revision_history_id_of(it) == Some(history)
+        history_id_of(it) == Some(history)
             && it.manifest.time <= time
             && Some(it.manifest.revision) > end
     });

@@ -14,7 +14,7 @@ use crate::backend::{SystemClock, TcpDial};
 pub(super) const TEST_HISTORY_ID: RevisionHistoryId =
     RevisionHistoryId { cluster: 7, recoveries: 0 };
 
-pub(super) fn test_cluster_backup_dir() -> Path {
+pub(super) fn cluster_dir() -> Path {
     Path::from("shop/demo/u")
 }
 

@@ -15,21 +15,19 @@ use super::{
     fetch_error::{BackupFetchError, LatestStateNotRestorableError},
     log::RevisionHistoryId,
     selection::{
-        BackupAndLogToRestore, log_files_for_backup, revision_history_id_of,
+        BackupAndLogToRestore, history_id_of, log_files_for_backup,
         select_backup_and_following_log_files,
     },
 };
 use crate::restorable::{RestorableRevisions, RevisionGap, RevisionsInBackupsAndVolumes};
 
 /// Selects the backup and log files that restore the latest state. Returns `None` if the cluster has no backup.
-pub(super) async fn find_backup_and_log_for_latest_state(
+pub(super) async fn find_latest_state(
     store: &Arc<dyn ObjectStore>,
     files: &ClusterBackupFiles,
 ) -> Result<Option<BackupAndLogToRestore>, BackupFetchError> {
     let backups = read_backups(store, files).await?;
-    Ok((!backups.is_empty())
-        .then(|| select_backup_and_log_for_latest_state(backups, files))
-        .transpose()?)
+    Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
 }
 
 /// Returns the highest revision that can be restored from the backup store for `job.cluster`.
@@ -44,9 +42,9 @@ pub(super) async fn highest_restorable_revision(
         list_files_by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
     let backups = read_backups(store, &files).await.ok()?;
     backups.first()?;
-    revision_history_id_of(newest_backup_since_last_recovery(&backups))
+    history_id_of(newest_backup_since_last_recovery(&backups))
         .filter(|it| it.recoveries == job.recoveries)?;
-    select_backup_and_log_for_latest_state(backups, &files)
+    select_latest_state(backups, &files)
         .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_revision_and_time().revision))
 }
 
@@ -65,7 +63,7 @@ async fn read_backups(
 }
 
 /// Selects the backup and log files that reach the highest revision. `backups` must be non-empty and newest first.
-fn select_backup_and_log_for_latest_state(
+fn select_latest_state(
     mut backups: Vec<StoredBackup>,
     files: &ClusterBackupFiles,
 ) -> Result<BackupAndLogToRestore, LatestStateNotRestorableError> {
@@ -75,8 +73,8 @@ fn select_backup_and_log_for_latest_state(
         return Err(LatestStateNotRestorableError { gap, backup: None });
     }
     // Without a recorded history, an older backup with a higher revision is from before a quorum recovery.
-    backups.retain(|it| match revision_history_id_of(&newest) {
-        Some(history) => revision_history_id_of(it) == Some(history),
+    backups.retain(|it| match history_id_of(&newest) {
+        Some(history) => history_id_of(it) == Some(history),
         None => it.manifest.revision <= newest.manifest.revision,
     });
     let (complete, missing): (Vec<_>, Vec<_>) =
@@ -115,11 +113,11 @@ fn select_backup_and_log_for_latest_state(
 /// time alone is not enough, because a backup that was requested before a recovery may have been taken after the
 /// recovery.
 fn newest_backup_since_last_recovery(backups: &[StoredBackup]) -> &StoredBackup {
-    let Some(RevisionHistoryId { cluster, .. }) = revision_history_id_of(&backups[0]) else {
+    let Some(RevisionHistoryId { cluster, .. }) = history_id_of(&backups[0]) else {
         return &backups[0];
     };
     let recoveries = |it: &&StoredBackup| {
-        revision_history_id_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
+        history_id_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
     };
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
@@ -131,8 +129,7 @@ fn last_revision_in_orphaned_log_files(
     files: &ClusterBackupFiles,
 ) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
-    let has_no_backup =
-        |history| backups.iter().all(|it| revision_history_id_of(it) != Some(history));
+    let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));
     let orphans = files.log.iter().filter(|(history, _)| has_no_backup(**history));
     let spans = orphans.flat_map(|(_, files)| files).map(|(span, _)| span);
     spans.filter(|span| span.until > newest).map(|span| span.last).max()
@@ -143,8 +140,7 @@ mod tests {
     use super::*;
     use crate::agent::{
         fixtures::{
-            TEST_HISTORY_ID, manifest_json, memory_store, put_text_file, test_cluster_backup_dir,
-            time_at_hour,
+            TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, put_text_file, time_at_hour,
         },
         log::LogFileRange,
         protocol::RestoredRevisionAndTime,
@@ -171,25 +167,15 @@ mod tests {
                     let manifest =
                         manifest_json(&format!("b{hour}"), time_at_hour(hour), revision, history);
                     let stem = format!("20261220T{hour:02}0000Z-{revision}-b");
-                    put_text_file(
-                        &store,
-                        &test_cluster_backup_dir().join(format!("{stem}.json")),
-                        manifest,
-                    )
-                    .await;
-                    if matches!(object, Backup(..)) {
-                        put_text_file(
-                            &store,
-                            &test_cluster_backup_dir().join(format!("{stem}.db")),
-                            "",
-                        )
+                    put_text_file(&store, &cluster_dir().join(format!("{stem}.json")), manifest)
                         .await;
+                    if matches!(object, Backup(..)) {
+                        put_text_file(&store, &cluster_dir().join(format!("{stem}.db")), "").await;
                     }
                 }
                 Log(hour, first, last) => {
                     let span = LogFileRange { first, last, until: time_at_hour(hour) };
-                    put_text_file(&store, &span.file_path(&test_cluster_backup_dir(), history), "")
-                        .await;
+                    put_text_file(&store, &span.file_path(&cluster_dir(), history), "").await;
                 }
                 Recovery => history.recoveries += 1,
             }
@@ -201,10 +187,8 @@ mod tests {
         let store = store_with(objects).await;
         let cluster = "shop/demo/u".parse().expect("a name");
         let clusters = list_files_by_uid(&store, &cluster, "").await.expect("a listing");
-        let found = find_backup_and_log_for_latest_state(&store, &clusters["u"])
-            .await
-            .map_err(|why| why.to_string())?;
-        Ok(found.expect("a backup").restored_revision_and_time())
+        let found = find_latest_state(&store, &clusters["u"]).await;
+        Ok(found.map_err(|why| why.to_string())?.expect("a backup").restored_revision_and_time())
     }
 
     #[tokio::test]
@@ -215,10 +199,8 @@ mod tests {
             (vec![Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)], 15, 3),
         ] {
             let (time, skipped) = (Some(time_at_hour(hour)), Vec::new());
-            assert_eq!(
-                latest_state(&objects).await,
-                Ok(RestoredRevisionAndTime { revision, time, skipped })
-            );
+            let expected = RestoredRevisionAndTime { revision, time, skipped };
+            assert_eq!(latest_state(&objects).await, Ok(expected));
         }
     }
 
@@ -260,10 +242,8 @@ mod tests {
             keys: &Default::default(),
         };
         let cluster = "shop/demo/u".parse().expect("a name");
-        let reached = find::select_backup(&store, &query, &cluster)
-            .await
-            .expect("found")
-            .restored_revision_and_time();
+        let found = find::select_backup(&store, &query, &cluster).await.expect("found");
+        let reached = found.restored_revision_and_time();
         assert_eq!((reached.revision, reached.skipped), (22, vec!["b3".to_owned()]));
     }
 

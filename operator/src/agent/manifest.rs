@@ -84,7 +84,7 @@ impl fmt::Display for ClusterPathInStore {
 }
 
 impl ClusterPathInStore {
-    pub(super) fn directory_in_backup_store(&self, prefix: &str) -> Path {
+    pub(super) fn directory_in_store(&self, prefix: &str) -> Path {
         let part = |part| PathPart::parse(part).unwrap_or_else(|_| PathPart::from(part));
         self.path_segments(prefix).map(part).collect()
     }
@@ -93,8 +93,7 @@ impl ClusterPathInStore {
     /// to. Older releases percent-encoded paths twice, so their directory follows if it differs.
     pub(super) fn current_and_legacy_backup_dirs(&self, prefix: &str) -> Vec<Path> {
         let escaped: Path = self.path_segments(prefix).collect();
-        let mut folders =
-            vec![self.directory_in_backup_store(prefix), Path::from(escaped.as_ref())];
+        let mut folders = vec![self.directory_in_store(prefix), Path::from(escaped.as_ref())];
         folders.dedup();
         folders
     }
@@ -151,12 +150,10 @@ mod tests {
             let expected = [prefix, earlier].map(|it| format!("{it}/shop/demo/u"));
             assert_eq!(folders, expected);
         }
-        assert_eq!(
-            name.current_and_legacy_backup_dirs("prod/x"),
-            [name.directory_in_backup_store("prod/x")]
-        );
+        let folders = name.current_and_legacy_backup_dirs("prod/x");
+        assert_eq!(folders, [name.directory_in_store("prod/x")]);
         // An invalid path segment is escaped.
-        assert_eq!(name.directory_in_backup_store("..").as_ref(), "%2E%2E/shop/demo/u");
+        assert_eq!(name.directory_in_store("..").as_ref(), "%2E%2E/shop/demo/u");
     }
 
     #[test]
@@ -176,11 +173,9 @@ mod tests {
     fn files_are_found_by_cluster_and_sort_by_time() {
         let name: ClusterPathInStore = "shop/demo/3f2a".parse().expect("a name");
         assert_eq!(name.to_string(), "shop/demo/3f2a");
-        assert_eq!(name.directory_in_backup_store("/prod//x/").as_ref(), "prod/x/shop/demo/3f2a");
-        assert!(
-            "demo".parse::<ClusterPathInStore>().is_err()
-                && "a//b".parse::<ClusterPathInStore>().is_err()
-        );
+        assert_eq!(name.directory_in_store("/prod//x/").as_ref(), "prod/x/shop/demo/3f2a");
+        assert!("demo".parse::<ClusterPathInStore>().is_err());
+        assert!("a//b".parse::<ClusterPathInStore>().is_err());
         let at = |text: &str| text.parse::<Timestamp>().expect("a time");
         let (early, late) = (at("2026-12-20T06:00:00Z"), at("2026-12-20T18:00:00Z"));
         let stem = |time, revision| backup_file_stem(time, revision, "b");

@@ -56,8 +56,7 @@ impl BackupJob {
     fn delete_abandoned_uploads(&self, mount: &Path, now: SystemTime) -> io::Result<()> {
         // Clusters with the same name each have a directory named after their UID.
         let of_name = ClusterPathInStore { uid: None, ..self.cluster.clone() };
-        let of_name =
-            mount.join(of_name.directory_in_backup_store(self.store.prefix()).to_string());
+        let of_name = mount.join(of_name.directory_in_store(self.store.prefix()).to_string());
         for folder in read_dir_or_empty(&of_name)? {
             let folder = folder.path();
             let logs =

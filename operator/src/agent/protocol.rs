@@ -153,10 +153,8 @@ mod tests {
     fn the_reason_does_not_depend_on_the_text() {
         let text = "failed to store a\nreason=MemberUnavailable";
         let message = append_failure_reason(text, BackupWaitReason::UploadFailed);
-        assert_eq!(
-            split_failure_text_and_reason(&message),
-            (text, Some(BackupWaitReason::UploadFailed))
-        );
+        let split = split_failure_text_and_reason(&message);
+        assert_eq!(split, (text, Some(BackupWaitReason::UploadFailed)));
         assert_eq!(split_failure_text_and_reason("Evicted: full"), ("Evicted: full", None));
         let unknown = split_failure_text_and_reason("x\nreason=OfANewerBuild");
         assert_eq!(unknown, ("x", Some(BackupWaitReason::AttemptFailed)));

@@ -164,12 +164,9 @@ fn first_backup_times_after_log_gaps(
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
         let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
         let snapshots = of_history.iter().map(|it| it.manifest.revision).collect();
-        let restorable =
-            RestorableRevisions::from_backups_and_volumes(RevisionsInBackupsAndVolumes {
-                snapshots,
-                log: spans.collect(),
-                ..RevisionsInBackupsAndVolumes::default()
-            });
+        let log = spans.collect();
+        let copies = RevisionsInBackupsAndVolumes { snapshots, log, ..Default::default() };
+        let restorable = RestorableRevisions::from_backups_and_volumes(copies);
         // Point-in-time recovery does not depend on a backup that no log continues.
         let ranges = restorable.ranges.iter();
         let ranges = ranges.filter(|it| it.start() < it.end() || continued.contains(it.end()));
@@ -196,8 +193,8 @@ fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
 mod tests {
     use super::{super::log::LogFileRange, *};
     use crate::agent::fixtures::{
-        TEST_HISTORY_ID, manifest_json, memory_store, parse_job, put_text_file,
-        test_cluster_backup_dir, time_at_hour,
+        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
+        time_at_hour,
     };
 
     #[test]
@@ -222,14 +219,12 @@ mod tests {
             let mut manifest =
                 manifest_json(&revision.to_string(), time_at_hour(hour), revision, TEST_HISTORY_ID);
             manifest["scheduled"] = true.into();
-            let file = test_cluster_backup_dir()
-                .join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
+            let file = cluster_dir().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
             put_text_file(&store, &file, manifest).await;
         }
         // The log has a gap between revisions 22 and 30.
         let span = |first, last| LogFileRange { first, last, until: time_at_hour(5) };
-        let log_file =
-            |first, last| span(first, last).file_path(&test_cluster_backup_dir(), TEST_HISTORY_ID);
+        let log_file = |first, last| span(first, last).file_path(&cluster_dir(), TEST_HISTORY_ID);
         put_text_file(&store, &log_file(11, 22), "x").await;
         put_text_file(&store, &log_file(31, 50), "x").await;
         let job: BackupJob = parse_job("--name n --time 2026-12-20T06:00:00Z --log-hours 24");
@@ -244,8 +239,7 @@ mod tests {
         assert_eq!(prunable(&BackupJob { name: "20".to_owned(), ..job.clone() }).await, ["40"]);
 
         // Backups 30 to 50 have lost their snapshots, so 20 is the only one that can be restored.
-        put_text_file(&store, &test_cluster_backup_dir().join("20261220T020000Z-20-x.db"), "x")
-            .await;
+        put_text_file(&store, &cluster_dir().join("20261220T020000Z-20-x.db"), "x").await;
         assert_eq!(prunable(&job).await, ["40"]);
 
         // Without the second log file, nothing continues backups 30 and 40.

@@ -47,10 +47,8 @@ pub(super) async fn check_planned_restore_is_possible(
         let found =
             select_backup(store, &query, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
         let snapshot = found.stored.snapshot_path();
-        store
-            .head(&snapshot)
-            .await
-            .map_err(|it| BackupFetchError::Read(snapshot.to_string(), it))?;
+        let head = store.head(&snapshot).await;
+        head.map_err(|it| BackupFetchError::Read(snapshot.to_string(), it))?;
         found.check_keys_can_decrypt(store, keys).await
     };
     match check.await {

@@ -39,11 +39,8 @@ impl BackupAndLogToRestore {
         files: Vec<LogFileRangeAndPath>,
         target_revision: i64,
     ) -> Self {
-        let whole = files
-            .iter()
-            .filter(|(span, _)| span.last <= target_revision)
-            .map(|(span, _)| span.until);
-        let time = whole.chain([backup.manifest.time]).max();
+        let whole = files.iter().filter(|(span, _)| span.last <= target_revision);
+        let time = whole.map(|(span, _)| span.until).chain([backup.manifest.time]).max();
         let log = files.into_iter().map(|(_, file)| file).collect();
         Self { log, to: Some(target_revision), time, ..backup.into() }
     }
@@ -84,7 +81,7 @@ impl From<StoredBackup> for BackupAndLogToRestore {
 
 pub(super) type ChangeLogFilesByHistoryId = BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>>;
 
-pub(super) fn revision_history_id_of(backup: &StoredBackup) -> Option<RevisionHistoryId> {
+pub(super) fn history_id_of(backup: &StoredBackup) -> Option<RevisionHistoryId> {
     backup.manifest.history.as_ref()?.parse().ok()
 }
 
@@ -92,7 +89,7 @@ pub(super) fn log_files_for_backup<'a>(
     backup: &StoredBackup,
     log: &'a ChangeLogFilesByHistoryId,
 ) -> &'a [LogFileRangeAndPath] {
-    revision_history_id_of(backup).and_then(|it| log.get(&it)).map_or(&[], Vec::as_slice)
+    history_id_of(backup).and_then(|it| log.get(&it)).map_or(&[], Vec::as_slice)
 }
 
 /// Selects `backup` plus the change log files after it, up to the first gap in the log.

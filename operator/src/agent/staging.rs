@@ -150,17 +150,13 @@ pub(super) async fn rewrite_snapshot(
         let database = Database::open(staging, &from).await?;
         rewrite_and_replay_later_writes(&database, later, options, staging, &to).await
     };
-    let written = changed
-        .await
-        .map_err(|failed| BackupFetchError::Rewrite(backup_name.to_owned(), failed))?;
-    let revision = written.revision;
+    let not_rewritten = |failed| BackupFetchError::Rewrite(backup_name.to_owned(), failed);
+    let revision = changed.await.map_err(not_rewritten)?.revision;
     info!(start_revision = revision, "prepared the snapshot for the restore");
     let staged: Vec<&Path> = files.iter().map(|it| &it.staged).collect();
     for file in [&from].into_iter().chain(staged) {
-        staging
-            .delete(file)
-            .await
-            .map_err(|error| BackupFetchError::Write(file.to_string(), error))?;
+        let deleted = staging.delete(file).await;
+        deleted.map_err(|error| BackupFetchError::Write(file.to_string(), error))?;
     }
     Ok(())
 }
@@ -179,10 +175,8 @@ mod tests {
         ];
         for (header, name, format) in files {
             let error = check_supported_format(header, &Path::from(name)).expect_err(name);
-            assert!(
-                error.to_string().contains(&format!("unsupported format {format}:")),
-                "{error}"
-            );
+            let expected = format!("unsupported format {format}:");
+            assert!(error.to_string().contains(&expected), "{error}");
         }
     }
 

@@ -41,7 +41,7 @@ impl ChangeLogAwaitingFullBackup {
     /// # Errors
     /// Fails if there is a gap and no full backup has been requested yet. The archiver then exits with a code that asks
     /// the operator to take one.
-    pub(super) async fn from_resume_source_if_log_has_gap(
+    pub(super) async fn if_log_has_gap(
         source: ArchiverResumeMode,
         writer: &mut ChangeLogWriter,
     ) -> Result<Option<Self>, ArchiverError> {
@@ -82,10 +82,8 @@ impl ChangeLogAwaitingFullBackup {
         self,
         writer: &mut ChangeLogWriter,
     ) -> ArchiverError {
-        let why = format!(
-            "the change log of archived writes has a gap before revision {}",
-            self.from + 1
-        );
+        let first = self.from + 1;
+        let why = format!("the change log of archived writes has a gap before revision {first}");
         writer.upload_log_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
     }
 }

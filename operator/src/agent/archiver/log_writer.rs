@@ -286,10 +286,8 @@ mod tests {
                 KeyValue { mod_revision, lease: 7, value: value.into(), ..KeyValue::default() };
             vec![PutOrDeleteEvent { is_deletion: false, kv }]
         });
-        writer
-            .append_revisions_and_lease_ttls(revisions.into(), &[(7, 3600)].into())
-            .await
-            .expect("appended");
+        let ttls = BTreeMap::from([(7, 3600)]);
+        writer.append_revisions_and_lease_ttls(revisions.into(), &ttls).await.expect("appended");
         assert!(writer.uploaded_bytes() > 0, "the first revision fills a file");
         let (_, second) = writer.file.finish(until, until).expect("a file");
         let lines = zstd::decode_all(second.as_slice()).expect("zstd");

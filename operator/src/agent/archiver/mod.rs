@@ -60,7 +60,7 @@ pub(super) async fn run_archiver(
     context: &AgentContext,
 ) -> Result<(), ArchiverError> {
     let recipients = EncryptionRecipients::parse(&job.recipients)?;
-    let folder = job.cluster.directory_in_backup_store(job.store.prefix());
+    let folder = job.cluster.directory_in_store(job.store.prefix());
     let timeout = EXIT_ON_PERSISTENT_FAILURE_TIMEOUT;
     let store = open_store_with_retry_timeout(&job.store, &folder, context, timeout).await?;
     let tls = context.tls_client()?;
@@ -250,9 +250,7 @@ impl LogArchiver<'_> {
         }
         let mut writer = self.new_log_writer(history, position)?;
         self.starting_backup = (origin == ArchiverResumeMode::Backup).then_some(last);
-        self.detached =
-            ChangeLogAwaitingFullBackup::from_resume_source_if_log_has_gap(origin, &mut writer)
-                .await?;
+        self.detached = ChangeLogAwaitingFullBackup::if_log_has_gap(origin, &mut writer).await?;
         info!(%history, log_revision = last, cluster_revision = revision, "archiving new writes");
         Ok(writer)
     }
@@ -265,11 +263,8 @@ impl LogArchiver<'_> {
         history: RevisionHistoryId,
     ) -> Result<(), ConnectionOrFatalError> {
         let now = self.context.clock.now();
-        let position = ResumePosition::new(
-            member.linearizable_revision().await?,
-            now,
-            ArchiverResumeMode::Log,
-        );
+        let revision = member.linearizable_revision().await?;
+        let position = ResumePosition::new(revision, now, ArchiverResumeMode::Log);
         Ok(self.new_log_writer(history, position)?.upload_log_file().await?)
     }
 

@@ -76,9 +76,7 @@ pub(super) async fn find_resume_position(
 ) -> Result<Option<ResumePosition>, ArchiverError> {
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
-    let logs = files
-        .iter()
-        .filter_map(|file| Some((LogFileRange::parse_history_and_range_from_path(file)?, file)));
+    let logs = files.iter().filter_map(|file| Some((LogFileRange::parse_path(file)?, file)));
     let own = logs.filter_map(|((of, span), file)| (of == history).then_some((span, file)));
     let mut spans: Vec<(LogFileRange, &Path)> = own.collect();
     spans.sort_by_key(|(span, _)| (span.last, span.until, span.first));
@@ -174,8 +172,7 @@ async fn read_writes_at_revision(
 mod tests {
     use super::*;
     use crate::agent::fixtures::{
-        TEST_HISTORY_ID, manifest_json, memory_store, parse_job, put_text_file,
-        test_cluster_backup_dir,
+        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
     };
 
     /// The position in a store with one backup and these log files, none of which can be read.
@@ -184,16 +181,12 @@ mod tests {
         log: &[(i64, i64)],
     ) -> Result<(i64, ArchiverResumeMode), ArchiverError> {
         let (store, until) = (memory_store(), Timestamp::UNIX_EPOCH);
-        let file = test_cluster_backup_dir().join("19700101T000000Z-1-b.json");
+        let file = cluster_dir().join("19700101T000000Z-1-b.json");
         put_text_file(&store, &file, manifest_json("b", until, backup, TEST_HISTORY_ID)).await;
         for &(first, last) in log {
             let span = LogFileRange { first, last, until };
-            put_text_file(
-                &store,
-                &span.file_path(&test_cluster_backup_dir(), TEST_HISTORY_ID),
-                "x",
-            )
-            .await;
+            let file = span.file_path(&cluster_dir(), TEST_HISTORY_ID);
+            put_text_file(&store, &file, "x").await;
         }
         let job: ArchiveChangeLogJob = parse_job("");
         let found = find_resume_position(&store, &job, TEST_HISTORY_ID, |_| true).await?;
@@ -206,19 +199,15 @@ mod tests {
         let log = [(11, 20), (51, 50)];
         let detached = ArchiverResumeMode::Detached { from: 50, is_requested: true };
         assert_eq!(position_in_store(49, &log).await.expect("found"), (50, detached));
-        assert_eq!(
-            position_in_store(50, &log).await.expect("found"),
-            (50, ArchiverResumeMode::Log)
-        );
+        let attached = position_in_store(50, &log).await.expect("found");
+        assert_eq!(attached, (50, ArchiverResumeMode::Log));
     }
 
     #[tokio::test]
     async fn a_later_backup_replaces_an_unreadable_end_of_the_log() {
         let log = [(11, 20)];
         assert!(position_in_store(10, &log).await.expect_err("unreadable").needs_full_backup());
-        assert_eq!(
-            position_in_store(25, &log).await.expect("found"),
-            (25, ArchiverResumeMode::Backup)
-        );
+        let replaced = position_in_store(25, &log).await.expect("found");
+        assert_eq!(replaced, (25, ArchiverResumeMode::Backup));
     }
 }

@@ -85,13 +85,12 @@ async fn expired_log_files(
             histories.entry(history).or_default().backups.push((backup.time, backup.revision));
         }
     }
-    for (history, span) in files.iter().filter_map(LogFileRange::parse_history_and_range_from_path)
-    {
+    for (history, span) in files.iter().filter_map(LogFileRange::parse_path) {
         let coverage = histories.entry(history).or_default();
         coverage.until = coverage.until.max(span.until);
     }
     let is_expired = |file: &Path| {
-        let Some((history, span)) = LogFileRange::parse_history_and_range_from_path(file) else {
+        let Some((history, span)) = LogFileRange::parse_path(file) else {
             return false;
         };
         let Some(coverage) = histories.get(&history) else { return false };
@@ -127,8 +126,7 @@ mod tests {
 
     use super::*;
     use crate::agent::fixtures::{
-        TEST_HISTORY_ID, manifest_json, memory_store, parse_job, put_text_file,
-        test_cluster_backup_dir,
+        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
     };
 
     fn on_day(day: u32) -> Timestamp {
@@ -137,7 +135,7 @@ mod tests {
 
     #[tokio::test]
     async fn log_files_outside_the_recovery_window_are_deleted() {
-        let (store, folder) = (memory_store(), test_cluster_backup_dir());
+        let (store, folder) = (memory_store(), cluster_dir());
         let (history, earlier) =
             (RevisionHistoryId { recoveries: 1, ..TEST_HISTORY_ID }, TEST_HISTORY_ID);
         let backups = [(8, 15, true), (12, 20, true), (13, 26, false), (14, 28, true)];
@@ -165,12 +163,8 @@ mod tests {
         prune_change_log(&store, &parse_job("--log-hours 168"), history, on_day(20)).await;
         let left: Vec<_> = store.list(None).try_collect().await.expect("a list");
         let left: Vec<Path> = left.into_iter().map(|it| it.location).collect();
-        assert_eq!(
-            left.iter()
-                .filter(|it| LogFileRange::parse_history_and_range_from_path(it).is_none())
-                .count(),
-            7
-        );
+        let backup_files = left.iter().filter(|it| LogFileRange::parse_path(it).is_none());
+        assert_eq!(backup_files.count(), 7);
         for (history, first, last, day, is_expired) in files {
             let file = LogFileRange { first, last, until: on_day(day) }.file_path(&folder, history);
             assert_eq!(left.contains(&file), !is_expired, "{file}");

@@ -81,8 +81,7 @@ mod tests {
         let plain = Path::from("u/log/c1-0/7-9-20261220T100300Z.jsonl.zst");
         let file = RevisionPutsFingerprint(0xab).encrypted_log_file_path(&plain);
         assert_eq!(file.filename(), Some("7-9-20261220T100300Z-000000ab.jsonl.zst.age"));
-        let span =
-            |file: &Path| LogFileRange::parse_history_and_range_from_path(file).expect("a span");
+        let span = |file: &Path| LogFileRange::parse_path(file).expect("a span");
         assert_eq!(span(&file), span(&plain));
         assert_eq!(RevisionPutsFingerprint::from_path(&file), Some(RevisionPutsFingerprint(0xab)));
         assert_eq!(RevisionPutsFingerprint::from_path(&plain), None);

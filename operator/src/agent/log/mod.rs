@@ -93,9 +93,7 @@ impl LogFileRange {
     }
 
     /// Parses the `RevisionHistoryId` and `LogFileRange` from a log file's path. Returns `None` for any other file.
-    pub(super) fn parse_history_and_range_from_path(
-        file: &Path,
-    ) -> Option<(RevisionHistoryId, Self)> {
+    pub(super) fn parse_path(file: &Path) -> Option<(RevisionHistoryId, Self)> {
         let mut parts: Vec<_> = file.parts().collect();
         let name = parts.pop()?;
         let history = parts.pop()?.as_ref().parse().ok()?;
@@ -126,7 +124,7 @@ mod tests {
         let expected =
             format!("prod/shop/demo/u/log/cdf8181e32778e48-1/{numbers}-20261220T100300Z.jsonl.zst");
         assert_eq!(file.as_ref(), expected);
-        assert_eq!(LogFileRange::parse_history_and_range_from_path(&file), Some((history, span)));
+        assert_eq!(LogFileRange::parse_path(&file), Some((history, span)));
         for other in [
             "prod/shop/demo/u/20261220T060000Z-0000000000000000042-3e23e816.json",
             "log/cdf8181e32778e48-1/7-5-20261220T100300Z.jsonl.zst",
@@ -135,7 +133,7 @@ mod tests {
             "cdf8181e32778e48-1/7-9-20261220T100300Z.jsonl.zst",
         ] {
             let file = Path::parse(other).expect("a path");
-            assert_eq!(LogFileRange::parse_history_and_range_from_path(&file), None, "{other}");
+            assert_eq!(LogFileRange::parse_path(&file), None, "{other}");
         }
     }
 }

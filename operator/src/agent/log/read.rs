@@ -97,6 +97,7 @@ mod tests {
 
     #[tokio::test]
     async fn log_file_round_trips_and_corruption_is_detected() {
+        use BackupLogEntry::{Time, Write};
         let now: Timestamp = "2026-12-20T10:03:00Z".parse().expect("a time");
         let later = now + jiff::SignedDuration::from_secs(1);
         let mut file = LogFileBuilder::new_after_revision(6, now).expect("memory");
@@ -110,14 +111,8 @@ mod tests {
         }
         let (span, bytes) = file.finish(now, later).expect("memory");
         assert_eq!((span.first, span.last, span.until), (7, 8, now));
-        let [first, second] = writes.map(BackupLogEntry::Write);
-        let expected = vec![
-            BackupLogEntry::Time(now),
-            first,
-            second,
-            BackupLogEntry::Time(now),
-            BackupLogEntry::Time(later),
-        ];
+        let [first, second] = writes.map(Write);
+        let expected = vec![Time(now), first, second, Time(now), Time(later)];
         assert_eq!(read_all_entries(bytes.clone()).await.expect("a whole file"), expected);
         for length in [0, 1, bytes.len() / 2, bytes.len() - 1] {
             let cut = read_all_entries(bytes[..length].to_vec()).await;

@@ -101,12 +101,8 @@ async fn check_zip_directory_size(open: impl Fn() -> Compat<BufReader>) -> Resul
         result => return result.map(drop),
     }
     // Confirm that the reader had already checked the number of entries when it failed.
-    match ZipArchiveReader::open_with_options(
-        open(),
-        ZipOptions { max_cd_num_files: 0, ..limits() },
-    )
-    .await
-    {
+    let no_files = ZipOptions { max_cd_num_files: 0, ..limits() };
+    match ZipArchiveReader::open_with_options(open(), no_files).await {
         Err(ZipError::NumFilesAboveMax(_)) => Ok(()),
         result => result.map(drop),
     }

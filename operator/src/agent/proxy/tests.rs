@@ -86,15 +86,10 @@ async fn store_proxy_overrides_the_operators_proxies() {
 fn invalid_proxy_error_names_the_variable() {
     let rules = |value: &str| ProxyRules::new(&env_vars([("HTTPS_PROXY", value)]));
     let refused = |value: &str| rules(value).unwrap_err().to_string();
-    assert!(
-        refused("http://a b")
-            .starts_with("environment variable HTTPS_PROXY is not a valid proxy URL")
-    );
-    let unsupported = refused("ftp://proxy:21");
-    assert!(
-        unsupported
-            .starts_with("environment variable HTTPS_PROXY has the unsupported proxy scheme ftp")
-    );
+    let expected = "environment variable HTTPS_PROXY is not a valid proxy URL";
+    assert!(refused("http://a b").starts_with(expected));
+    let expected = "environment variable HTTPS_PROXY has the unsupported proxy scheme ftp";
+    assert!(refused("ftp://proxy:21").starts_with(expected));
     for fine in ["", " http://proxy:3128 ", "proxy:3128", "socks5h://proxy:1080"] {
         rules(fine).unwrap();
     }

@@ -138,18 +138,13 @@ const CONFIG_HINTS_BY_ERROR_MESSAGE: [(&str, &str); 5] = [
 
 pub(super) fn with_configuration_hint(message: String) -> String {
     let lower = message.to_lowercase();
-    match CONFIG_HINTS_BY_ERROR_MESSAGE
-        .iter()
-        .find(|(symptom, _)| lower.contains(&symptom.to_lowercase()))
-    {
-        Some((_, advice)) => {
-            format!(
-                "the store rejected a request. In the store configuration, {advice}. The error \
-                 was: {message}"
-            )
-        }
-        None => message,
-    }
+    let mut hints = CONFIG_HINTS_BY_ERROR_MESSAGE.iter();
+    let hint = hints.find(|(symptom, _)| lower.contains(&symptom.to_lowercase()));
+    let Some((_, advice)) = hint else { return message };
+    format!(
+        "the store rejected a request. In the store configuration, {advice}. The error was: \
+         {message}"
+    )
 }
 
 fn required_env_var<'a>(

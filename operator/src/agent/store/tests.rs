@@ -174,12 +174,9 @@ async fn failed_listing_rejects_the_store_unless_access_is_denied() {
     assert!(missing.contains("remove the name from the endpoint"), "{missing}");
     let wrong = "<Code>AuthorizationHeaderMalformed</Code> the region 'us-east-1' is wrong";
     let wrong = with_configuration_hint(refused(StatusCode::BAD_REQUEST, wrong).await.unwrap_err());
-    assert!(
-        wrong.starts_with(
-            "the store rejected a request. In the store configuration, set region. The error was: "
-        ),
-        "{wrong}"
-    );
+    let hint =
+        "the store rejected a request. In the store configuration, set region. The error was: ";
+    assert!(wrong.starts_with(hint), "{wrong}");
     let may_only_store = refused(StatusCode::FORBIDDEN, "<Code>AccessDenied</Code>").await;
     assert_eq!(may_only_store, Ok(()));
 }
