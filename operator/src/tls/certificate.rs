@@ -143,7 +143,7 @@ pub(super) fn first_name_covered_by_cert(
     certificate: &str,
     names: &[String],
 ) -> Result<ServerName<'static>, TlsError> {
-    let has = inspect_leaf_certificate(certificate, collect_alt_names)?;
+    let has = subject_alt_names(certificate)?;
     let is_for = |name: &&String| {
         let wildcard = name.split_once('.').map(|(_, domain)| format!("*.{domain}"));
         has.contains(*name) || wildcard.is_some_and(|it| has.contains(&it))

@@ -64,12 +64,8 @@ impl TlsClient {
         server_cert: &str,
         names: &[String],
     ) -> Result<Self, TlsError> {
-        Self::from_server_name(
-            authorities,
-            client_cert,
-            first_name_covered_by_cert(server_cert, names)?,
-            &[&TLS13],
-        )
+        let name = first_name_covered_by_cert(server_cert, names)?;
+        Self::from_server_name(authorities, client_cert, name, &[&TLS13])
     }
 
     /// Creates a client for members that the operator does not manage, which may support only TLS 1.2. Each such member

@@ -10,8 +10,9 @@ use jiff::{SignedDuration, Timestamp};
 use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
 
 use super::{
-    ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates,
-    certificate::is_chain_signed_by, legacy_fixtures,
+    ActiveCertificates, CertKeyPair, ClusterCas,
+    certificate::is_chain_signed_by,
+    legacy_fixtures::{self, desired_certificates},
 };
 
 const MAX_SECRET_REFRESH_DELAY: SignedDuration = SignedDuration::from_mins(2);
@@ -63,9 +64,8 @@ impl CaRotationModel {
             legacy_fixtures::certificates_from_earlier_release(&[], now)
         } else {
             let signers = ClusterCas::new("demo", now).expect("authorities");
-            let first = ActiveCertificates::issue_for_new_cluster(&desired_certificates(
-                &signers, true, now,
-            ));
+            let desired = desired_certificates(&signers, &[], true, now);
+            let first = ActiveCertificates::issue_for_new_cluster(&desired);
             (signers, first.expect("certificates"))
         };
         Self {
@@ -78,7 +78,7 @@ impl CaRotationModel {
         }
     }
 
-    fn latest_cert_generation_index(&self) -> usize {
+    fn latest_generation(&self) -> usize {
         self.history.len() - 1
     }
 
@@ -86,11 +86,11 @@ impl CaRotationModel {
         if let Some(after) = self.signers.rotate_if_due("demo", self.now).expect("signers") {
             self.signers = after;
         }
-        let current = &self.history[self.latest_cert_generation_index()].1;
+        let current = &self.history[self.latest_generation()].1;
         let id = current.ca_bundle_hash();
         let mut lists = self.lists.iter();
         let members_know = lists.all(|list| self.history[*list].1.ca_bundle_hash() == id);
-        let desired = desired_certificates(&self.signers, members_know, self.now);
+        let desired = desired_certificates(&self.signers, &[], members_know, self.now);
         let next = current.next_rotation_step(&desired).expect("a step");
         if next != *current {
             self.history.push((self.now, next));
@@ -109,7 +109,7 @@ impl CaRotationModel {
     fn finish_rotation_and_advance_days(&mut self, days: i64) {
         for _ in 0..6 {
             self.reconcile_certificates();
-            self.lists = [self.latest_cert_generation_index(); MEMBER_COUNT];
+            self.lists = [self.latest_generation(); MEMBER_COUNT];
             self.advance_time(SignedDuration::from_mins(5));
             self.assert_mutual_trust();
         }
@@ -120,12 +120,8 @@ impl CaRotationModel {
         match event {
             RotationEvent::Reconcile => self.reconcile_certificates(),
             RotationEvent::Seconds(count) => self.advance_time(SignedDuration::from_secs(*count)),
-            RotationEvent::Restart(member) => {
-                self.lists[*member] = self.latest_cert_generation_index()
-            }
-            RotationEvent::RefreshFiles(who) => {
-                self.files[*who] = self.latest_cert_generation_index()
-            }
+            RotationEvent::Restart(member) => self.lists[*member] = self.latest_generation(),
+            RotationEvent::RefreshFiles(who) => self.files[*who] = self.latest_generation(),
             RotationEvent::ReplaceCa => {
                 self.signers = ClusterCas::new("demo", self.now).expect("authorities");
             }
@@ -144,7 +140,7 @@ impl CaRotationModel {
     fn assert_mutual_trust(&mut self) {
         let in_files = self.files.map(|files| self.history[files].1.clone());
         let started = self.lists.map(|list| self.history[list].1.clone());
-        let operator = self.history[self.latest_cert_generation_index()].1.clone();
+        let operator = self.history[self.latest_generation()].1.clone();
         let (user, members) = in_files.split_last().expect("a user");
         for (member, start) in members.iter().zip(&started) {
             for client in [user, &operator] {
@@ -163,23 +159,6 @@ impl CaRotationModel {
                 }
             }
         }
-    }
-}
-
-fn desired_certificates(
-    signers: &ClusterCas,
-    members_loaded_ca_bundles: bool,
-    now: Timestamp,
-) -> DesiredCertificates<'_> {
-    DesiredCertificates {
-        signers,
-        own: None,
-        names: &[],
-        joined: None,
-        peer_names: &[],
-        members_know: members_loaded_ca_bundles,
-        members_show: true,
-        now,
     }
 }
 

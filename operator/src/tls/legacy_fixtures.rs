@@ -21,27 +21,35 @@ fn legacy_rotating_ca(now: Timestamp) -> RotatingCa {
     RotatingCa { current: made(10), next: made(20) }
 }
 
+pub(super) fn desired_certificates<'a>(
+    signers: &'a ClusterCas,
+    names: &'a [String],
+    members_know: bool,
+    now: Timestamp,
+) -> DesiredCertificates<'a> {
+    DesiredCertificates {
+        signers,
+        own: None,
+        names,
+        joined: None,
+        peer_names: names,
+        members_know,
+        members_show: true,
+        now,
+    }
+}
+
 /// Returns the CAs and certificates of a cluster that an earlier release created.
 pub(super) fn certificates_from_earlier_release(
     names: &[String],
     now: Timestamp,
 ) -> (ClusterCas, ActiveCertificates) {
     let signers = ClusterCas { clients: legacy_rotating_ca(now), peers: legacy_rotating_ca(now) };
-    let first = ActiveCertificates::issue_for_new_cluster(&DesiredCertificates {
-        signers: &signers,
-        own: None,
-        names,
-        joined: None,
-        peer_names: names,
-        members_know: true,
-        members_show: true,
-        now,
-    });
+    let desired = desired_certificates(&signers, names, true, now);
+    let first = ActiveCertificates::issue_for_new_cluster(&desired);
     let made = |signer: &RotatingCa, subject| {
-        signer
-            .current
-            .issue_certificate_with_key(&ed25519_key(), &subject, now)
-            .expect("a certificate")
+        let issued = signer.current.issue_certificate_with_key(&ed25519_key(), &subject, now);
+        issued.expect("a certificate")
     };
     let (clients, peers) = (&signers.clients, &signers.peers);
     let in_use = ActiveCertificates {

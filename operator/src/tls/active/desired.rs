@@ -97,11 +97,8 @@ impl DesiredCertificates<'_> {
         policy: ExternalCaClientCertPolicy,
     ) -> Vec<String> {
         let own = self.own.iter().filter(|_| policy == ExternalCaClientCertPolicy::Accepted);
-        let own = own.flat_map(|own| own.authorities.clone());
-        let mut all = current_and_next_ca_certificates(&self.signers.clients)
-            .into_iter()
-            .chain(own)
-            .collect();
+        let mut all = current_and_next_ca_certificates(&self.signers.clients);
+        all.extend(own.flat_map(|own| own.authorities.clone()));
         extend_without_duplicates(&mut all, self.joined.map_or(&[], |it| &it.clients));
         all
     }

@@ -9,11 +9,8 @@ impl JoinCredentials {
     /// Whether this cluster's members trust at least one peer CA of the external etcd cluster that they joined.
     /// `active` holds the certificates that the members use.
     pub(crate) fn is_any_peer_ca_trusted(&self, active: &ActiveCertificates) -> bool {
-        self.cas
-            .peers
-            .iter()
-            .chain(&self.former_peer_cas)
-            .any(|it| active.peers_accepted.contains(it))
+        let mut peer_cas = self.cas.peers.iter().chain(&self.former_peer_cas);
+        peer_cas.any(|it| active.peers_accepted.contains(it))
     }
 
     /// Builds the TLS clients and credentials for connecting to the joined cluster's original members.

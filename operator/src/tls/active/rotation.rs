@@ -146,18 +146,13 @@ impl ActiveCertificates {
             peer_client: peer(&self.peer_client, &CertificateSubject::Client(PEER_COMMON_NAME))?,
             ..self.clone()
         };
-        let gateway = next.client_cert_without_common_name(
-            self.gateway.clone(),
-            desired.signers,
-            desired.now,
-        )?;
-        Ok(Self {
-            // Members cannot start without a gateway certificate.
-            gateway: Some(
-                gateway.map_or_else(|| desired.issue_client_cert_without_common_name(), Ok)?,
-            ),
-            ..next
-        })
+        let gateway = self.gateway.clone();
+        let gateway =
+            next.client_cert_without_common_name(gateway, desired.signers, desired.now)?;
+        // Members cannot start without a gateway certificate.
+        let gateway =
+            gateway.map_or_else(|| desired.issue_client_cert_without_common_name(), Ok)?;
+        Ok(Self { gateway: Some(gateway), ..next })
     }
 
     fn has_ca_bundle_had_time_to_propagate(&self, desired: &DesiredCertificates<'_>) -> bool {

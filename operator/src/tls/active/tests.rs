@@ -7,7 +7,7 @@ use crate::tls::{
     RotatingCa,
     ca::CertificateSubject,
     certificate::{expiry_time, has_ed25519_key, is_chain_signed_by},
-    legacy_fixtures,
+    legacy_fixtures::{self, desired_certificates},
 };
 
 fn day(number: i64) -> Timestamp {
@@ -17,24 +17,6 @@ fn day(number: i64) -> Timestamp {
 
 fn server_names() -> Vec<String> {
     vec!["demo-client.default.svc".to_owned(), "localhost".to_owned()]
-}
-
-fn desired_certificates<'a>(
-    signers: &'a ClusterCas,
-    names: &'a [String],
-    members_know: bool,
-    now: Timestamp,
-) -> DesiredCertificates<'a> {
-    DesiredCertificates {
-        signers,
-        own: None,
-        names,
-        joined: None,
-        peer_names: names,
-        members_know,
-        members_show: true,
-        now,
-    }
 }
 
 fn step(

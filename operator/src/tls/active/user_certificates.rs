@@ -20,12 +20,7 @@ impl ActiveCertificates {
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.issue_or_renew_client_certificate(
-            &CertificateSubject::Client(name),
-            existing,
-            signers,
-            now,
-        )
+        self.issue_or_renew(&CertificateSubject::Client(name), existing, signers, now)
     }
 
     /// Returns a client certificate without a common name, for clients that log in with a password. Reuses `existing`
@@ -36,15 +31,10 @@ impl ActiveCertificates {
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.issue_or_renew_client_certificate(
-            &CertificateSubject::Nameless,
-            existing,
-            signers,
-            now,
-        )
+        self.issue_or_renew(&CertificateSubject::Nameless, existing, signers, now)
     }
 
-    fn issue_or_renew_client_certificate(
+    fn issue_or_renew(
         &self,
         subject: &CertificateSubject<'_>,
         existing: Option<CertKeyPair>,

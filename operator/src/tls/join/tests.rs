@@ -3,7 +3,10 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::*;
-use crate::tls::{ActiveCertificates, ClusterCas, DesiredCertificates, ExternalCertificate};
+use crate::tls::{
+    ActiveCertificates, ClusterCas, DesiredCertificates, ExternalCertificate,
+    legacy_fixtures::desired_certificates,
+};
 
 /// A CA as kubeadm creates it, with an RSA key in PKCS#1. It exists only for these tests.
 fn kubeadm_ca() -> CertKeyPair {
@@ -77,16 +80,8 @@ fn a_defective_secret_is_rejected_with_the_key_to_fix() {
 fn the_old_peer_ca_is_rotated_out_once_its_members_have_left() {
     let (joined, old) = (kubeadm_credentials(""), kubeadm_ca().certificate);
     let (signers, names) = (ClusterCas::new("demo", now()).expect("CAs"), ["demo".to_owned()]);
-    let desired = DesiredCertificates {
-        signers: &signers,
-        own: None,
-        joined: Some(&joined.cas),
-        names: &names,
-        peer_names: &names,
-        members_know: true,
-        members_show: true,
-        now: now(),
-    };
+    let desired = desired_certificates(&signers, &names, true, now());
+    let desired = DesiredCertificates { joined: Some(&joined.cas), ..desired };
     let step = |active: &ActiveCertificates, joined, minutes| {
         let now = now() + SignedDuration::from_mins(minutes);
         let desired = DesiredCertificates { joined: Some(joined), now, ..desired };
