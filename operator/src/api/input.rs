@@ -101,7 +101,7 @@ impl ParsedSpec {
 struct SpecParser<'a>(&'a mut Vec<SpecError>);
 
 impl SpecParser<'_> {
-    fn record_field_error(&mut self, path: &str, message: String) -> Option<Value> {
+    fn record_error(&mut self, path: &str, message: String) -> Option<Value> {
         SpecError::new(path, &message).append_to_capped_list(self.0);
         None
     }
@@ -144,7 +144,7 @@ impl SpecParser<'_> {
                     let names: Vec<_> = known.into_iter().flat_map(Map::keys).cloned().collect();
                     let names = names.join(", ");
                     let message = format!("{path} is {bare}: expected an object (fields: {names})");
-                    return self.record_field_error(path, message);
+                    return self.record_error(path, message);
                 };
                 Map::from_iter([(name.to_owned(), bare)])
             }
@@ -167,7 +167,7 @@ impl SpecParser<'_> {
         let mut missing = required.filter_map(Value::as_str).filter(|it| !read.contains_key(*it));
         match missing.next() {
             Some(_) if SpecError::total_error_count(self.0) > before => None,
-            Some(name) => self.record_field_error(path, format!("{path}.{name} is missing")),
+            Some(name) => self.record_error(path, format!("{path}.{name} is missing")),
             None => Some(Value::Object(read)),
         }
     }
@@ -187,20 +187,20 @@ impl SpecParser<'_> {
         }
         if path == "spec" && name.eq_ignore_ascii_case("replicas") && known.contains_key("size") {
             let message = format!("spec.{name} is not a valid field: did you mean spec.size?");
-            self.record_field_error("spec.size", message);
+            self.record_error("spec.size", message);
             return None;
         }
         let Some((meant, schema)) = known.iter().find(|(it, _)| is_similar_name(&name, it)) else {
             let names = known.keys().cloned().collect::<Vec<_>>().join(", ");
             let message = format!("{path}.{name} is not a valid field: expected one of {names}");
-            self.record_field_error(&format!("{path}.{name}"), message);
+            self.record_error(&format!("{path}.{name}"), message);
             return None;
         };
         if meant.eq_ignore_ascii_case(&name) {
             return Some((meant.clone(), schema));
         }
         let message = format!("{path}.{name} is not a valid field: did you mean {meant}?");
-        self.record_field_error(&format!("{path}.{meant}"), message);
+        self.record_error(&format!("{path}.{meant}"), message);
         None
     }
 
@@ -212,7 +212,7 @@ impl SpecParser<'_> {
         if schema["maxItems"].as_u64().is_some_and(|max| items.len() as u64 > max) {
             let max = &schema["maxItems"];
             let message = format!("{path} has {} items: the maximum is {max}", items.len());
-            return self.record_field_error(path, message);
+            return self.record_error(path, message);
         }
         let items = items.into_iter().enumerate().filter_map(|(at, item)| {
             self.parse_value(item, &schema["items"], &format!("{path}[{at}]"))
@@ -233,7 +233,7 @@ impl SpecParser<'_> {
         let fits = |it: &i64| min.is_none_or(|min| *it >= min) && max.is_none_or(|max| *it <= max);
         match number.filter(fits) {
             Some(number) => Some(json!(number)),
-            None => self.record_field_error(path, format!("{path} is {value}: write {expected}")),
+            None => self.record_error(path, format!("{path} is {value}: write {expected}")),
         }
     }
 
@@ -243,7 +243,7 @@ impl SpecParser<'_> {
         if quantity::to_thousandths(&Quantity(text.clone())).is_some() {
             return Some(Value::String(text));
         }
-        self.record_field_error(path, format!("{path} is {value}: write a quantity such as 8Gi"))
+        self.record_error(path, format!("{path} is {value}: write a quantity such as 8Gi"))
     }
 
     fn parse_bool(&mut self, value: &Value, path: &str) -> Option<Value> {
@@ -252,7 +252,7 @@ impl SpecParser<'_> {
             (Value::Bool(_), _) => Some(value.clone()),
             (_, "true" | "yes" | "on") => Some(json!(true)),
             (_, "false" | "no" | "off") => Some(json!(false)),
-            _ => self.record_field_error(path, format!("{path} is {value}: write true or false")),
+            _ => self.record_error(path, format!("{path} is {value}: write true or false")),
         }
     }
 
@@ -267,8 +267,7 @@ impl SpecParser<'_> {
             Value::String(text) => text.trim().to_owned(),
             Value::Bool(_) | Value::Number(_) => value.to_string(),
             other => {
-                return self
-                    .record_field_error(path, format!("{path} is {other}: expected a string"));
+                return self.record_error(path, format!("{path} is {other}: expected a string"));
             }
         };
         if let Some(choices) = choices {
@@ -278,16 +277,15 @@ impl SpecParser<'_> {
             }
             let last = known.next_back().unwrap_or_default();
             let rest = known.collect::<Vec<_>>().join(", ");
-            return self
-                .record_field_error(path, format!("{path} is {text:?}: write {rest} or {last}"));
+            return self.record_error(path, format!("{path} is {text:?}: write {rest} or {last}"));
         }
         let length = text.chars().count() as u64;
         if schema["minLength"].as_u64().is_some_and(|min| length < min) {
-            return self.record_field_error(path, format!("{path} is empty"));
+            return self.record_error(path, format!("{path} is empty"));
         }
         if let Some(max) = schema["maxLength"].as_u64().filter(|max| length > *max) {
             let message = format!("{path} has {length} characters: the maximum is {max}");
-            return self.record_field_error(path, message);
+            return self.record_error(path, message);
         }
         Some(Value::String(text))
     }
@@ -336,9 +334,8 @@ fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
         };
         return number.trim().parse::<i64>().ok()?.checked_mul(scale);
     }
-    let amount = quantity::to_thousandths(&Quantity(quantity::normalize_quantity_spelling(
-        &text.replace('_', ""),
-    )))?;
+    let text = quantity::normalize_quantity_spelling(&text.replace('_', ""));
+    let amount = quantity::to_thousandths(&Quantity(text))?;
     i64::try_from(amount / 1000).ok().filter(|_| amount % 1000 == 0)
 }
 

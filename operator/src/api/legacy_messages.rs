@@ -113,11 +113,8 @@ mod tests {
         let read = |kind: &str, message: &str| {
             let status = with_condition(kind, message);
             let failure = restore_failure_message_from_conditions(&status);
-            (
-                failure,
-                is_restore_being_reverted(&status),
-                mentions_recover_quorum_annotation(&status),
-            )
+            let is_reverted = is_restore_being_reverted(&status);
+            (failure, is_reverted, mentions_recover_quorum_annotation(&status))
         };
         assert_eq!(read(DEGRADED, failed), (Some("no bucket".into()), false, false));
         assert_eq!(read(PROGRESSING, reverting), (None, true, false));

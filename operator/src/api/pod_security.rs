@@ -122,17 +122,11 @@ impl PodTemplate {
             reject_forbidden_field_values(&context, path, &SECURITY_CONTEXT_RULES, reject);
         }
         // Such a pod would preempt the members of other tenants.
-        let classes = self
-            .priority_class_name
-            .as_deref()
-            .into_iter()
-            .chain(self.spec.get("priorityClassName").and_then(Value::as_str));
+        let class_in_spec = self.spec.get("priorityClassName").and_then(Value::as_str);
+        let classes = self.priority_class_name.as_deref().into_iter().chain(class_in_spec);
         for class in classes.filter(|it| it.starts_with("system-")) {
-            reject(
-                "spec.podTemplate.priorityClassName",
-                &format!("is {class:?}"),
-                "choose a PriorityClass that is not reserved for the system",
-            );
+            let advice = "choose a PriorityClass that is not reserved for the system";
+            reject("spec.podTemplate.priorityClassName", &format!("is {class:?}"), advice);
         }
         reject_forbidden_field_values(&self.spec, path, &POD_SPEC_SECURITY_RULES, reject);
         check_security_context(&self.spec, path, reject);
@@ -179,12 +173,8 @@ fn check_security_context(
     reject: &mut ReportViolationFn<'_>,
 ) {
     if let Some(Value::Object(context)) = owner.get("securityContext") {
-        reject_forbidden_field_values(
-            context,
-            &format!("{path}.securityContext"),
-            &SECURITY_CONTEXT_RULES,
-            reject,
-        );
+        let path = format!("{path}.securityContext");
+        reject_forbidden_field_values(context, &path, &SECURITY_CONTEXT_RULES, reject);
     }
 }
 
@@ -211,10 +201,8 @@ fn find_patch_directive(object: &Map<String, Value>) -> Option<&String> {
             _ => None,
         }
     }
-    object
-        .keys()
-        .find(|it| it.starts_with('$'))
-        .or_else(|| object.values().find_map(find_patch_directive_in_value))
+    let directive = object.keys().find(|it| it.starts_with('$'));
+    directive.or_else(|| object.values().find_map(find_patch_directive_in_value))
 }
 
 fn is_false(value: &Value) -> bool {
@@ -264,10 +252,8 @@ mod tests {
             for list in ["containers", "initContainers", "ephemeralContainers"] {
                 let paths = rejected_paths(json!({"spec": {list: [{"securityContext": context}]}}));
                 let expected = format!("spec.podTemplate.spec.{list}[0].securityContext.");
-                assert!(
-                    paths.len() == 1 && paths[0].starts_with(&expected),
-                    "{context}: {paths:?}"
-                );
+                let is_found = paths.len() == 1 && paths[0].starts_with(&expected);
+                assert!(is_found, "{context}: {paths:?}");
             }
         }
     }
@@ -312,9 +298,7 @@ mod tests {
             json!({"name": "proxy", "securityContext": context, "ports": [{"hostPort": 0}]});
         let volumes = json!([{"name": "a", "secret": {}, "hostPath": null}]);
         let spec = json!({"hostNetwork": false, "containers": [sidecar], "volumes": volumes});
-        assert_eq!(
-            rejected_paths(json!({"securityContext": {}, "spec": spec})),
-            Vec::<String>::new()
-        );
+        let paths = rejected_paths(json!({"securityContext": {}, "spec": spec}));
+        assert_eq!(paths, Vec::<String>::new());
     }
 }

@@ -110,9 +110,8 @@ impl PodTemplate {
             }
         }
         let mut volumes = array_items(&self.spec, "volumes").filter_map(|it| it["name"].as_str());
-        if let Some(name) =
-            volumes.find(|name| RESERVED_VOLUMES.contains(name) || name.starts_with("data-"))
-        {
+        let reserved = volumes.find(|it| RESERVED_VOLUMES.contains(it) || it.starts_with("data-"));
+        if let Some(name) = reserved {
             errors.push(format!(
                 "{prefix}.volumes defines the volume {name}, whose name is reserved by the operator: \
                  choose another name"

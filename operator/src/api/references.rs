@@ -62,10 +62,7 @@ fn is_object_name(name: &str) -> bool {
     name.len() <= MAX_OBJECT_NAME_LENGTH && name.split('.').all(is_label)
 }
 
-fn pair_field_path_with_object_name<'a>(
-    path: &str,
-    name: Option<&'a String>,
-) -> Option<FieldPathAndObjectName<'a>> {
+fn name_field<'a>(path: &str, name: Option<&'a String>) -> Option<FieldPathAndObjectName<'a>> {
     name.map(|name| (path.to_owned(), name.as_str()))
 }
 
@@ -86,20 +83,16 @@ impl EtcdClusterSpec {
         let restore_keys = restore.and_then(|it| it.identity_secret_ref.as_ref());
         let join = self.bootstrap.as_ref().and_then(|it| it.join.as_ref()?.secret_ref.as_ref());
         let single = [
-            pair_field_path_with_object_name(
-                "spec.storage.storageClassName",
-                self.storage.storage_class_name.as_ref(),
-            ),
+            name_field("spec.storage.storageClassName", self.storage.storage_class_name.as_ref()),
             secret_name_field("spec.tls.secretRef", tls.and_then(|it| it.secret_ref.as_ref())),
-            pair_field_path_with_object_name("spec.tls.issuerRef.name", issuer),
+            name_field("spec.tls.issuerRef.name", issuer),
             secret_name_field("spec.backup.identitySecretRef", backup_keys),
-            pair_field_path_with_object_name("spec.bootstrap.restore.backupRef.name", source),
+            name_field("spec.bootstrap.restore.backupRef.name", source),
             secret_name_field("spec.bootstrap.restore.identitySecretRef", restore_keys),
             secret_name_field("spec.bootstrap.join.secretRef", join),
         ];
-        let stores = self
-            .backup_stores_with_field_paths()
-            .flat_map(|(path, store)| store.object_references(path));
+        let stores = self.backup_stores_with_field_paths();
+        let stores = stores.flat_map(|(path, store)| store.object_references(path));
         let all = single.into_iter().flatten().chain(stores);
         object_name_errors(all.chain(self.pod_template.references()))
     }
@@ -121,7 +114,7 @@ impl PodTemplate {
     fn references(&self) -> Vec<FieldPathAndObjectName<'_>> {
         let (path, spec_path) = ("spec.podTemplate", "spec.podTemplate.spec");
         let class = self.priority_class_name.as_ref();
-        let class = pair_field_path_with_object_name("spec.podTemplate.priorityClassName", class);
+        let class = name_field("spec.podTemplate.priorityClassName", class);
         let secrets = self.image_pull_secrets.iter().enumerate();
         let secrets = secrets
             .map(|(at, it)| (format!("{path}.imagePullSecrets[{at}].name"), it.name.as_str()));
@@ -143,24 +136,22 @@ impl Store {
     /// Returns this backup store's fields that name a Secret, ServiceAccount or PVC. `path` is the store's own field
     /// path, and becomes the prefix of the returned fields' paths.
     pub(super) fn object_references(&self, path: &str) -> Vec<FieldPathAndObjectName<'_>> {
+        let Self { s3, gcs, azure, volume } = self;
         let names = [
-            (
-                "s3.credentialsSecretRef.name",
-                self.s3.as_ref().map(|it| &it.credentials_secret_ref.name),
-            ),
+            ("s3.credentialsSecretRef.name", s3.as_ref().map(|it| &it.credentials_secret_ref.name)),
             (
                 "gcs.credentialsSecretRef.name",
-                self.gcs.as_ref().map(|it| &it.credentials_secret_ref.name),
+                gcs.as_ref().map(|it| &it.credentials_secret_ref.name),
             ),
             (
                 "azure.credentialsSecretRef.name",
-                self.azure.as_ref().map(|it| &it.credentials_secret_ref.name),
+                azure.as_ref().map(|it| &it.credentials_secret_ref.name),
             ),
-            ("volume.claimName", self.volume.as_ref().map(|it| &it.claim_name)),
+            ("volume.claimName", volume.as_ref().map(|it| &it.claim_name)),
         ];
-        let names = names.into_iter().filter_map(|(field, name)| {
-            pair_field_path_with_object_name(&format!("{path}.{field}"), name)
-        });
+        let names = names
+            .into_iter()
+            .filter_map(|(field, name)| name_field(&format!("{path}.{field}"), name));
         names.chain(self.service_account_name_fields(path)).collect()
     }
 
@@ -174,10 +165,7 @@ impl Store {
             ("azure", self.azure.as_ref().and_then(|it| it.service_account_name.as_ref())),
         ];
         let field = |kind: &str| format!("{path}.{kind}.serviceAccountName");
-        names
-            .into_iter()
-            .filter_map(|(kind, name)| pair_field_path_with_object_name(&field(kind), name))
-            .collect()
+        names.into_iter().filter_map(|(kind, name)| name_field(&field(kind), name)).collect()
     }
 }
 
@@ -246,10 +234,8 @@ mod tests {
             (pod(json!({"containers": [container]})), "containers[0].envFrom[0].secretRef.name"),
         ] {
             let errors = errors(spec);
-            assert!(
-                errors.contains(&format!("{field} is {bad:?}, which is not a valid")),
-                "{errors}"
-            );
+            let expected = format!("{field} is {bad:?}, which is not a valid");
+            assert!(errors.contains(&expected), "{errors}");
         }
     }
 
@@ -258,10 +244,8 @@ mod tests {
         let pod = json!({"imagePullSecrets": [{"name": ""}], "spec": {"serviceAccountName": ""}});
         let store = json!({"s3": {"bucket": "b", "serviceAccountName": "backups\n"}});
         let storage = json!({"storageClassName": ""});
-        assert_eq!(
-            errors(json!({"storage": storage, "podTemplate": pod, "backup": {"store": store}})),
-            ""
-        );
+        let spec = json!({"storage": storage, "podTemplate": pod, "backup": {"store": store}});
+        assert_eq!(errors(spec), "");
     }
 
     #[test]

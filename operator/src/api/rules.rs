@@ -53,10 +53,8 @@ impl EtcdClusterSpec {
     pub(crate) fn check_pod_label_count(&self) -> Option<SpecError> {
         let path = "spec.podTemplate.metadata.labels";
         (self.pod_template.metadata.labels.len() > MAX_POD_LABELS).then(|| {
-            SpecError::new(
-                path,
-                &format!("{path} has more than {MAX_POD_LABELS} labels: remove some"),
-            )
+            let message = format!("{path} has more than {MAX_POD_LABELS} labels: remove some");
+            SpecError::new(path, &message)
         })
     }
 }
@@ -135,10 +133,8 @@ impl BackupOptions {
         let mut errors = self.store.validation_errors("spec.backup.store");
         let keys = self.encryption.as_ref().and_then(|it| parse_recipients(&it.recipients).err());
         errors.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
-        errors.extend(error_if_secret_name_is_private_key(
-            self.identity_secret_ref.as_ref(),
-            "spec.backup",
-        ));
+        let secret = self.identity_secret_ref.as_ref();
+        errors.extend(error_if_secret_name_is_private_key(secret, "spec.backup"));
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = self.max_age.as_ref().filter(|it| !is_age(it)) {
             let why = format!("spec.backup.maxAge is {age:?}: write a duration such as 13h or 90m");
@@ -195,10 +191,8 @@ impl Bootstrap {
 impl Restore {
     fn validation_errors(&self) -> ValidationErrors {
         let path = "spec.bootstrap.restore";
-        let mut errors = Vec::from_iter(error_if_secret_name_is_private_key(
-            self.identity_secret_ref.as_ref(),
-            path,
-        ));
+        let secret = self.identity_secret_ref.as_ref();
+        let mut errors = Vec::from_iter(error_if_secret_name_is_private_key(secret, path));
         let Self { backup_ref, cluster, file, data_dir, .. } = self;
         let fields = [backup_ref.is_some(), cluster.is_some(), file.is_some(), data_dir.is_some()];
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;

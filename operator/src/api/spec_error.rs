@@ -43,9 +43,8 @@ impl SpecError {
         path: &str,
         messages: impl IntoIterator<Item = String>,
     ) -> Vec<Self> {
-        Self::truncate_and_count_omitted(
-            messages.into_iter().map(|message| Self::new(path, &message)),
-        )
+        let errors = messages.into_iter().map(|message| Self::new(path, &message));
+        Self::truncate_and_count_omitted(errors)
     }
 
     /// Returns the first `MAX_LISTED_ERRORS` errors, and summarizes any others as "N more errors".
@@ -157,9 +156,7 @@ mod tests {
         let errors = serde_json::from_value::<EtcdClusterSpec>(spec).unwrap().refused;
         let message = &errors[0].message;
         assert!(message.chars().count() <= super::MAX_MESSAGE_CHARS);
-        assert!(
-            message.starts_with("spec.size is") && message.ends_with("from 0 to 9"),
-            "{message}"
-        );
+        assert!(message.starts_with("spec.size is"), "{message}");
+        assert!(message.ends_with("from 0 to 9"), "{message}");
     }
 }

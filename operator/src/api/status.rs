@@ -162,8 +162,11 @@ impl EtcdClusterStatus {
     /// Clears all fields that the first operator release did not have, so that the status fits that release's CRD.
     #[must_use]
     pub fn pruned_for_oldest_crd(self) -> Self {
-        let members =
-            self.members.into_iter().map(MemberStatus::without_fields_unknown_to_oldest_crd);
+        let members = self.members.into_iter().map(|it| MemberStatus {
+            endpoints: Vec::new(),
+            began_again: false,
+            ..it
+        });
         Self {
             settled_recoveries: 0,
             unused_approvals: 0,
@@ -225,12 +228,6 @@ pub struct MemberStatus {
     /// member's responses until the member is replaced. Only earlier operator releases set this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub began_again: bool,
-}
-
-impl MemberStatus {
-    fn without_fields_unknown_to_oldest_crd(self) -> Self {
-        Self { endpoints: Vec::new(), began_again: false, ..self }
-    }
 }
 
 /// Raft role of a member.

@@ -79,11 +79,8 @@ impl TenantPolicy {
         let errors = &mut backup.spec.refused;
         let reject: &mut ReportViolationFn<'_> =
             &mut |path, setting, advice| add_violation(errors, path, setting, advice);
-        self.check_service_accounts(
-            store.service_account_name_fields("spec.store"),
-            namespace,
-            reject,
-        );
+        let accounts = store.service_account_name_fields("spec.store");
+        self.check_service_accounts(accounts, namespace, reject);
     }
 
     /// Checks that the policy allows the ServiceAccount that a restore would use to read `store`.
@@ -95,11 +92,8 @@ impl TenantPolicy {
         if self.restricted {
             let reject: &mut ReportViolationFn<'_> =
                 &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
-            self.check_service_accounts(
-                store.service_account_name_fields("the backup's store"),
-                namespace,
-                reject,
-            );
+            let accounts = store.service_account_name_fields("the backup's store");
+            self.check_service_accounts(accounts, namespace, reject);
         }
         if errors.is_empty() { Ok(()) } else { Err(SpecError::join_as_sentences(&errors)) }
     }
@@ -271,10 +265,8 @@ mod tests {
             assert_eq!(enforced(&restricted(), &spec).refused, []);
         }
         let nothing_listed = TenantPolicy { restricted: true, ..TenantPolicy::default() };
-        assert_eq!(
-            enforced(&nothing_listed, &json!({"tls": {"issuerRef": "own"}})).refused.len(),
-            1
-        );
+        let spec = json!({"tls": {"issuerRef": "own"}});
+        assert_eq!(enforced(&nothing_listed, &spec).refused.len(), 1);
     }
 
     #[test]

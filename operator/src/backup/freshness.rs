@@ -107,11 +107,8 @@ fn freshness_condition(backups: &ObservedBackupState, now: Timestamp) -> Option<
         return Some((false, "NeverYet", message));
     };
     if now < until {
-        return Some((
-            true,
-            "Fresh",
-            format!("backup {name} has every write up to {last}{because}"),
-        ));
+        let message = format!("backup {name} has every write up to {last}{because}");
+        return Some((true, "Fresh", message));
     }
     let message = format!("the latest backup, {name}, is too old. It was taken at {last}{because}");
     Some((false, "TooOld", message))

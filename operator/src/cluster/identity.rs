@@ -448,10 +448,8 @@ mod tests {
         assert_eq!(id.ordinal_of_url("http://10.0.0.1:2380"), None);
         assert_eq!(id.ordinal_of_name("demo-07"), None);
         assert_eq!(id.ordinal_of_name("demo-x"), None);
-        assert_eq!(
-            id.parse_recovery_number_from_name(&id.member_name_during_quorum_recovery(2, 7)),
-            Some(7)
-        );
+        let recovering = id.member_name_during_quorum_recovery(2, 7);
+        assert_eq!(id.parse_recovery_number_from_name(&recovering), Some(7));
         assert_eq!(id.parse_recovery_number_from_name("demo-2"), None);
     }
 

@@ -62,10 +62,8 @@ impl ExitCause {
     /// Infers the exit cause from a container's termination message. `None` if no known etcd log text is in it.
     #[must_use]
     pub fn from_message(message: &str) -> Option<Self> {
-        EXIT_CAUSE_LOG_PATTERNS
-            .into_iter()
-            .find(|(text, _)| message.contains(text))
-            .map(|(_, cause)| cause)
+        let mut patterns = EXIT_CAUSE_LOG_PATTERNS.into_iter();
+        patterns.find(|(text, _)| message.contains(text)).map(|(_, cause)| cause)
     }
 
     /// Whether the member's data is lost, as opposed to temporarily inaccessible.

@@ -100,7 +100,8 @@ impl MemberStatusResponse {
     /// Returns the IDs of the members that have `alarm`, or 0 for an alarm without a member ID. Parses status errors of
     /// the form `memberID:<decimal> alarm:<KIND>`, ignoring whitespace, which varies by etcd release.
     fn members_with_alarm(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
-        self.errors_without_whitespace().filter_map(move |text| {
+        self.errors.iter().filter_map(move |error| {
+            let text: String = error.split_whitespace().collect();
             let member = text.strip_suffix(alarm)?;
             member.strip_prefix("memberID:").map_or(Some(0), |id| id.parse().ok())
         })
@@ -115,10 +116,6 @@ impl MemberStatusResponse {
 
     pub fn member_ids_with_nospace_alarm(&self) -> impl Iterator<Item = u64> + '_ {
         self.members_with_alarm("alarm:NOSPACE")
-    }
-
-    fn errors_without_whitespace(&self) -> impl Iterator<Item = String> + '_ {
-        self.errors.iter().map(|error| error.split_whitespace().collect())
     }
 }
 
@@ -180,6 +177,7 @@ impl MemberClient {
         let mut client = self.client.clone();
         let mut status = call_with_timeout(FAST_CALL_TIMEOUT, client.status()).await?;
         let header = status.take_header();
+        let errors = status.errors().iter().take(MAX_STATUS_ERRORS);
         let report = MemberStatusResponse {
             member_id: header.as_ref().map_or(0, ResponseHeader::member_id),
             cluster_id: header.as_ref().map_or(0, ResponseHeader::cluster_id),
@@ -190,12 +188,7 @@ impl MemberClient {
             learner: status.is_learner(),
             version: abbreviate(status.version(), MAX_VERSION_CHARS),
             db_size: status.db_size(),
-            errors: status
-                .errors()
-                .iter()
-                .take(MAX_STATUS_ERRORS)
-                .map(|it| abbreviate(it, MAX_ERROR_CHARS))
-                .collect(),
+            errors: errors.map(|it| abbreviate(it, MAX_ERROR_CHARS)).collect(),
         };
         let downgrade = status.downgrade_info().filter(|it| it.enabled());
         let database = DatabaseStatus {
@@ -398,20 +391,19 @@ fn check_member_list_size(members: &[etcd_client::Member]) -> Result<(), EtcdCal
         let bytes = member.name().len() + urls().map(String::len).sum::<usize>();
         urls().count() > MAX_URLS_PER_MEMBER || bytes > MAX_MEMBER_ENTRY_BYTES
     };
-    if members.len() <= MAX_LISTED_MEMBERS && !members.iter().any(is_too_large) {
-        return Ok(());
-    }
     let message = if members.len() > MAX_LISTED_MEMBERS {
         format!(
             "etcd lists {} members, which exceeds the operator's limit of {MAX_LISTED_MEMBERS}",
             members.len()
         )
-    } else {
+    } else if members.iter().any(is_too_large) {
         format!(
             "an entry in etcd's member list exceeds the operator's limit. A member may have at \
              most {MAX_URLS_PER_MEMBER} URLs, and its name and URLs together may take at most \
              {MAX_MEMBER_ENTRY_BYTES} bytes"
         )
+    } else {
+        return Ok(());
     };
     Err(EtcdCallError::ResponseTooLarge(message))
 }

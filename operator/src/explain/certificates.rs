@@ -34,7 +34,7 @@ pub(super) fn member_tls_summary(observed: &Observed, ordinal: u32) -> Option<Tl
 }
 
 /// Performs a new TLS handshake with each member and adds the presented certificate to `explanation`.
-pub(super) async fn add_server_certificates_to_explanation(
+pub(super) async fn add_server_certificates(
     explanation: &mut Explanation,
     backend: &Backend,
     client: &TlsClient,

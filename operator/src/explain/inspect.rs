@@ -14,7 +14,7 @@ use kube::{
     },
 };
 
-use super::{ExplainFailed, Explanation, certificates::add_server_certificates_to_explanation};
+use super::{ExplainFailed, Explanation, certificates::add_server_certificates};
 use crate::{
     api::{EtcdBackup, EtcdCluster, EtcdUser, TenantPolicy},
     backend::{Backend, BoxFuture},
@@ -96,14 +96,7 @@ async fn observe_and_explain(
     let plan = plan(&desired, &observed, backend.clock.now());
     let mut explanation = Explanation::from_plan(&desired, &observed, &plan);
     if let Some(client) = observer.certificates.as_ref().and_then(|it| it.client.as_ref()) {
-        add_server_certificates_to_explanation(
-            &mut explanation,
-            backend,
-            client,
-            &desired,
-            &observed,
-        )
-        .await;
+        add_server_certificates(&mut explanation, backend, client, &desired, &observed).await;
     }
     Ok(explanation)
 }
@@ -122,22 +115,16 @@ impl ClusterObserver<'_> {
         &self,
         setup: &CurrentMemberConfig,
     ) -> Result<(Desired, Observed), ExplainFailed> {
+        let Self { stores, clusters, valid, .. } = self;
         let (backend, certificates) = (self.backend, self.certificates.as_ref());
-        let indexes = ClusterIndexes::from_current_objects(&self.stores);
-        let loading = load_desired_state(
-            &backend.kube,
-            &self.stores,
-            &indexes,
-            &self.valid,
-            setup,
-            certificates,
-        );
-        let (desired, mut objects) = loading.await?;
+        let indexes = ClusterIndexes::from_current_objects(stores);
+        let (desired, mut objects) =
+            load_desired_state(&backend.kube, stores, &indexes, valid, setup, certificates).await?;
         let kubernetes = KubernetesObserver {
             backend,
-            stores: &self.stores,
-            clusters: &self.clusters,
-            cluster: &self.valid.cluster,
+            stores,
+            clusters,
+            cluster: &valid.cluster,
             desired: &desired,
             // Assumed, because only the running operator knows its image.
             has_image: true,
@@ -152,7 +139,7 @@ impl ClusterObserver<'_> {
         objects.observed.corruption = CorruptionVerdict::Unclear;
         let certificates = certificates.cloned().unwrap_or_default();
         let connections = ConnectionPool::default().with_cluster_credentials(
-            &self.valid.cluster,
+            &valid.cluster,
             &desired,
             &certificates,
         );
@@ -183,15 +170,13 @@ async fn load_object_caches(
     namespace: &str,
 ) -> Result<ObjectCaches, ExplainFailed> {
     Ok(ObjectCaches {
-        pods: list_objects_into_store(client, namespace).await?,
-        claims: list_objects_into_store(client, namespace).await?,
-        stateful_sets: list_objects_into_store(client, namespace).await?,
-        config_maps: list_objects_into_store(client, namespace).await?,
-        services: list_objects_into_store(client, namespace).await?,
-        budgets: list_objects_into_store(client, namespace).await?,
-        policies: list_objects_into_store(client, namespace)
-            .await
-            .unwrap_or_else(|_| reflector::store().0),
+        pods: list_into_store(client, namespace).await?,
+        claims: list_into_store(client, namespace).await?,
+        stateful_sets: list_into_store(client, namespace).await?,
+        config_maps: list_into_store(client, namespace).await?,
+        services: list_into_store(client, namespace).await?,
+        budgets: list_into_store(client, namespace).await?,
+        policies: list_into_store(client, namespace).await.unwrap_or_else(|_| reflector::store().0),
         users: load_users(client, namespace).await,
         latest_backups: load_backups(client, namespace).await,
         changed: Arc::default(),
@@ -219,7 +204,7 @@ async fn load_backups(client: &Client, namespace: &str) -> LatestBackupTracker {
     latest
 }
 
-async fn list_objects_into_store<K: NamespacedResource + 'static>(
+async fn list_into_store<K: NamespacedResource + 'static>(
     client: &Client,
     namespace: &str,
 ) -> Result<Store<CompressedObject<K>>, ExplainFailed> {

@@ -7,7 +7,7 @@ mod certificates;
 mod inspect;
 mod text;
 
-use std::{collections::BTreeMap, fmt::Debug};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -158,10 +158,8 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
             known.insert(ordinal, (member.id, member.learner));
         }
     }
-    let mut ordinals: Vec<u32> = known.keys().copied().collect();
+    let mut ordinals: BTreeSet<u32> = known.keys().copied().collect();
     ordinals.extend(observed.pods.keys().chain(observed.claims.keys()));
-    ordinals.sort_unstable();
-    ordinals.dedup();
     let gate = QuorumSafetyChecker::new(observed, list);
     let external = list.iter().filter(|it| identity.ordinal_of_member(&it.peer_urls).is_none());
     let external =

@@ -278,10 +278,8 @@ mod tests {
         let metadata = json!({"annotations": {"spec": "\\\"spec\":{[", "managedFields": "}"}});
         let object = json!({"metadata": metadata, "spec": {"a": ["},\\", {"spec": 1}]}});
         let event = json!({"type": "ADDED", "object": object});
-        let text = format!(
-            "{object}{:#}{event}\n{event}\nnot JSON }}",
-            json!({"items": [object, object]})
-        );
+        let list = json!({"items": [object, object]});
+        let text = format!("{object}{list:#}{event}\n{event}\nnot JSON }}");
         for chunk_size in 1..40 {
             assert_eq!(filter_in_chunks(&text, chunk_size), text);
         }
@@ -311,10 +309,8 @@ mod tests {
         assert!(!is_replaced(of_size(MAX_SPEC_BYTES)) && is_replaced(of_size(MAX_SPEC_BYTES + 1)));
         assert!(!is_replaced(nested(MAX_SPEC_DEPTH)) && is_replaced(nested(MAX_SPEC_DEPTH + 1)));
         let of_values = |count: usize| json!({"a": vec![1; count - 1]}).to_string();
-        assert!(
-            !is_replaced(of_values(MAX_SPEC_FIELDS_AND_ITEMS))
-                && is_replaced(of_values(MAX_SPEC_FIELDS_AND_ITEMS + 1))
-        );
+        assert!(!is_replaced(of_values(MAX_SPEC_FIELDS_AND_ITEMS)));
+        assert!(is_replaced(of_values(MAX_SPEC_FIELDS_AND_ITEMS + 1)));
     }
 
     #[test]

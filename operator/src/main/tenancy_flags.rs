@@ -135,11 +135,8 @@ fn parse_flag_list_entry(
 }
 
 fn parse_service_account(text: &str) -> Result<String, &'static str> {
-    parse_flag_list_entry(
-        text,
-        |it| it.splitn(2, '/').all(is_url_safe_object_name),
-        "expected NAME or NAMESPACE/NAME",
-    )
+    let is_valid = |it: &str| it.splitn(2, '/').all(is_url_safe_object_name);
+    parse_flag_list_entry(text, is_valid, "expected NAME or NAMESPACE/NAME")
 }
 
 fn parse_issuer(text: &str) -> Result<String, &'static str> {
@@ -153,12 +150,9 @@ fn parse_join_target(text: &str) -> Result<String, &'static str> {
         it.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
             || is_url_safe_object_name(it.strip_prefix("*.").unwrap_or(it))
     };
-    parse_flag_list_entry(
-        text,
-        is_valid,
-        "expected HOST or *.SUFFIX, such as etcd.example.org or *.example.org. URLs, ports and \
-         CIDR ranges are not allowed",
-    )
+    let hint = "expected HOST or *.SUFFIX, such as etcd.example.org or *.example.org. URLs, ports \
+                and CIDR ranges are not allowed";
+    parse_flag_list_entry(text, is_valid, hint)
 }
 
 fn parse_shard_name(text: &str) -> Result<String, &'static str> {
@@ -183,10 +177,8 @@ mod tests {
         assert!(
             ["*", "http://old:2379", "10.0.0.0/8"].iter().all(|it| parse_join_target(it).is_err())
         );
-        assert!(
-            parse_service_account("team-a/etcd").is_ok()
-                && parse_service_account("team-a/*").is_err()
-        );
+        assert!(parse_service_account("team-a/etcd").is_ok());
+        assert!(parse_service_account("team-a/*").is_err());
         assert!(parse_issuer("Issuer/*").is_ok() && parse_issuer("*").is_err());
     }
 }

@@ -152,13 +152,11 @@ impl CrdMonitor {
                 "{problem}. An administrator has to install this release's CRD: `operator crd | \
                  kubectl apply --server-side --force-conflicts -f -`"
             ),
-            Err(error) => {
-                format!(
-                    "{problem}. The operator failed to install the CRD, and will keep trying. \
-                     Cause: {}",
-                    error_chain_to_string(&error)
-                )
-            }
+            Err(error) => format!(
+                "{problem}. The operator failed to install the CRD, and will keep trying. \
+                 Cause: {}",
+                error_chain_to_string(&error)
+            ),
         };
         Some(CrdProblem { why, is_missing: found == CrdState::Missing })
     }

@@ -110,12 +110,11 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
 }
 
 fn readiness_message(state: &OperatorReadinessState) -> String {
+    use OperatorReadinessState::{Leading, StandingBy, Starting, Unable};
     match state {
-        OperatorReadinessState::Starting => "starting".to_owned(),
-        OperatorReadinessState::StandingBy => {
-            "ok: standing by, another operator is the leader".to_owned()
-        }
-        OperatorReadinessState::Leading => "ok: leading".to_owned(),
-        OperatorReadinessState::Unable(why) => format!("not ready: {why}"),
+        Starting => "starting".to_owned(),
+        StandingBy => "ok: standing by, another operator is the leader".to_owned(),
+        Leading => "ok: leading".to_owned(),
+        Unable(why) => format!("not ready: {why}"),
     }
 }

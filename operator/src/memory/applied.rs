@@ -123,11 +123,8 @@ impl ReconcileMemory {
         desired: &Value,
         cached_version: Option<String>,
     ) {
-        let applied = RecentlyAppliedObject {
-            content: content_hash(desired),
-            seen: cached_version,
-            at: Instant::now(),
-        };
+        let content = content_hash(desired);
+        let applied = RecentlyAppliedObject { content, seen: cached_version, at: Instant::now() };
         self.with_cluster_memory(cluster, |state| state.applied.objects.insert(object, applied));
     }
 

@@ -90,7 +90,7 @@ pub(crate) struct FleetRolloutLimiter {
 
 impl FleetRolloutLimiter {
     pub(crate) fn new(limits: RolloutLimits) -> Self {
-        Self { limits, slots: Arc::default(), has_succeeded: Arc::default() }
+        Self { limits, ..Self::default() }
     }
 
     /// Returns why the cluster must wait before it restarts a member for an operator upgrade, or `None` if it need not.
@@ -284,18 +284,12 @@ mod tests {
         rollout.record_restarted_member_healthy(&key("a"), false);
         restart(&rollout, "b");
         advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
-        assert!(
-            rollout.why_upgrade_restart_must_wait(&key("c")).is_some()
-                && rollout.why_upgrade_restart_must_wait(&other("x")).is_none()
-        );
-        rollout.assign_slot_with_restarted_member(
-            &other("x"),
-            rollout.member_recovering_from_restart(&key("b")),
-        );
+        assert!(rollout.why_upgrade_restart_must_wait(&key("c")).is_some());
+        assert!(rollout.why_upgrade_restart_must_wait(&other("x")).is_none());
+        let member = rollout.member_recovering_from_restart(&key("b"));
+        rollout.assign_slot_with_restarted_member(&other("x"), member);
         advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
-        assert!(
-            rollout.why_upgrade_restart_must_wait(&other("y")).is_some(),
-            "two namespaces have failed"
-        );
+        let why = rollout.why_upgrade_restart_must_wait(&other("y"));
+        assert!(why.is_some(), "two namespaces have failed");
     }
 }

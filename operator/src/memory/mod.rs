@@ -100,19 +100,11 @@ impl ReconcileMemory {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, Box<ClusterReconcileMemory>>> {
         let mut clusters = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
         if clusters.len() > self.alive.len() {
-            self.prune_deleted_clusters(&mut clusters);
+            clusters.retain(|(namespace, name), _| {
+                self.alive.get(&ObjectRef::new(name).within(namespace)).is_some()
+            });
         }
         clusters
-    }
-
-    fn prune_deleted_clusters(
-        &self,
-        clusters: &mut BTreeMap<ClusterKey, Box<ClusterReconcileMemory>>,
-    ) {
-        clusters.retain(|(namespace, name), _| {
-            let cluster = ObjectRef::new(name).within(namespace);
-            self.alive.get(&cluster).is_some()
-        });
     }
 
     fn with_cluster_memory<T>(

@@ -97,9 +97,7 @@ impl ClusterMetricsCollector {
         plan: &Plan,
         status: &EtcdClusterStatus,
     ) {
-        let identity = &desired.identity;
-        let key = (identity.namespace.clone(), identity.name.clone());
-        self.lock().get_or_insert_cluster(key).gauges =
+        self.lock().get_or_insert_cluster(desired.identity.key()).gauges =
             Some(ClusterGauges::from_observation(desired, observed, plan, status));
     }
 
@@ -262,53 +260,43 @@ impl Collector for ClusterMetricsCollector {
         family(
             "cluster_seconds_since_successful_pass",
             "Seconds since the cluster was last reconciled successfully",
-            &|series| single_unlabelled_sample(series.success.elapsed().as_secs_f64()),
+            &|series| single_sample(series.success.elapsed().as_secs_f64()),
         )?;
         family(
             "cluster_quorum_margin",
             "Number of healthy voters that can fail without losing quorum; negative if quorum \
              is lost",
-            &sampler_from_cluster_gauges(|gauges| zero_or_one_sample(gauges.quorum_margin)),
+            &from_gauges(|gauges| zero_or_one_sample(gauges.quorum_margin)),
         )?;
         family(
             "cluster_members_wanted",
             "Requested number of members",
-            &sampler_from_cluster_gauges(|gauges| {
-                single_unlabelled_sample(f64::from(gauges.desired_size))
-            }),
+            &from_gauges(|gauges| single_sample(f64::from(gauges.desired_size))),
         )?;
-        let members = sampler_from_cluster_gauges(member_count_samples);
+        let members = from_gauges(member_count_samples);
         family("cluster_members", "Members by role and health", &members)?;
         family(
             "cluster_learner_lag_entries",
             "Number of Raft log entries by which a learner lags behind the leader",
-            &sampler_from_cluster_gauges(learner_lag_samples),
+            &from_gauges(learner_lag_samples),
         )?;
         family(
             "cluster_quota_used_ratio",
             "Size of the largest database divided by its quota; at 1 etcd rejects writes",
-            &sampler_from_cluster_gauges(|gauges| {
-                gauges.quota_used.map_or_else(Vec::new, single_unlabelled_sample)
-            }),
+            &from_gauges(|gauges| gauges.quota_used.map_or_else(Vec::new, single_sample)),
         )?;
         for (name, help, value) in BACKUP_AND_TLS_GAUGES {
-            family(
-                name,
-                help,
-                &sampler_from_cluster_gauges(|gauges| zero_or_one_sample(value(gauges))),
-            )?;
+            family(name, help, &from_gauges(|gauges| zero_or_one_sample(value(gauges))))?;
         }
         family(
             "cluster_phase",
             "Always 1; the phase label is the cluster's current phase",
-            &sampler_from_cluster_gauges(|gauges| {
-                vec![(vec![("phase", gauges.phase.clone())], 1.0)]
-            }),
+            &from_gauges(|gauges| vec![(vec![("phase", gauges.phase.clone())], 1.0)]),
         )?;
         family(
             "cluster_waiting",
             "1 while the operator's next step for the cluster must wait; the reason label says why",
-            &sampler_from_cluster_gauges(|gauges| {
+            &from_gauges(|gauges| {
                 let waiting = gauges.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()
             }),
@@ -318,15 +306,15 @@ impl Collector for ClusterMetricsCollector {
 
 type Samples = Vec<(Vec<Label>, f64)>;
 
-fn single_unlabelled_sample(value: f64) -> Samples {
+fn single_sample(value: f64) -> Samples {
     vec![(Vec::new(), value)]
 }
 
 fn zero_or_one_sample(value: Option<i64>) -> Samples {
-    value.map_or_else(Vec::new, |value| single_unlabelled_sample(value as f64))
+    value.map_or_else(Vec::new, |value| single_sample(value as f64))
 }
 
-fn sampler_from_cluster_gauges(
+fn from_gauges(
     values: impl Fn(&ClusterGauges) -> Samples,
 ) -> impl Fn(&ClusterMetricsEntry) -> Samples {
     move |series| series.gauges.as_ref().map(&values).unwrap_or_default()

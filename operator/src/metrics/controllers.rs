@@ -65,10 +65,8 @@ impl QueueAndCacheMetricsCollector {
     }
 
     pub(super) fn register_watch_cache(&self, resource: String) -> Arc<CacheSyncState> {
-        register_weak_handle(
-            &self.caches,
-            CacheSyncState { resource, is_pending: AtomicBool::new(true) },
-        )
+        let state = CacheSyncState { resource, is_pending: AtomicBool::new(true) };
+        register_weak_handle(&self.caches, state)
     }
 
     pub(super) fn unsynced_caches(&self) -> BTreeSet<String> {

@@ -131,11 +131,8 @@ impl Default for Metrics {
         let help = "Time taken by each operator action, such as adding a member";
         registry.register("action_duration_seconds", help, actions.clone());
         registry.register("pass_duration_seconds", "Duration of reconciles", reconciles.clone());
-        registry.register(
-            "errors",
-            "Failed reconciles and actions, by error class",
-            errors.clone(),
-        );
+        let help = "Failed reconciles and actions, by error class";
+        registry.register("errors", help, errors.clone());
         let help = "Requests to the API server, by method and status code";
         registry.register("api_requests", help, requests.clone());
         registry.register("leading", "1 while this operator is the leader", leading.clone());

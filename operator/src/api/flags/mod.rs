@@ -197,11 +197,9 @@ pub(super) fn conflicting_flags_error(flags: &BTreeMap<String, String>) -> Optio
     let value = |name| flag_value(flags, name);
     let is_on = |name| value(name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
     if is_on("enable-lease-checkpoint-persist") && !is_on("enable-lease-checkpoint") {
-        return Some(
-            "enable-lease-checkpoint-persist needs enable-lease-checkpoint. Set both flags \
-             to true"
-                .to_owned(),
-        );
+        let why = "enable-lease-checkpoint-persist needs enable-lease-checkpoint. Set both flags \
+                   to true";
+        return Some(why.to_owned());
     }
     let rate = value("distributed-tracing-sampling-rate").and_then(|it| it.parse::<u64>().ok());
     if is_on("enable-distributed-tracing")
@@ -413,11 +411,8 @@ mod tests {
             ("distributed-tracing-sampling-rate", "1000001"),
         ] {
             assert_eq!(find_flag_problem(name, value), None, "{name}: {value}");
-            assert_eq!(
-                conflicting_flags_error(&flag_map(&[(name, value)])),
-                None,
-                "{name}: {value}"
-            );
+            let conflict = conflicting_flags_error(&flag_map(&[(name, value)]));
+            assert_eq!(conflict, None, "{name}: {value}");
         }
     }
 

@@ -74,14 +74,14 @@ pub struct BackupReconcilePlan {
 }
 
 impl BackupReconcilePlan {
-    fn from_status_update(status: EtcdBackupStatus, requeue_after: Option<SignedDuration>) -> Self {
+    fn with_status(status: EtcdBackupStatus, requeue_after: Option<SignedDuration>) -> Self {
         Self { status, start: None, clean_up: false, pruned: Vec::new(), again: requeue_after }
     }
 
     /// Returns the final step of a backup: write `status`, delete the backup pod and do not requeue.
-    fn finish_with_status(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
+    fn finish(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
         let clean_up = seen.pod.is_some_and(|pod| !pod.terminating);
-        Self { clean_up, ..Self::from_status_update(status, None) }
+        Self { clean_up, ..Self::with_status(status, None) }
     }
 }
 
@@ -89,7 +89,7 @@ impl BackupReconcilePlan {
 pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupReconcilePlan {
     let last = seen.backup.status.clone();
     if let Some(status) = last.filter(|status| status.phase.is_final()) {
-        return BackupReconcilePlan::finish_with_status(seen, status);
+        return BackupReconcilePlan::finish(seen, status);
     }
     let status = backup_status_with_default_cluster_id(seen);
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
@@ -113,21 +113,16 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupReco
         }
         Some(AgentState::Running { trouble: Some(why) }) if is_overdue() => {
             let message = format!("attempt {} never started: {why}", status.attempts);
-            step_to_fail_backup(
-                seen,
-                status.with_wait_reason(wait_reason_for_start_failure(why), message),
-            )
+            let status = status.with_wait_reason(wait_reason_for_start_failure(why), message);
+            step_to_fail_backup(seen, status)
         }
         Some(AgentState::Running { trouble: Some(why) }) => {
-            BackupReconcilePlan::from_status_update(
-                status.with_wait_reason(wait_reason_for_start_failure(why), why.clone()),
-                Some(POLL_INTERVAL),
-            )
+            let status = status.with_wait_reason(wait_reason_for_start_failure(why), why.clone());
+            BackupReconcilePlan::with_status(status, Some(POLL_INTERVAL))
         }
-        Some(AgentState::Running { trouble: None }) => BackupReconcilePlan::from_status_update(
-            clear_not_started_reason(status),
-            Some(POLL_INTERVAL),
-        ),
+        Some(AgentState::Running { trouble: None }) => {
+            BackupReconcilePlan::with_status(clear_not_started_reason(status), Some(POLL_INTERVAL))
+        }
         Some(AgentState::Succeeded { message }) => handle_pod_success(seen, status, message, now),
         Some(AgentState::Failed { message, finished }) => {
             handle_pod_failure(seen, status, message, finished.unwrap_or(now), now)
@@ -190,17 +185,11 @@ pub fn step_for_blocked_backup(
     }
     let delay = if is_pod_rejected { INITIAL_RETRY_DELAY } else { QUEUED_BACKUP_POLL_INTERVAL };
     // The failed attempt's pod may still be pending. It would then block the very backup that this one waits for.
-    BackupReconcilePlan {
-        again: Some(delay),
-        ..BackupReconcilePlan::finish_with_status(seen, status)
-    }
+    BackupReconcilePlan { again: Some(delay), ..BackupReconcilePlan::finish(seen, status) }
 }
 
 fn step_to_fail_backup(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupReconcilePlan {
-    BackupReconcilePlan::finish_with_status(
-        seen,
-        EtcdBackupStatus { phase: BackupPhase::Failed, ..status },
-    )
+    BackupReconcilePlan::finish(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
 }
 
 fn is_past_retry_timeout(seen: &ObservedBackup<'_>, now: Timestamp) -> bool {
@@ -225,7 +214,7 @@ fn handle_pod_success(
         );
         let status = status.with_wait_reason(BackupWaitReason::AttemptFailed, message);
         let status = EtcdBackupStatus { phase: BackupPhase::Failed, ..status };
-        return BackupReconcilePlan::from_status_update(status, None);
+        return BackupReconcilePlan::with_status(status, None);
     };
     let store = status.store.clone().unwrap_or_default();
     // The store already had the backup: the EtcdBackup was recreated without its status, or its name was reused.
@@ -255,7 +244,7 @@ fn handle_pod_success(
         ..status
     };
     // Keep the pod until the completed status is observed. Without either, the backup would be repeated.
-    BackupReconcilePlan { pruned, ..BackupReconcilePlan::from_status_update(status, None) }
+    BackupReconcilePlan { pruned, ..BackupReconcilePlan::with_status(status, None) }
 }
 
 fn handle_pod_failure(
@@ -278,7 +267,7 @@ fn handle_pod_failure(
         INITIAL_RETRY_DELAY * 2_i32.saturating_pow(status.attempts.saturating_sub(1).min(10));
     let pause = doubled.min(MAX_RETRY_DELAY) - now.duration_since(finished);
     if pause > SignedDuration::ZERO {
-        return BackupReconcilePlan::from_status_update(status, Some(pause));
+        return BackupReconcilePlan::with_status(status, Some(pause));
     }
     step_to_start_next_attempt(seen, status, now)
 }
@@ -298,10 +287,7 @@ fn step_to_start_next_attempt(
             }
             // Delete the last failed pod: it has no more information, and its cluster may be gone.
             let again = Some(POLL_INTERVAL);
-            return BackupReconcilePlan {
-                again,
-                ..BackupReconcilePlan::finish_with_status(seen, status)
-            };
+            return BackupReconcilePlan { again, ..BackupReconcilePlan::finish(seen, status) };
         }
     };
     status.phase = BackupPhase::Running;
@@ -312,7 +298,7 @@ fn step_to_start_next_attempt(
     let attempt = BackupAttempt { number, member, store, only_found };
     BackupReconcilePlan {
         start: Some(attempt),
-        ..BackupReconcilePlan::from_status_update(status, Some(POLL_INTERVAL))
+        ..BackupReconcilePlan::with_status(status, Some(POLL_INTERVAL))
     }
 }
 

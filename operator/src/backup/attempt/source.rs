@@ -49,21 +49,14 @@ fn resolve_cluster_and_store<'a>(
              listed in the EtcdCluster's Ready condition"
         ));
     }
-    let store = resolve_store_for_backup(seen, cluster)?;
+    let store = match &seen.backup.spec.store {
+        Some(own) => updated_store_for_pre_restore_backup(seen, cluster, own).unwrap_or(own),
+        None => backup_store_of_cluster(cluster)?,
+    };
     if !seen.has_image {
         return Err(NO_AGENT_IMAGE_MESSAGE.to_owned());
     }
     Ok((cluster, store))
-}
-
-fn resolve_store_for_backup<'a>(
-    seen: &ObservedBackup<'a>,
-    cluster: &'a EtcdCluster,
-) -> Result<&'a Store, String> {
-    match &seen.backup.spec.store {
-        Some(own) => Ok(updated_store_for_pre_restore_backup(seen, cluster, own).unwrap_or(own)),
-        None => backup_store_of_cluster(cluster),
-    }
 }
 
 /// For a backup taken just before a restore, returns the store in the cluster's current spec if the restore will read
@@ -80,9 +73,8 @@ fn updated_store_for_pre_restore_backup<'a>(
     }
     // A named backup stays where it was stored, so only the credentials may change.
     let is_point_in_time = target.starts_with(RESTORE_TARGET_PREFIX);
-    backup_store_of_cluster(cluster)
-        .ok()
-        .filter(|it| is_point_in_time || it.is_same_location(recorded))
+    let store = backup_store_of_cluster(cluster).ok();
+    store.filter(|it| is_point_in_time || it.is_same_location(recorded))
 }
 
 fn backup_store_of_cluster(cluster: &EtcdCluster) -> Result<&Store, String> {

@@ -37,17 +37,17 @@ fn decide(
     state: Option<AgentState>,
     minute: u32,
 ) -> BackupReconcilePlan {
-    let id = "c1".to_owned();
-    with_observed_backup(&backup(status), state, &id, |seen| next_backup_step(seen, at(minute)))
+    with_observed_backup(&backup(status), state, "c1", |seen| next_backup_step(seen, at(minute)))
 }
 
 fn with_observed_backup(
     backup: &EtcdBackup,
     state: Option<AgentState>,
-    cluster_id: &String,
+    cluster_id: &str,
     decide: impl Fn(&ObservedBackup<'_>) -> BackupReconcilePlan,
 ) -> BackupReconcilePlan {
     let cluster = cluster();
+    let cluster_id = cluster_id.to_owned();
     let pod = state.map(|state| AgentPod {
         name: "b-1".to_owned(),
         uid: "u".to_owned(),
@@ -58,7 +58,7 @@ fn with_observed_backup(
         node: None,
         state,
     });
-    let (cluster, cluster_id) = (Some(&cluster), Some(cluster_id));
+    let (cluster, cluster_id) = (Some(&cluster), Some(&cluster_id));
     decide(&ObservedBackup { backup, cluster, cluster_id, pod: pod.as_ref(), has_image: true })
 }
 
@@ -146,16 +146,16 @@ fn the_pod_of_a_long_queued_backup_may_start_slowly() {
     let phase_at = |minute| {
         let stalled = Some(AgentState::Running { trouble: Some("no container".to_owned()) });
         let decide = |seen: &ObservedBackup<'_>| next_backup_step(seen, at(minute));
-        with_observed_backup(&backup, stalled, &"c1".to_owned(), decide).status.phase
+        with_observed_backup(&backup, stalled, "c1", decide).status.phase
     };
     assert_eq!((phase_at(14), phase_at(15)), (BackupPhase::Running, BackupPhase::Failed));
 }
 
 #[test]
 fn a_rejected_pod_is_reported_and_times_out() {
-    let (backup, id) = (backup(json!({})), "c1".to_owned());
+    let backup = backup(json!({}));
     let blocked = |why: &str, is_refused: bool, minute: u32| {
-        with_observed_backup(&backup, None, &id, |seen| {
+        with_observed_backup(&backup, None, "c1", |seen| {
             step_for_blocked_backup(seen, why.to_owned(), is_refused, at(minute))
         })
     };
@@ -173,13 +173,12 @@ fn a_rejected_pod_is_reported_and_times_out() {
 
 #[test]
 fn a_copy_from_another_cluster_is_only_looked_up() {
-    let id = "c1".to_owned();
     let only_found = |before: &str| {
         let mut copy = backup(json!({}));
         let value = format!("{before}/b");
         copy.metadata.annotations =
             Some([(PRE_RESTORE_BACKUP_ANNOTATION.to_owned(), value)].into());
-        let step = with_observed_backup(&copy, None, &id, |seen| next_backup_step(seen, at(1)));
+        let step = with_observed_backup(&copy, None, "c1", |seen| next_backup_step(seen, at(1)));
         step.start.map(|it| it.only_found)
     };
     assert_eq!((only_found("c0"), only_found("c1")), (Some(true), Some(false)));
@@ -193,11 +192,9 @@ fn a_pre_restore_backup_uses_the_store_that_the_restore_will_read() {
     let store_for = |restore: &str| {
         let mut backup = backup(json!({}));
         backup.spec.store = volume("old");
-        backup
-            .annotations_mut()
-            .insert(PRE_RESTORE_BACKUP_ANNOTATION.to_owned(), restore.to_owned());
-        let id = "c1".to_owned();
-        let step = with_observed_backup(&backup, None, &id, |seen| next_backup_step(seen, at(1)));
+        let annotations = backup.annotations_mut();
+        annotations.insert(PRE_RESTORE_BACKUP_ANNOTATION.to_owned(), restore.to_owned());
+        let step = with_observed_backup(&backup, None, "c1", |seen| next_backup_step(seen, at(1)));
         step.start.map(|it| it.store)
     };
     assert_eq!(store_for("c1/@latest"), volume("backups"));
@@ -208,8 +205,7 @@ fn a_pre_restore_backup_uses_the_store_that_the_restore_will_read() {
 #[test]
 fn a_backup_fails_if_the_cluster_id_changes() {
     let pending = backup(json!({"phase": "Pending", "clusterID": "c1"}));
-    let other = "c2".to_owned();
-    let step = with_observed_backup(&pending, None, &other, |seen| next_backup_step(seen, at(1)));
+    let step = with_observed_backup(&pending, None, "c2", |seen| next_backup_step(seen, at(1)));
     assert_eq!((step.status.phase, step.start), (BackupPhase::Failed, None));
     let recorded = decide(json!({}), None, 1).status.cluster_id;
     assert_eq!(recorded.as_deref(), Some("c1"));
@@ -218,7 +214,7 @@ fn a_backup_fails_if_the_cluster_id_changes() {
 #[test]
 fn a_failed_pod_is_deleted_if_no_retry_can_start() {
     let backup = backup(json!({"phase": "Running", "attempts": 1, "clusterID": "c1"}));
-    let step = with_observed_backup(&backup, failed_pod_state(10), &"c1".to_owned(), |seen| {
+    let step = with_observed_backup(&backup, failed_pod_state(10), "c1", |seen| {
         next_backup_step(&ObservedBackup { cluster: None, cluster_id: None, ..*seen }, at(20))
     });
     assert!(step.clean_up && step.start.is_none() && step.again.is_some(), "{step:?}");
@@ -232,7 +228,7 @@ fn a_pod_that_cannot_start_is_deleted_with_its_cluster_and_one_that_runs_may_fin
         let without_cluster = |seen: &ObservedBackup<'_>| {
             next_backup_step(&ObservedBackup { cluster: None, cluster_id: None, ..*seen }, at(6))
         };
-        with_observed_backup(&backup, Some(state), &"c1".to_owned(), without_cluster).clean_up
+        with_observed_backup(&backup, Some(state), "c1", without_cluster).clean_up
     };
     assert!(is_deleted(Some("CreateContainerConfigError")));
     assert!(!is_deleted(None));
