@@ -73,11 +73,8 @@ impl Op {
                 format!("{verb} alarm {}", alarm.alarm)
             }
             Self::UpdateMember(member) => {
-                format!(
-                    "set the peer URLs of member {:x} to {}",
-                    member.id,
-                    member.peer_ur_ls.join(",")
-                )
+                let urls = member.peer_ur_ls.join(",");
+                format!("set the peer URLs of member {:x} to {urls}", member.id)
             }
             Self::Downgrade(to) if to.is_empty() => "cancel the downgrade".to_owned(),
             Self::Downgrade(to) => format!("enable the cluster downgrade to etcd {to}"),

@@ -10,6 +10,7 @@ use raft::{
 };
 
 use super::{
+    config::Config as MemberConfig,
     disk::DataDirHandle,
     raft_log::{RaftLog, RaftLogWriteBatch},
 };
@@ -42,14 +43,6 @@ pub(super) struct RaftOutput {
     pub(super) reads: Vec<ReadState>,
 }
 
-/// Raft's election timeout and heartbeat interval in ticks, and whether pre-vote is enabled.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct RaftTiming {
-    pub(super) election: usize,
-    pub(super) heartbeat: usize,
-    pub(super) pre_vote: bool,
-}
-
 /// A fatal Raft error that would make real etcd panic.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum RaftPanic {
@@ -65,20 +58,20 @@ impl RaftNode {
         mut log: RaftLog,
         members: ConfState,
         applied: u64,
-        timing: RaftTiming,
+        member_config: &MemberConfig,
         seed: u64,
         dir: DataDirHandle,
     ) -> Self {
         log.set_conf_state(members);
         let config = Config {
             id,
-            election_tick: timing.election,
-            heartbeat_tick: timing.heartbeat,
+            election_tick: member_config.election_ticks(),
+            heartbeat_tick: 1,
             applied,
             max_size_per_msg: MAX_MESSAGE_BYTES,
             max_inflight_msgs: 512,
             check_quorum: true,
-            pre_vote: timing.pre_vote,
+            pre_vote: member_config.pre_vote,
             ..Config::default()
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());
@@ -112,21 +105,12 @@ impl RaftNode {
     /// Returns the ticks until this member starts an election, or `None` if it is not a voter.
     pub(super) fn ticks_to_election(&self) -> Option<usize> {
         let raft = &self.node.raft;
-        if !raft.promotable() {
-            return None;
-        }
-        Some(raft.randomized_election_timeout().saturating_sub(raft.election_elapsed).max(1))
+        let left = raft.randomized_election_timeout().saturating_sub(raft.election_elapsed);
+        raft.promotable().then_some(left.max(1))
     }
 
     pub(super) fn restart_election_timer(&mut self) {
         self.node.raft.election_elapsed = 0;
-    }
-
-    /// Advances Raft's clock by `ticks`, which must be less than the election timeout.
-    pub(super) fn fast_forward_ticks(&mut self, ticks: usize) {
-        for _ in 0..ticks {
-            self.tick();
-        }
     }
 
     /// Whether `message` is a ReadIndex response whose sender is not a known voter or learner.
@@ -163,7 +147,7 @@ impl RaftNode {
     }
 
     /// Proposes a membership change. Returns `false` if Raft drops it.
-    pub(super) fn try_propose_conf_change(&mut self, change: ConfChange) -> bool {
+    pub(super) fn propose_conf_change(&mut self, change: ConfChange) -> bool {
         self.node.propose_conf_change(Vec::new(), change).is_ok()
     }
 
@@ -298,10 +282,7 @@ impl RaftNode {
 
     /// Returns the match index of `member`, or `None` if it is unknown or this member is not the leader.
     pub(super) fn match_index(&self, member: u64) -> Option<u64> {
-        if !self.is_leader() {
-            return None;
-        }
-        self.node.raft.prs().get(member).map(|progress| progress.matched)
+        self.node.raft.prs().get(member).filter(|_| self.is_leader()).map(|it| it.matched)
     }
 
     /// Replaces the election timeout that raft-rs picked at random with one derived from the seed, so that runs are

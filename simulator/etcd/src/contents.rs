@@ -107,11 +107,8 @@ mod tests {
             ..Entry::default()
         });
         let hard_state = Some(HardState { commit: terms.len() as u64, ..HardState::default() });
-        dir.log.apply_write(&RaftLogWriteBatch {
-            hard_state,
-            entries: entries.collect(),
-            snapshot: None,
-        });
+        let entries = entries.collect();
+        dir.log.apply_write(&RaftLogWriteBatch { hard_state, entries, snapshot: None });
         let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
         DataDirHandle::locate(&disks, "/data/1").create(dir);
         disk

@@ -81,11 +81,9 @@ pub(super) fn encode_database(
     for name in EMPTY_BUCKETS {
         bucket(name, &mut std::iter::empty());
     }
-    if state.store.fake_database_size_padding_bytes() > 0 {
-        let synthetic = new_bucket_row(
-            DATABASE_PADDING_SIZE_KEY,
-            state.store.fake_database_size_padding_bytes().to_be_bytes(),
-        );
+    let padding = state.store.padding_bytes();
+    if padding > 0 {
+        let synthetic = new_bucket_row(DATABASE_PADDING_SIZE_KEY, padding.to_be_bytes());
         bucket(DATABASE_PADDING_BUCKET, &mut std::iter::once(synthetic));
     }
     let (last, head) = writer.finish();
@@ -136,8 +134,8 @@ async fn read_state_dump(
         ReplicatedStateDump { revision: 1, compacted: -1, ..ReplicatedStateDump::default() };
     for row in read_bucket(database, KEY_BUCKET).await? {
         let at = Revision::from_bytes(&row.key)?;
-        let (kv, is_damaged) = store::decode_key_value_and_corruption_flag(at, &row)
-            .ok_or(DecodeStateError::Row(KEY_BUCKET))?;
+        let (kv, is_damaged) =
+            store::decode_key_row(at, &row).ok_or(DecodeStateError::Row(KEY_BUCKET))?;
         dump.is_damaged |= is_damaged;
         dump.revision = at.main;
         let (position, deleted) = (at.sub, at.is_deletion);

@@ -13,14 +13,14 @@ use super::{
     config::Config,
     disk::DataDir,
     identity::cluster_id,
-    peers::send_to_url,
+    peers::{
+        protocol::{EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse},
+        send_to_url,
+    },
     process::{LogLevel, ProcessEnvironment},
+    url_comparison::check_urls_equal,
     urls::{Url, parse_initial_cluster, urls_to_strings},
     version::Version,
-};
-use crate::{
-    peers::protocol::{EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse},
-    url_comparison::check_urls_equal,
 };
 
 /// The peer URLs in `--initial-cluster`, by member name.
@@ -69,8 +69,7 @@ async fn bootstrap_new_cluster(
     let members = initial_members(cluster, &config.token);
     let own = members.iter().find(|member| member.name == config.name).map_or(0, |it| it.id);
     let peers = other_members_peer_urls(cluster, &config.name);
-    let remote =
-        fetch_members_and_cluster_id(process, config, &peers, BOOTSTRAP_CHECK_TIMEOUT).await;
+    let remote = fetch_membership(process, config, &peers, BOOTSTRAP_CHECK_TIMEOUT).await;
     let known = remote.and_then(|(members, _)| members.into_iter().find(|member| member.id == own));
     if known.is_some_and(|member| !member.client_ur_ls.is_empty()) {
         return Err(format!("member {own:x} has already been bootstrapped"));
@@ -88,7 +87,7 @@ async fn join_existing_cluster(
     cluster: &InitialCluster,
 ) -> Result<DataDir, String> {
     let peers = other_members_peer_urls(cluster, &config.name);
-    let remote = fetch_members_and_cluster_id(process, config, &peers, MEMBER_LIST_TIMEOUT).await;
+    let remote = fetch_membership(process, config, &peers, MEMBER_LIST_TIMEOUT).await;
     let (existing, cluster_id) = remote.ok_or(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from \
          the given URLs",
@@ -116,27 +115,22 @@ async fn member_ids_by_name(
     }
     let deadline = Instant::now() + Duration::from_secs(30);
     let mut ids = BTreeMap::new();
-    for member in existing {
-        let mut found = None;
+    'members: for member in existing {
         let mut last = String::from("<nil>");
         for (name, urls) in cluster {
             let urls = urls_to_strings(urls);
             match check_urls_equal(process, &member.peer_ur_ls, &urls, deadline).await {
                 Ok(()) => {
-                    found = Some(name.clone());
-                    break;
+                    ids.insert(name.clone(), member.id);
+                    continue 'members;
                 }
                 Err(error) => last = error,
             }
         }
-        let Some(name) = found else {
-            return Err(format!(
-                "PeerURLs: no match found for existing member ({:x}, [{}]), last resolver error ({last})",
-                member.id,
-                member.peer_ur_ls.join(" ")
-            ));
-        };
-        ids.insert(name, member.id);
+        let (id, urls) = (member.id, member.peer_ur_ls.join(" "));
+        return Err(format!(
+            "PeerURLs: no match found for existing member ({id:x}, [{urls}]), last resolver error ({last})"
+        ));
     }
     Ok(ids)
 }
@@ -185,7 +179,7 @@ async fn query_peer(
 }
 
 /// Returns the member list and cluster ID from the first peer that responds.
-async fn fetch_members_and_cluster_id(
+async fn fetch_membership(
     process: &ProcessEnvironment,
     config: &Config,
     urls: &[Url],

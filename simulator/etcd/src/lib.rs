@@ -100,15 +100,9 @@ pub fn launch(
     trace: Trace,
     launch: LaunchOptions,
 ) -> ProcessHandle {
-    let (process, running) = ProcessEnvironment::new(
-        net,
-        resolver,
-        host,
-        clock,
-        trace,
-        &launch.label,
-        launch.files.clone(),
-    );
+    let files = launch.files.clone();
+    let (process, running) =
+        ProcessEnvironment::new(net, resolver, host, clock, trace, &launch.label, files);
     process.spawn(startup::run_etcd_process(Arc::clone(&process), launch));
     running
 }

@@ -5,8 +5,6 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt::Write as _,
-    future::Future,
-    pin::pin,
     sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
@@ -84,9 +82,9 @@ impl ProcessHandle {
     /// Returns `false`, and changes nothing, if the member is not serving clients.
     #[must_use]
     pub fn flip_database_bit(&self) -> bool {
-        self.server()
-            .map(|server| server.with_member_mut(|member, _| member.simulate_database_bit_flip()))
-            .is_some()
+        let Some(server) = self.server() else { return false };
+        server.with_member_mut(|member, _| member.simulate_database_bit_flip());
+        true
     }
 
     /// Whether this member knows of a CORRUPT alarm for any member.
@@ -312,7 +310,6 @@ impl ProcessEnvironment {
 
     pub(super) async fn run_until_exit(&self, task: impl Future<Output = ()>) {
         let mut exit = self.exit.subscribe();
-        let task = pin!(task);
         tokio::select! {
             biased;
             _ = exit.wait_for(Option::is_some) => {}
@@ -338,15 +335,6 @@ impl ProcessEnvironment {
         self.net.bandwidth()
     }
 
-    pub(super) async fn connect(&self, name: &str, port: u16) -> std::io::Result<Stream> {
-        let (net, resolver) = (Arc::clone(&self.net), Arc::clone(&self.resolver));
-        if name == "localhost" {
-            let own = self.net.ip(self.host).to_string();
-            return connect_by_name(net, resolver, self.host, &own, port).await;
-        }
-        connect_by_name(net, resolver, self.host, name, port).await
-    }
-
     pub(super) fn set_peer_tls(&self, tls: Option<PeerTls>) {
         // A process reads its configuration once.
         let _ = self.peer_tls.set(tls);
@@ -357,7 +345,12 @@ impl ProcessEnvironment {
     }
 
     pub(super) async fn connect_to_peer(&self, url: &Url) -> std::io::Result<Stream> {
-        let stream = self.connect(url.host(), url.port()).await?;
+        let (net, resolver) = (Arc::clone(&self.net), Arc::clone(&self.resolver));
+        let name = match url.host() {
+            "localhost" => self.net.ip(self.host).to_string(),
+            name => name.to_owned(),
+        };
+        let stream = connect_by_name(net, resolver, self.host, &name, url.port()).await?;
         if url.is_secure() {
             return tls::connect_to_peer_with_tls(self, self.peer_tls(), url.host(), stream).await;
         }

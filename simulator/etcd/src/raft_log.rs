@@ -50,7 +50,7 @@ impl RaftLog {
 
     /// Replaces the whole log with a snapshot received from the leader.
     fn install_snapshot(&mut self, snapshot: Snapshot) {
-        let (index, term) = snapshot_index_and_term(&snapshot);
+        let (index, term) = (snapshot.get_metadata().index, snapshot.get_metadata().term);
         self.entries.clear();
         self.compacted = (index, term);
         self.hard_state.commit = self.hard_state.commit.max(index);
@@ -62,8 +62,7 @@ impl RaftLog {
     /// entries, so that slow followers can catch up without a snapshot.
     pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up_entries: u64) {
         // Entry 1 is always discarded, as in `compactRaftLog` in etcd's `server.go`.
-        let first_kept =
-            snapshot_index_and_term(&snapshot).0.saturating_sub(catch_up_entries).max(1) + 1;
+        let first_kept = snapshot.get_metadata().index.saturating_sub(catch_up_entries).max(1) + 1;
         self.snapshot = snapshot;
         let drop = first_kept.saturating_sub(self.compacted.0 + 1);
         let drop = usize::try_from(drop).unwrap_or(usize::MAX).min(self.entries.len());
@@ -79,7 +78,7 @@ impl RaftLog {
     }
 
     pub(super) fn committed_entries_to_replay(&self) -> Vec<Entry> {
-        let from = snapshot_index_and_term(&self.snapshot).0;
+        let from = self.snapshot.get_metadata().index;
         let committed = self.hard_state.commit;
         let in_range = |entry: &&Entry| entry.index > from && entry.index <= committed;
         self.entries.iter().filter(in_range).cloned().collect()
@@ -122,11 +121,6 @@ impl RaftLog {
     }
 }
 
-/// Returns a snapshot's index and term, or zeros if it is empty.
-pub(super) fn snapshot_index_and_term(snapshot: &Snapshot) -> (u64, u64) {
-    (snapshot.get_metadata().index, snapshot.get_metadata().term)
-}
-
 impl Storage for RaftLog {
     fn initial_state(&self) -> raft::Result<RaftState> {
         Ok(RaftState::new(self.hard_state.clone(), self.conf_state.clone()))
@@ -166,8 +160,7 @@ impl Storage for RaftLog {
 
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
         let outgoing = self.outgoing.as_ref();
-        let new_enough =
-            outgoing.filter(|snapshot| snapshot_index_and_term(snapshot).0 >= request_index);
+        let new_enough = outgoing.filter(|snapshot| snapshot.get_metadata().index >= request_index);
         let missing = Error::Store(StorageError::SnapshotTemporarilyUnavailable);
         new_enough.cloned().ok_or(missing)
     }
@@ -190,10 +183,8 @@ mod tests {
     #[test]
     fn a_later_leader_overwrites_the_tail() {
         let mut log = log_with_entries(vec![entry(1, 1), entry(2, 1), entry(3, 1)]);
-        log.apply_write(&RaftLogWriteBatch {
-            entries: vec![entry(2, 2)],
-            ..RaftLogWriteBatch::default()
-        });
+        let entries = vec![entry(2, 2)];
+        log.apply_write(&RaftLogWriteBatch { entries, ..RaftLogWriteBatch::default() });
         assert_eq!((log.last_entry_index(), log.term_of(2)), (2, Some(2)));
     }
 

@@ -130,9 +130,8 @@ async fn start_server(
     let client_ports = bind_listeners(process, &config.listen_client).await?;
     let (data, is_first) = open_or_create_data_dir(process, &config, version, &dir).await?;
     let Some(identity) = data.identity else {
-        return Err(
-            format!("data directory {} has no member ID or cluster ID", config.data_dir).into()
-        );
+        let path = &config.data_dir;
+        return Err(format!("data directory {path} has no member ID or cluster ID").into());
     };
     let state = replay(&data, version.quirks(), config.max_learners);
     check_cluster_version(state.cluster_version.as_deref(), version)?;
@@ -224,12 +223,9 @@ fn check_cluster_version(
     cluster_version: Option<&str>,
     member_version: Version,
 ) -> Result<(), StartupError> {
-    let Some(determined) = cluster_version.and_then(|text| text.parse::<Version>().ok()) else {
-        return Ok(());
-    };
-    if member_version.to_cluster_version() >= determined {
-        return Ok(());
-    }
+    let determined = cluster_version.and_then(|text| text.parse::<Version>().ok());
+    let is_newer = |version: &Version| *version > member_version.to_cluster_version();
+    let Some(determined) = determined.filter(is_newer) else { return Ok(()) };
     if member_version.quirks().knows_the_version_of_its_storage {
         return Err(format!("version \"{determined}\" is not supported").into());
     }
@@ -264,8 +260,8 @@ async fn try_publish_member_attributes(
     server: &Arc<Server>,
     attributes: PbMember,
 ) -> Result<Applied, Failure> {
-    if server.with_member(|member| member.version_quirks().limits_own_requests) {
+    if server.quirks().limits_own_requests {
         server.check_request_size(&attributes)?;
     }
-    server.replicate_through_raft(Op::Publish(attributes)).await
+    server.replicate(Op::Publish(attributes)).await
 }

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client::proto::{
-    PbAlarmMember, PbAlarmRequest, PbAlarmResponse, PbCompactionResponse, PbDeleteRequest,
-    PbDeleteResponse, PbLeaseGrantResponse, PbLeaseRevokeResponse, PbMember, PbPutRequest,
-    PbPutResponse, PbResponseHeader, PbTxnOpRequest, PbTxnRequest, PbTxnResponse,
+    PbAlarmMember, PbAlarmRequest, PbAlarmResponse, PbDeleteRequest, PbDeleteResponse,
+    PbLeaseGrantResponse, PbMember, PbPutRequest, PbPutResponse, PbResponseHeader, PbTxnOpRequest,
+    PbTxnRequest, PbTxnResponse,
 };
 
 use super::{
@@ -31,9 +31,7 @@ pub(super) enum Applied {
     Put(PbPutResponse),
     Delete(PbDeleteResponse),
     Txn(PbTxnResponse),
-    Compact(PbCompactionResponse),
     LeaseGrant(PbLeaseGrantResponse),
-    LeaseRevoke(PbLeaseRevokeResponse),
     Alarm(PbAlarmResponse),
     Members(Vec<PbMember>),
 }
@@ -70,11 +68,6 @@ impl ReplicatedState {
         self.alarms.iter().any(|(alarm, _)| *alarm == kind)
     }
 
-    pub(super) fn keys_attached_to_lease(&self, lease: i64) -> Vec<Vec<u8>> {
-        self.store.keys_with_lease(lease)
-    }
-
-    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     pub(super) fn apply(
         &mut self,
         command: &ReplicatedCommand,
@@ -107,7 +100,7 @@ impl ReplicatedState {
             }
             Op::Compact(compact) => {
                 self.store.compact(compact.revision)?;
-                Ok(Applied::Compact(PbCompactionResponse::default()))
+                Ok(Applied::Nothing)
             }
             Op::LeaseGrant(grant) => self.grant_lease(grant.id, grant.ttl),
             Op::LeaseRevoke(revoke) => self.revoke_lease(revoke.id),
@@ -134,10 +127,6 @@ impl ReplicatedState {
                 self.auth.apply_change(change)?;
                 Ok(Applied::Nothing)
             }
-            Op::Grow(0) => {
-                self.store.remove_fake_size_padding();
-                Ok(Applied::Nothing)
-            }
             Op::Grow(bytes) => {
                 self.store.pad_to_size(*bytes);
                 Ok(Applied::Nothing)
@@ -158,7 +147,7 @@ impl ReplicatedState {
     }
 
     fn authorize_put(&self, caller: &AuthInfo, put: &PbPutRequest) -> AuthResult {
-        self.auth.check_write_permission(caller, &put.key, &[])?;
+        self.auth.check_write(caller, &put.key, &[])?;
         self.authorize_lease_write(caller, put.lease)?;
         if put.prev_kv {
             self.auth.check_read(caller, &put.key, &[])?;
@@ -168,7 +157,7 @@ impl ReplicatedState {
 
     fn authorize_delete(&self, caller: &AuthInfo, delete: &PbDeleteRequest) -> AuthResult {
         let (key, end) = (&delete.key, &delete.range_end);
-        self.auth.check_write_permission(caller, key, end)?;
+        self.auth.check_write(caller, key, end)?;
         if delete.prev_kv {
             self.auth.check_read(caller, key, end)?;
         }
@@ -199,8 +188,8 @@ impl ReplicatedState {
         if lease == 0 || self.auth.check_root_role(caller).is_ok() {
             return Ok(());
         }
-        let mut keys = self.keys_attached_to_lease(lease).into_iter();
-        keys.try_for_each(|key| self.auth.check_write_permission(caller, &key, &[]))
+        let mut keys = self.store.keys_with_lease(lease).into_iter();
+        keys.try_for_each(|key| self.auth.check_write(caller, &key, &[]))
     }
 
     /// Checks that the caller can read every key attached to a lease.
@@ -209,7 +198,7 @@ impl ReplicatedState {
         if self.auth.check_root_role(caller).is_ok() {
             return Ok(());
         }
-        let mut keys = self.keys_attached_to_lease(lease).into_iter();
+        let mut keys = self.store.keys_with_lease(lease).into_iter();
         keys.try_for_each(|key| self.auth.check_read(caller, &key, &[]))
     }
 
@@ -254,12 +243,12 @@ impl ReplicatedState {
 
     fn revoke_lease(&mut self, id: i64) -> Result<Applied, Failure> {
         self.leases.remove(&id).ok_or(Failure::LeaseNotFound)?;
-        let keys = self.keys_attached_to_lease(id);
+        let keys = self.store.keys_with_lease(id);
         let mut writer = self.store.write();
         for key in keys {
             writer.delete(&PbDeleteRequest { key, ..PbDeleteRequest::default() });
         }
-        Ok(Applied::LeaseRevoke(PbLeaseRevokeResponse::default()))
+        Ok(Applied::Nothing)
     }
 
     fn apply_alarm_request(&mut self, request: &PbAlarmRequest) -> PbAlarmResponse {
@@ -299,7 +288,7 @@ impl ReplicatedState {
             downgrade: self.downgrade.clone().unwrap_or_default(),
             revision: self.store.revision(),
             compacted: self.store.compact_revision(),
-            synthetic: self.store.fake_database_size_padding_bytes(),
+            synthetic: self.store.padding_bytes(),
             is_damaged: self.store.is_corrupt(),
             versions: self.store.dump().map(version).collect(),
             leases: self.leases.iter().map(|(&id, &ttl)| LeaseDump { id, ttl }).collect(),
@@ -376,7 +365,7 @@ mod tests {
         apply(&mut state, Op::LeaseGrant(grant)).expect("a new lease");
         apply(&mut state, put("k", 7)).expect("a put on the lease");
         apply(&mut state, Op::LeaseRevoke(PbLeaseRevokeRequest { id: 7 })).expect("a known lease");
-        assert!(state.keys_attached_to_lease(7).is_empty());
+        assert!(state.store.keys_with_lease(7).is_empty());
         assert_eq!(state.store.revision(), 3, "one revision for the put, one for the revoke");
     }
 

@@ -35,13 +35,12 @@ impl Url {
                 return Err(InvalidUrl(why));
             }
         };
-        let (address, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        if !path.is_empty() {
+        if rest.contains('/') {
             return Err(InvalidUrl(format!("URL must not contain a path: {text}")));
         }
         let malformed =
             || InvalidUrl(format!(r#"URL address does not have the form "host:port": {text}"#));
-        let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;
+        let (host, port) = rest.rsplit_once(':').ok_or_else(malformed)?;
         let port = port.parse().map_err(|_| malformed())?;
         let host = host.trim_matches(['[', ']']).to_owned();
         Ok(Self { text: text.to_owned(), host, port })

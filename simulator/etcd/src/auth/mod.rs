@@ -19,7 +19,7 @@ pub use failure::AuthFailure;
 use ranges::covers_range;
 
 /// The name of etcd's superuser, and also of the role that grants all permissions.
-const ROOT_USER_AND_ROLE_NAME: &str = "root";
+const ROOT_NAME: &str = "root";
 
 /// The value of `READ` in etcd's `authpb.Permission.Type`. `WRITE` is 1, and higher values grant both.
 const PERMISSION_READ: i32 = 0;
@@ -180,7 +180,7 @@ impl AuthStore {
             return Err(AuthFailure::NoUser);
         }
         let user = self.users.get(&caller.user).ok_or(AuthFailure::NoSuchUser)?;
-        let is_root = user.roles.iter().any(|role| role == ROOT_USER_AND_ROLE_NAME);
+        let is_root = user.roles.iter().any(|role| role == ROOT_NAME);
         is_root.then_some(()).ok_or(AuthFailure::Denied)
     }
 
@@ -192,17 +192,12 @@ impl AuthStore {
         Ok(())
     }
 
-    pub(super) fn check_read(&self, caller: &AuthInfo, key: &[u8], range_end: &[u8]) -> AuthResult {
-        self.check_permission(caller, key, range_end, PERMISSION_READ)
+    pub(super) fn check_read(&self, caller: &AuthInfo, key: &[u8], end: &[u8]) -> AuthResult {
+        self.check_permission(caller, key, end, PERMISSION_READ)
     }
 
-    pub(super) fn check_write_permission(
-        &self,
-        caller: &AuthInfo,
-        key: &[u8],
-        range_end: &[u8],
-    ) -> AuthResult {
-        self.check_permission(caller, key, range_end, PERMISSION_WRITE)
+    pub(super) fn check_write(&self, caller: &AuthInfo, key: &[u8], end: &[u8]) -> AuthResult {
+        self.check_permission(caller, key, end, PERMISSION_WRITE)
     }
 
     fn check_permission(
@@ -215,14 +210,12 @@ impl AuthStore {
         if !self.enabled {
             return Ok(());
         }
-        if caller.revision == 0 {
-            return Err(AuthFailure::NoUser);
-        }
+        self.check_authenticated(caller)?;
         if caller.revision < self.revision() {
             return Err(AuthFailure::OldRevision);
         }
         let user = self.users.get(&caller.user).ok_or(AuthFailure::Denied)?;
-        if user.roles.iter().any(|role| role == ROOT_USER_AND_ROLE_NAME) {
+        if user.roles.iter().any(|role| role == ROOT_NAME) {
             return Ok(());
         }
         let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
@@ -274,7 +267,7 @@ impl AuthStore {
             }
             AuthOp::UserAdd(add) => self.add_user(add)?,
             AuthOp::UserDelete(delete) => {
-                if self.enabled && delete.name == ROOT_USER_AND_ROLE_NAME {
+                if self.enabled && delete.name == ROOT_NAME {
                     return Err(AuthFailure::BadChange);
                 }
                 self.users.remove(&delete.name).ok_or(AuthFailure::NoSuchUser)?;
@@ -288,7 +281,7 @@ impl AuthStore {
                 self.revoke_tokens(&change.name);
             }
             AuthOp::UserGrant(grant) => {
-                if grant.role != ROOT_USER_AND_ROLE_NAME && !self.roles.contains_key(&grant.role) {
+                if grant.role != ROOT_NAME && !self.roles.contains_key(&grant.role) {
                     self.users.get(&grant.user).ok_or(AuthFailure::NoSuchUser)?;
                     return Err(AuthFailure::NoSuchRole);
                 }
@@ -299,10 +292,7 @@ impl AuthStore {
                 }
             }
             AuthOp::UserRevoke(revoke) => {
-                if self.enabled
-                    && revoke.name == ROOT_USER_AND_ROLE_NAME
-                    && revoke.role == ROOT_USER_AND_ROLE_NAME
-                {
+                if self.enabled && revoke.name == ROOT_NAME && revoke.role == ROOT_NAME {
                     return Err(AuthFailure::BadChange);
                 }
                 let user = self.users.get_mut(&revoke.name).ok_or(AuthFailure::NoSuchUser)?;
@@ -317,7 +307,7 @@ impl AuthStore {
                 self.roles.insert(add.name.clone(), Role::default());
             }
             AuthOp::RoleDelete(delete) => {
-                if self.enabled && delete.role == ROOT_USER_AND_ROLE_NAME {
+                if self.enabled && delete.role == ROOT_NAME {
                     return Err(AuthFailure::BadChange);
                 }
                 self.roles.remove(&delete.role).ok_or(AuthFailure::NoSuchRole)?;
@@ -344,8 +334,8 @@ impl AuthStore {
     }
 
     fn enable(&mut self) -> AuthResult {
-        let root = self.users.get(ROOT_USER_AND_ROLE_NAME).ok_or(AuthFailure::RootMissing)?;
-        let has_role = root.roles.iter().any(|role| role == ROOT_USER_AND_ROLE_NAME);
+        let root = self.users.get(ROOT_NAME).ok_or(AuthFailure::RootMissing)?;
+        let has_role = root.roles.iter().any(|role| role == ROOT_NAME);
         has_role.then_some(()).ok_or(AuthFailure::RootWithoutRole)?;
         self.enabled = true;
         Ok(())

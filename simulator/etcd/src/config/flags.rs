@@ -120,9 +120,8 @@ pub(super) fn parse(
     while let Some(argument) = arguments.next() {
         let bare = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'));
         let Some(bare) = bare.filter(|bare| !bare.is_empty()) else {
-            return Err(ConfigError::from_invalid_flags(format!(
-                "'{argument}' is not a valid flag"
-            )));
+            let problem = format!("'{argument}' is not a valid flag");
+            return Err(ConfigError::from_invalid_flags(problem));
         };
         let (name, inline) = bare.split_once('=').unzip();
         let name = name.unwrap_or(bare);
@@ -130,9 +129,8 @@ pub(super) fn parse(
             return Err(ConfigError { code: 0, words: vec!["Usage: etcd [flags]".to_owned()] });
         }
         let Some(kind) = flag_type(name, quirks) else {
-            return Err(ConfigError::usage_error(format!(
-                "flag provided but not defined: -{name}"
-            )));
+            let problem = format!("flag provided but not defined: -{name}");
+            return Err(ConfigError::usage_error(problem));
         };
         let missing = || ConfigError::usage_error(format!("flag needs an argument: -{name}"));
         let value = match inline {

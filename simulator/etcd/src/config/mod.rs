@@ -346,10 +346,9 @@ impl FlagValues {
     }
 
     fn snapshot_catch_up_entries(&self) -> u64 {
-        let names = ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"];
-        names
-            .iter()
-            .fold(DEFAULT_SNAPSHOT_CATCH_UP_ENTRIES, |default, name| self.get_number(name, default))
+        let default = DEFAULT_SNAPSHOT_CATCH_UP_ENTRIES;
+        let entries = self.get_number("snapshot-catchup-entries", default);
+        self.get_number("experimental-snapshot-catchup-entries", entries)
     }
 
     fn get_urls(&self, name: &str, default: &str) -> Result<Vec<Url>, ConfigError> {

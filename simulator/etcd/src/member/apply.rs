@@ -8,7 +8,11 @@ use std::time::Duration;
 use etcd_client::proto::PbMember;
 use prost::Message as _;
 use protobuf::Message as _;
-use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
+use raft::eraftpb::{
+    ConfChange,
+    ConfChangeType::{AddLearnerNode, AddNode, RemoveNode},
+    Entry, EntryType,
+};
 
 use super::{Member, MemberExitReason};
 use crate::{
@@ -45,9 +49,7 @@ impl Member {
         if let Some(op) = &command.op {
             self.padding_needs_snapshot |= matches!(op, Op::Grow(_));
             self.leases.on_op_applied(op, result.is_ok(), now);
-            if matches!(op, Op::UpdateMember(_) | Op::Publish(_)) {
-                self.effects.members_changed = true;
-            }
+            self.effects.members_changed |= matches!(op, Op::UpdateMember(_) | Op::Publish(_));
         }
         self.effects.has_new_revision |= self.state.store.revision() != revision;
         self.allocated = self.allocated.max(self.state.store.bytes());
@@ -56,10 +58,8 @@ impl Member {
         let is_full = writes && self.allocated >= self.config.quota;
         self.effects.full |= is_full && !self.state.has_alarm(ALARM_NO_SPACE);
         if let Some(sender) = self.waiting.remove(&command.request) {
-            if let (Some(what), Ok(_)) =
-                (command.op.as_ref().and_then(Op::describe_for_trace), &result)
-            {
-                self.effects.lines.push(what);
+            if result.is_ok() {
+                self.effects.lines.extend(command.op.as_ref().and_then(Op::describe_for_trace));
             }
             // The caller may have dropped the receiver.
             let _ = sender.send(result);
@@ -112,7 +112,6 @@ pub(crate) fn decode_command(entry: &Entry) -> ReplicatedCommand {
 
 /// Decodes a membership change entry into Raft's `ConfChange`, the etcd-level change and the request ID.
 pub(crate) fn decode_membership_change(entry: &Entry) -> (ConfChange, Change, u64) {
-    use ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
     let mut raw = ConfChange::default();
     raw.merge_from_bytes(&entry.data).expect("a Raft entry should hold a valid ConfChange");
     let context = ConfChangeContext::decode(raw.context.as_slice())
@@ -128,11 +127,11 @@ pub(crate) fn decode_membership_change(entry: &Entry) -> (ConfChange, Change, u6
 pub(crate) fn encode_membership_change(change: &Change, request: u64) -> ConfChange {
     let (kind, node_id, member) = match change {
         Change::Add(member) if member.is_learner => {
-            (ConfChangeType::AddLearnerNode, member.id, Some(member.clone()))
+            (AddLearnerNode, member.id, Some(member.clone()))
         }
-        Change::Add(member) => (ConfChangeType::AddNode, member.id, Some(member.clone())),
-        Change::Promote(id) => (ConfChangeType::AddNode, *id, None),
-        Change::Remove(id) => (ConfChangeType::RemoveNode, *id, None),
+        Change::Add(member) => (AddNode, member.id, Some(member.clone())),
+        Change::Promote(id) => (AddNode, *id, None),
+        Change::Remove(id) => (RemoveNode, *id, None),
     };
     let mut raw = ConfChange::default();
     raw.set_change_type(kind);

@@ -21,10 +21,9 @@ use super::{
     auth::AuthInfo,
     command::{Op, ReplicatedCommand},
     config::Config,
-    consensus::{RaftNode, RaftOutput, RaftPanic, RaftTiming, splitmix64},
+    consensus::{RaftNode, RaftOutput, RaftPanic, splitmix64},
     disk::{DataDir, DataDirHandle},
     failure::Failure,
-    raft_log::snapshot_index_and_term,
     state::{Applied, ReplicatedState},
     version::{Quirks, Version},
 };
@@ -132,24 +131,12 @@ pub(super) struct MemberStartInputs {
 impl Member {
     /// Starts a member. The caller must already have applied the log's committed entries to `inputs.state`.
     pub(super) fn start(inputs: MemberStartInputs, now: Duration) -> Self {
-        let MemberStartInputs {
-            id,
-            version,
-            config,
-            seed,
-            unix_millis,
-            dir,
-            data,
-            is_first,
-            mut state,
-        } = inputs;
-        let (election, pre_vote) = (config.election_ticks(), config.pre_vote);
-        let timing = RaftTiming { election, heartbeat: 1, pre_vote };
+        let MemberStartInputs { id, version, config, seed, dir, data, mut state, .. } = inputs;
         let applied = data.log.hard_state().commit;
-        let snapshot_at = snapshot_index_and_term(data.log.latest_snapshot()).0;
+        let snapshot_at = data.log.latest_snapshot().get_metadata().index;
         let members = state.members.conf_state();
-        let mut raft = RaftNode::start(id, data.log, members, applied, timing, seed, dir.clone());
-        if is_first {
+        let mut raft = RaftNode::start(id, data.log, members, applied, &config, seed, dir.clone());
+        if inputs.is_first {
             raft.mark_commit_index_written();
         }
         let (leases, heartbeat) = (LeaseDeadlines::new(&config), config.heartbeat);
@@ -171,7 +158,7 @@ impl Member {
             state,
             links: BTreeMap::new(),
             waiting: BTreeMap::new(),
-            next_request: first_request_id(id, unix_millis),
+            next_request: first_request_id(id, inputs.unix_millis),
             reads: PendingReads::default(),
             leases,
             ticks: TickSchedule::new(heartbeat, now),
@@ -414,7 +401,7 @@ impl Member {
             return self.stop(MemberExitReason::DiskFull);
         }
         self.raft.advance_applied_index(self.applied);
-        self.reads.record_read_indexes(&output.reads, self.applied);
+        self.reads.record_read_indexes(&output.reads);
         self.reads.complete_reads_up_to_index(self.applied);
         self.snapshot_if_due();
     }

@@ -41,7 +41,9 @@ impl Member {
     /// Fast-forwards the election timer until only `remaining_ticks` are left. etcd does so to hasten the first
     /// election.
     pub(crate) fn advance_election_timer(&mut self, remaining_ticks: usize) {
-        self.raft.fast_forward_ticks(self.config.election_ticks().saturating_sub(remaining_ticks));
+        for _ in remaining_ticks..self.config.election_ticks() {
+            self.raft.tick();
+        }
     }
 
     pub(crate) fn connected_peer_count(&self) -> usize {
@@ -50,11 +52,7 @@ impl Member {
 
     /// Returns the (remaining, granted) TTL of lease `id` in seconds. Returns `None` if the lease does not exist, or if
     /// this member is not the leader: only the leader tracks expiry.
-    pub(crate) fn remaining_and_granted_lease_ttl(
-        &self,
-        id: i64,
-        now: Duration,
-    ) -> Option<(i64, i64)> {
+    pub(crate) fn lease_ttls(&self, id: i64, now: Duration) -> Option<(i64, i64)> {
         let granted = *self.state.leases.get(&id)?;
         let left = self.leases.deadlines.get(&id)?.saturating_sub(now);
         Some((i64::try_from(left.as_secs()).unwrap_or(i64::MAX), granted))

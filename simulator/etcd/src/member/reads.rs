@@ -28,18 +28,14 @@ struct PendingRead {
 }
 
 impl PendingReads {
-    /// Stores the leader's ReadIndex responses (`states`) in the waiting reads. Then completes the reads whose index
-    /// has already been applied.
-    pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied_index: u64) {
+    /// Stores the leader's ReadIndex responses (`states`) in the waiting reads.
+    pub(super) fn record_read_indexes(&mut self, states: &[ReadState]) {
         for state in states {
             let Some(id) = parse_read_request_id(&state.request_ctx) else { continue };
             // Raft confirms reads in order, so earlier reads that have no index yet get the same index.
             for read in self.waiting.range_mut(..=id).map(|(_, read)| read) {
                 read.index.get_or_insert(state.index);
             }
-        }
-        if !states.is_empty() {
-            self.complete_reads_up_to_index(applied_index);
         }
     }
 

@@ -68,8 +68,7 @@ impl Member {
     /// Proposes a membership change. Returns `None` if there is no leader or this member has stopped.
     pub(crate) fn propose_change(&mut self, change: &Change) -> Option<ResponseReceiver<Applied>> {
         let request = self.allocate_request_id();
-        if self.stopped
-            || !self.raft.try_propose_conf_change(encode_membership_change(change, request))
+        if self.stopped || !self.raft.propose_conf_change(encode_membership_change(change, request))
         {
             return None;
         }

@@ -8,9 +8,7 @@ use prost::Message as _;
 use raft::eraftpb::Snapshot;
 
 use super::Member;
-use crate::{
-    command::ReplicatedStateDump, raft_log::snapshot_index_and_term, state::ReplicatedState,
-};
+use crate::{command::ReplicatedStateDump, state::ReplicatedState};
 
 impl Member {
     /// Takes a Raft snapshot and compacts the log if enough entries were applied since the last snapshot. Also prepares
@@ -46,7 +44,7 @@ impl Member {
     }
 
     pub(super) fn install_snapshot(&mut self, snapshot: &Snapshot, now: Duration) {
-        let index = snapshot_index_and_term(snapshot).0;
+        let index = snapshot.get_metadata().index;
         self.state = decode_snapshot(snapshot);
         self.applied = index;
         self.replayed = None;

@@ -162,12 +162,11 @@ impl Member {
             };
         }
         match self.raft.ticks_to_election() {
-            Some(_) if self.can_skip_heartbeats(self.ticks.last) => IDLE_WAKE_INTERVAL_TICKS,
-            Some(ticks) => {
+            Some(ticks) if !self.can_skip_heartbeats(self.ticks.last) => {
                 let grace = self.ticks.election_timer_paused_until.saturating_sub(self.ticks.last);
                 ticks as u64 + (grace.as_micros() / self.ticks.heartbeat.as_micros().max(1)) as u64
             }
-            None => IDLE_WAKE_INTERVAL_TICKS,
+            _ => IDLE_WAKE_INTERVAL_TICKS,
         }
     }
 

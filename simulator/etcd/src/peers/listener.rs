@@ -48,7 +48,7 @@ async fn accept_tls(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> 
     Ok(stream)
 }
 
-enum ConnectionUseAfterReply {
+enum AfterReply {
     Nothing,
     /// Send this member's Raft messages to the peer.
     Messages(mpsc::Receiver<OutgoingMessage>),
@@ -76,36 +76,55 @@ async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> i
     });
     write_message(&mut stream, &reply).await?;
     match mode {
-        ConnectionUseAfterReply::Messages(outbox) => {
-            send_messages(server, request.from, stream, outbox).await
-        }
-        ConnectionUseAfterReply::Pipeline => receive_messages(server, stream).await,
-        ConnectionUseAfterReply::Snapshot => {
-            snapshot_transfer::receive_snapshot(server, stream).await
-        }
-        ConnectionUseAfterReply::Nothing => stream.shutdown().await,
+        AfterReply::Messages(outbox) => send_messages(server, request.from, stream, outbox).await,
+        AfterReply::Pipeline => receive_messages(server, stream).await,
+        AfterReply::Snapshot => snapshot_transfer::receive_snapshot(server, stream).await,
+        AfterReply::Nothing => stream.shutdown().await,
     }
 }
 
-async fn handle_request(
-    server: &Arc<Server>,
-    request: &PeerRequest,
-) -> (PeerResponse, ConnectionUseAfterReply) {
+async fn handle_request(server: &Arc<Server>, request: &PeerRequest) -> (PeerResponse, AfterReply) {
     let Some(kind) = request.decode_operation() else {
-        return (PeerResponse::Misdirected, ConnectionUseAfterReply::Nothing);
+        return (PeerResponse::Misdirected, AfterReply::Nothing);
     };
+    // A joining member sends these before it knows the cluster ID.
+    let is_open_to_all = matches!(kind, PeerOperation::Members | PeerOperation::Version);
+    if !is_open_to_all && let Some(rejection) = reject_if_invalid_peer(server, request) {
+        return (rejection, AfterReply::Nothing);
+    }
     let response = match kind {
-        // A joining member sends these before it knows the cluster ID.
-        PeerOperation::Members => {
-            PeerResponse::Members(server.with_member(|member| member.state().members.list()))
-        }
+        PeerOperation::Members => PeerResponse::Members(server.member_list()),
         PeerOperation::Version => PeerResponse::Version,
-        _ => match reject_if_invalid_peer(server, request) {
-            Some(rejection) => rejection,
-            None => return handle_validated_peer_request(server, request, kind).await,
+        PeerOperation::Stream => {
+            if let Some(outbox) = server.peers().open_outbox(request.from) {
+                return (PeerResponse::Streaming, AfterReply::Messages(outbox));
+            }
+            server.peers().register_unknown_peer(server, request.from, &request.urls);
+            PeerResponse::Unknown
+        }
+        PeerOperation::Pipeline => return (PeerResponse::Streaming, AfterReply::Pipeline),
+        PeerOperation::Snapshot => return (PeerResponse::Streaming, AfterReply::Snapshot),
+        PeerOperation::Promote(id) => match server.promote_learner_without_forwarding(id).await {
+            Ok(Applied::Members(members)) => PeerResponse::Members(members),
+            Ok(_) => PeerResponse::Members(server.member_list()),
+            Err(failure) => PeerResponse::Refused(failure),
         },
+        PeerOperation::RenewLease(id) => {
+            let renewed = server.with_member_mut(|member, now| member.renew_lease(id, now));
+            renewed.map_or_else(PeerResponse::Refused, PeerResponse::Seconds)
+        }
+        PeerOperation::LeaseTtl(id) if server.with_member(Member::is_leader) => {
+            PeerResponse::LeaseTtl(server.with_member_mut(|member, now| member.lease_ttls(id, now)))
+        }
+        PeerOperation::LeaseTtl(_) => PeerResponse::Refused(crate::failure::Failure::NotLeader),
+        PeerOperation::Hash(revision) => {
+            PeerResponse::Hash(server.with_member(|member| member.hash_at_compaction(revision)))
+        }
+        PeerOperation::HashAtRevision(revision) => PeerResponse::HashAtRevision(
+            server.with_member(|member| member.compact_revision_and_hash_at(revision)),
+        ),
     };
-    (response, ConnectionUseAfterReply::Nothing)
+    (response, AfterReply::Nothing)
 }
 
 fn reject_if_invalid_peer(server: &Arc<Server>, request: &PeerRequest) -> Option<PeerResponse> {
@@ -125,59 +144,6 @@ fn reject_if_invalid_peer(server: &Arc<Server>, request: &PeerRequest) -> Option
         return Some(PeerResponse::Removed);
     }
     (request.to != own).then_some(PeerResponse::Misdirected)
-}
-
-async fn handle_validated_peer_request(
-    server: &Arc<Server>,
-    request: &PeerRequest,
-    kind: PeerOperation,
-) -> (PeerResponse, ConnectionUseAfterReply) {
-    let response = match kind {
-        PeerOperation::Stream => {
-            let peers = server.peers();
-            return match peers.open_outbox(request.from) {
-                Some(outbox) => {
-                    (PeerResponse::Streaming, ConnectionUseAfterReply::Messages(outbox))
-                }
-                None => {
-                    peers.register_unknown_peer(server, request.from, &request.urls);
-                    (PeerResponse::Unknown, ConnectionUseAfterReply::Nothing)
-                }
-            };
-        }
-        PeerOperation::Pipeline => {
-            return (PeerResponse::Streaming, ConnectionUseAfterReply::Pipeline);
-        }
-        PeerOperation::Snapshot => {
-            return (PeerResponse::Streaming, ConnectionUseAfterReply::Snapshot);
-        }
-        PeerOperation::Promote(id) => match server.promote_learner_without_forwarding(id).await {
-            Ok(Applied::Members(members)) => PeerResponse::Members(members),
-            Ok(_) => {
-                PeerResponse::Members(server.with_member(|member| member.state().members.list()))
-            }
-            Err(failure) => PeerResponse::Refused(failure),
-        },
-        PeerOperation::RenewLease(id) => {
-            let renewed = server.with_member_mut(|member, now| member.renew_lease(id, now));
-            renewed.map_or_else(PeerResponse::Refused, PeerResponse::Seconds)
-        }
-        PeerOperation::LeaseTtl(id) if server.with_member(Member::is_leader) => {
-            PeerResponse::LeaseTtl(
-                server
-                    .with_member_mut(|member, now| member.remaining_and_granted_lease_ttl(id, now)),
-            )
-        }
-        PeerOperation::LeaseTtl(_) => PeerResponse::Refused(crate::failure::Failure::NotLeader),
-        PeerOperation::Hash(revision) => {
-            PeerResponse::Hash(server.with_member(|member| member.hash_at_compaction(revision)))
-        }
-        PeerOperation::HashAtRevision(revision) => PeerResponse::HashAtRevision(
-            server.with_member(|member| member.compact_revision_and_hash_at(revision)),
-        ),
-        PeerOperation::Members | PeerOperation::Version => PeerResponse::Misdirected,
-    };
-    (response, ConnectionUseAfterReply::Nothing)
 }
 
 /// Receives Raft messages on a connection that the sending peer dialled (etcd's "pipeline").
@@ -206,13 +172,15 @@ pub(super) async fn send_messages(
             let mut snapshot = false;
             match timeout(KEEPALIVE_INTERVAL, outbox.recv()).await {
                 Ok(Some(message)) => {
-                    snapshot |= append_message_and_report_if_snapshot(&mut buffer, &message)
+                    append_frame(&mut buffer, &message.body);
+                    snapshot = message.is_snapshot;
                 }
                 Ok(None) => return writing.shutdown().await,
                 Err(_) => append_frame(&mut buffer, &[]),
             }
             while let Ok(message) = outbox.try_recv() {
-                snapshot |= append_message_and_report_if_snapshot(&mut buffer, &message);
+                append_frame(&mut buffer, &message.body);
+                snapshot |= message.is_snapshot;
             }
             writing.write_all(&buffer).await?;
             writing.flush().await?;
@@ -231,10 +199,4 @@ pub(super) async fn send_messages(
         result = sending => result,
         result = closing => result,
     }
-}
-
-/// Appends `message` to `buffer` as one frame. Returns whether the message is a snapshot.
-fn append_message_and_report_if_snapshot(buffer: &mut Vec<u8>, message: &OutgoingMessage) -> bool {
-    append_frame(buffer, &message.body);
-    message.is_snapshot
 }

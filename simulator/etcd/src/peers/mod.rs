@@ -19,6 +19,7 @@ use raft::eraftpb::{Message, MessageType};
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::{process::ProcessEnvironment, server::Server, urls::Url};
+use dial::keep_peer_stream_open;
 use protocol::{PeerOperation, PeerResponse};
 
 pub(super) use dial::send_to_url;
@@ -104,21 +105,12 @@ impl PeerTransport {
             }
             let (dial_urls, urls_to_dial) = watch::channel(targets);
             let dial_in = Arc::new(Notify::new());
-            let dialling = dial::keep_peer_stream_open(
-                Arc::clone(server),
-                id,
-                urls_to_dial,
-                Arc::clone(&dial_in),
-            );
+            let dialled = Arc::clone(&dial_in);
+            let dialling = keep_peer_stream_open(Arc::clone(server), id, urls_to_dial, dialled);
             server.process().spawn(dialling);
-            let peer = Peer {
-                urls,
-                outbox: None,
-                held_proposals: Vec::new(),
-                dial_urls,
-                dial_in,
-                connected: None,
-            };
+            let held_proposals = Vec::new();
+            let peer =
+                Peer { urls, outbox: None, held_proposals, dial_urls, dial_in, connected: None };
             table.insert(id, peer);
         }
     }

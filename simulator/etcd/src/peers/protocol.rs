@@ -259,10 +259,8 @@ mod tests {
             PeerResponse::Hash(Some(u32::MAX)),
             PeerResponse::Refused(Failure::LearnerNotReady),
         ] {
-            assert_eq!(
-                EncodedPeerResponse::new(response.clone()).decode_response(),
-                Some(response)
-            );
+            let encoded = EncodedPeerResponse::new(response.clone());
+            assert_eq!(encoded.decode_response(), Some(response));
         }
     }
 }

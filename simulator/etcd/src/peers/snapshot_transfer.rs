@@ -56,10 +56,8 @@ async fn run_snapshot_transfer(server: Arc<Server>, message: Message, size: u64)
             server.with_member_mut(|member, now| member.report_snapshot_sent(peer, now));
         }
         Err(error) => {
-            process.trace(format_args!(
-                "failed to send a snapshot to peer {peer:x}: {}",
-                error.kind()
-            ));
+            let kind = error.kind();
+            process.trace(format_args!("failed to send a snapshot to peer {peer:x}: {kind}"));
             server.with_member_mut(|member, _| member.report_unreachable(peer, true));
         }
     }

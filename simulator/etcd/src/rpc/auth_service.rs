@@ -68,7 +68,7 @@ impl GrpcApi {
 
     /// Checks that the caller is authenticated. Older etcd releases skip this check.
     pub(super) fn require_authenticated(&self, credentials: &Credentials) -> Result<(), Failure> {
-        if !self.server.with_member(|member| member.version_quirks().asks_who_looks) {
+        if !self.server.quirks().asks_who_looks {
             return Ok(());
         }
         let caller = self.identify_caller(credentials)?;
@@ -81,10 +81,9 @@ impl GrpcApi {
         &self,
         auth_result: Result<(), Failure>,
     ) -> Result<(), Status> {
-        let translates =
-            |member: &super::Member| member.version_quirks().translates_refusals_in_maintenance;
+        let translates = self.server.quirks().translates_refusals_in_maintenance;
         match auth_result {
-            Err(Failure::Access(failure)) if !self.server.with_member(translates) => {
+            Err(Failure::Access(failure)) if !translates => {
                 let message = failure.to_string().replace("etcdserver: ", "auth: ");
                 Err(Status::new(Code::Unknown, message))
             }
@@ -112,7 +111,7 @@ impl GrpcApi {
         B: Message + Default + 'static,
     {
         let change = |request: Request<A>| async move {
-            let credentials = self.admit_call_served_only_by_voters(method, &request)?;
+            let credentials = self.admit_call_for_voters(method, &request)?;
             let op = Some(op(request.into_inner()));
             self.replicate_with_credentials(&credentials, Op::Auth(AuthChange { op })).await?;
             Ok(Response::new(respond(self.header_with_revision())))
@@ -127,7 +126,7 @@ impl GrpcApi {
         request: &Request<T>,
         read: impl FnOnce(&AuthStore, &AuthInfo) -> AuthResult<U>,
     ) -> Result<(Option<PbResponseHeader>, U), Status> {
-        let credentials = self.admit_call_served_only_by_voters(method, request)?;
+        let credentials = self.admit_call_for_voters(method, request)?;
         self.server.wait_for_read_index().await?;
         let caller = self.identify_caller(&credentials)?;
         let found = self.with_auth_state(|auth| read(auth, &caller))?;
@@ -287,7 +286,7 @@ impl GrpcApi {
         &self,
         request: Request<PbAuthenticateRequest>,
     ) -> RpcResult<PbAuthenticateResponse> {
-        self.admit_call_served_only_by_voters("Authenticate", &request)?;
+        self.admit_call_for_voters("Authenticate", &request)?;
         let PbAuthenticateRequest { name: user, password } = request.into_inner();
         self.server.wait_for_read_index().await?;
         self.with_auth_state(|auth| auth.check_password(&user, &password))?;
@@ -295,7 +294,7 @@ impl GrpcApi {
         let token = format!("{number:016x}.{number}");
         let login = IssuedToken { user, token: token.clone() };
         let op = Some(AuthOp::Login(login));
-        self.server.replicate_through_raft(Op::Auth(AuthChange { op })).await?;
+        self.server.replicate(Op::Auth(AuthChange { op })).await?;
         Ok(Response::new(PbAuthenticateResponse { header: self.header_with_revision(), token }))
     }
 }

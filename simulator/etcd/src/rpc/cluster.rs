@@ -10,7 +10,7 @@ use etcd_client::proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{GrpcApi, RpcResult, wrong_response_type_error};
+use super::{GrpcApi, RpcResult, wrong_response_type};
 use crate::{
     command::Op,
     failure::Failure,
@@ -26,7 +26,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberAddRequest>,
     ) -> RpcResult<PbMemberAddResponse> {
-        self.require_root(&self.admit_call_served_only_by_voters("MemberAdd", &request)?)?;
+        self.require_root(&self.admit_call_for_voters("MemberAdd", &request)?)?;
         let request = request.into_inner();
         let urls = Url::parse_all(&request.peer_ur_ls).map_err(|_| Failure::BadPeerUrls)?;
         let peer_ur_ls = urls_to_strings(&urls);
@@ -46,7 +46,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberRemoveRequest>,
     ) -> RpcResult<PbMemberRemoveResponse> {
-        self.require_root(&self.admit_call_served_only_by_voters("MemberRemove", &request)?)?;
+        self.require_root(&self.admit_call_for_voters("MemberRemove", &request)?)?;
         let id = request.into_inner().id;
         let checked = self.server.with_member_mut(|member, now| member.check_can_remove(id, now));
         self.trace_rejected_member_change("remove", checked)?;
@@ -60,14 +60,12 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberUpdateRequest>,
     ) -> RpcResult<PbMemberUpdateResponse> {
-        self.require_root(&self.admit_call_served_only_by_voters("MemberUpdate", &request)?)?;
+        self.require_root(&self.admit_call_for_voters("MemberUpdate", &request)?)?;
         let request = request.into_inner();
         let urls = Url::parse_all(&request.peer_ur_ls).map_err(|_| Failure::BadPeerUrls)?;
         let member =
             PbMember { id: request.id, peer_ur_ls: urls_to_strings(&urls), ..PbMember::default() };
-        let members = extract_member_list(
-            self.server.replicate_through_raft(Op::UpdateMember(member)).await?,
-        )?;
+        let members = extract_member_list(self.server.replicate(Op::UpdateMember(member)).await?)?;
         let header = self.header_without_revision();
         Ok(Response::new(PbMemberUpdateResponse { header, members }))
     }
@@ -76,12 +74,12 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberListRequest>,
     ) -> RpcResult<PbMemberListResponse> {
-        let credentials = self.admit_call_served_only_by_voters("MemberList", &request)?;
+        let credentials = self.admit_call_for_voters("MemberList", &request)?;
         if request.into_inner().linearizable {
             self.server.wait_for_read_index().await?;
         }
         self.require_authenticated(&credentials)?;
-        let members = self.server.with_member(|member| member.state().members.list());
+        let members = self.server.member_list();
         Ok(Response::new(PbMemberListResponse { header: self.header_without_revision(), members }))
     }
 
@@ -89,7 +87,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberPromoteRequest>,
     ) -> RpcResult<PbMemberPromoteResponse> {
-        self.require_root(&self.admit_call_served_only_by_voters("MemberPromote", &request)?)?;
+        self.require_root(&self.admit_call_for_voters("MemberPromote", &request)?)?;
         let promoted = self.server.promote_learner(request.into_inner().id).await;
         let members = extract_member_list(self.trace_rejected_member_change("promote", promoted)?)?;
         let header = self.header_without_revision();
@@ -115,6 +113,6 @@ impl GrpcApi {
 fn extract_member_list(applied: Applied) -> Result<Vec<PbMember>, Status> {
     match applied {
         Applied::Members(members) => Ok(members),
-        _ => Err(wrong_response_type_error()),
+        _ => Err(wrong_response_type()),
     }
 }

@@ -1,14 +1,14 @@
 //! The KV gRPC service, including enforcement of the storage quota.
 
 use etcd_client::proto::{
-    PbAlarmRequest, PbCompactionRequest, PbCompactionResponse, PbDeleteRequest, PbDeleteResponse,
-    PbKvService, PbPutRequest, PbPutResponse, PbRangeRequest, PbRangeResponse,
-    PbRangeStreamResponse, PbTxnRequest, PbTxnResponse,
+    PbCompactionRequest, PbCompactionResponse, PbDeleteRequest, PbDeleteResponse, PbKvService,
+    PbPutRequest, PbPutResponse, PbRangeRequest, PbRangeResponse, PbRangeStreamResponse,
+    PbTxnRequest, PbTxnResponse,
 };
 use prost::Message as _;
 use tonic::{Request, Response};
 
-use super::{AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, wrong_response_type_error};
+use super::{AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, wrong_response_type};
 use crate::{
     command::Op,
     failure::Failure,
@@ -24,7 +24,7 @@ impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
         use AllowedMemberRoles::{All, Voters};
         let served_by = if request.get_ref().serializable { All } else { Voters };
-        let credentials = self.admit_call_and_read_credentials("Range", served_by, &request)?;
+        let credentials = self.admit_call("Range", served_by, &request)?;
         let request = request.into_inner();
         validate_range_request(&request)?;
         if request.serializable {
@@ -48,38 +48,38 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbRangeRequest>,
     ) -> RpcResult<Self::RangeStreamStream> {
-        self.admit_call_served_only_by_voters("RangeStream", &request)?;
+        self.admit_call_for_voters("RangeStream", &request)?;
         Err(Failure::NotModelled("RangeStream").into())
     }
 
     async fn put(&self, request: Request<PbPutRequest>) -> RpcResult<PbPutResponse> {
-        let credentials = self.admit_call_served_only_by_voters("Put", &request)?;
+        let credentials = self.admit_call_for_voters("Put", &request)?;
         let request = request.into_inner();
         check_put(&request)?;
         self.server.check_request_size(&request)?;
         self.enforce_quota(request.key.len() + request.value.len() + PUT_OVERHEAD_BYTES).await?;
         let applied = self.replicate_with_credentials(&credentials, Op::Put(request)).await?;
-        let Applied::Put(mut response) = applied else { return Err(wrong_response_type_error()) };
+        let Applied::Put(mut response) = applied else { return Err(wrong_response_type()) };
         response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
 
     async fn delete_range(&self, request: Request<PbDeleteRequest>) -> RpcResult<PbDeleteResponse> {
-        let credentials = self.admit_call_served_only_by_voters("DeleteRange", &request)?;
+        let credentials = self.admit_call_for_voters("DeleteRange", &request)?;
         let request = request.into_inner();
         if request.key.is_empty() {
             return Err(Failure::EmptyKey.into());
         }
         let applied = self.replicate_with_credentials(&credentials, Op::Delete(request)).await?;
         let Applied::Delete(mut response) = applied else {
-            return Err(wrong_response_type_error());
+            return Err(wrong_response_type());
         };
         response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
 
     async fn txn(&self, request: Request<PbTxnRequest>) -> RpcResult<PbTxnResponse> {
-        let credentials = self.admit_call_served_only_by_voters("Txn", &request)?;
+        let credentials = self.admit_call_for_voters("Txn", &request)?;
         let request = request.into_inner();
         let max_ops = self.server.with_member(|member| member.config().max_txn_ops);
         check_txn(&request, max_ops)?;
@@ -90,7 +90,7 @@ impl PbKvService for GrpcApi {
             }
             match self.replicate_with_credentials(&credentials, Op::Txn(request)).await? {
                 Applied::Txn(response) => response,
-                _ => return Err(wrong_response_type_error()),
+                _ => return Err(wrong_response_type()),
             }
         } else {
             self.server.wait_for_read_index().await?;
@@ -108,16 +108,12 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbCompactionRequest>,
     ) -> RpcResult<PbCompactionResponse> {
-        let credentials = self.admit_call_served_only_by_voters("Compact", &request)?;
-        if self.server.with_member(|member| member.version_quirks().asks_who_looks) {
+        let credentials = self.admit_call_for_voters("Compact", &request)?;
+        if self.server.quirks().asks_who_looks {
             self.require_root(&credentials)?;
         }
-        let op = Op::Compact(request.into_inner());
-        let Applied::Compact(mut response) = self.server.replicate_through_raft(op).await? else {
-            return Err(wrong_response_type_error());
-        };
-        response.header = self.header_with_revision();
-        Ok(Response::new(response))
+        self.server.replicate(Op::Compact(request.into_inner())).await?;
+        Ok(Response::new(PbCompactionResponse { header: self.header_with_revision() }))
     }
 }
 
@@ -133,8 +129,7 @@ impl GrpcApi {
             return Ok(());
         }
         if !raised {
-            let alarm = PbAlarmRequest { action: 1, member_id: id, alarm: ALARM_NO_SPACE };
-            self.server.replicate_through_raft(Op::Alarm(alarm)).await?;
+            self.server.raise_alarm(id, ALARM_NO_SPACE).await?;
         }
         Err(Failure::NoSpace)
     }

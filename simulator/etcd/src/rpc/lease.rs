@@ -8,9 +8,7 @@ use etcd_client::proto::{
 use futures::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{
-    GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, wrong_response_type_error,
-};
+use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, wrong_response_type};
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
@@ -21,7 +19,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseGrantRequest>,
     ) -> RpcResult<PbLeaseGrantResponse> {
-        self.admit_call_served_only_by_voters("LeaseGrant", &request)?;
+        self.admit_call_for_voters("LeaseGrant", &request)?;
         let mut request = request.into_inner();
         if request.ttl > MAX_TTL_SECONDS {
             return Err(Failure::LeaseTtlTooLarge.into());
@@ -34,9 +32,8 @@ impl PbLeaseService for GrpcApi {
             self.server.with_member(|member| request.ttl.max(member.min_lease_ttl_seconds()));
         self.enforce_quota(0).await?;
         let op = Op::LeaseGrant(request);
-        let Applied::LeaseGrant(mut response) = self.server.replicate_through_raft(op).await?
-        else {
-            return Err(wrong_response_type_error());
+        let Applied::LeaseGrant(mut response) = self.server.replicate(op).await? else {
+            return Err(wrong_response_type());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))
@@ -46,15 +43,10 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseRevokeRequest>,
     ) -> RpcResult<PbLeaseRevokeResponse> {
-        let credentials = self.admit_call_served_only_by_voters("LeaseRevoke", &request)?;
+        let credentials = self.admit_call_for_voters("LeaseRevoke", &request)?;
         let op = Op::LeaseRevoke(request.into_inner());
-        let Applied::LeaseRevoke(mut response) =
-            self.replicate_with_credentials(&credentials, op).await?
-        else {
-            return Err(wrong_response_type_error());
-        };
-        response.header = self.header_with_revision();
-        Ok(Response::new(response))
+        self.replicate_with_credentials(&credentials, op).await?;
+        Ok(Response::new(PbLeaseRevokeResponse { header: self.header_with_revision() }))
     }
 
     type LeaseKeepAliveStream = ResponseStream<PbLeaseKeepAliveResponse>;
@@ -63,7 +55,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<Streaming<PbLeaseKeepAliveRequest>>,
     ) -> RpcResult<Self::LeaseKeepAliveStream> {
-        let credentials = self.admit_call_served_only_by_voters("LeaseKeepAlive", &request)?;
+        let credentials = self.admit_call_for_voters("LeaseKeepAlive", &request)?;
         let api = self.clone();
         let responses = request.into_inner().then(move |message| {
             let (api, credentials) = (api.clone(), credentials.clone());
@@ -76,13 +68,13 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseTimeToLiveRequest>,
     ) -> RpcResult<PbLeaseTimeToLiveResponse> {
-        let credentials = self.admit_call_served_only_by_voters("LeaseTimeToLive", &request)?;
+        let credentials = self.admit_call_for_voters("LeaseTimeToLive", &request)?;
         let caller = self.identify_caller(&credentials)?;
         let PbLeaseTimeToLiveRequest { id, keys } = request.into_inner();
         self.server.with_member(|member| member.state().authorize_lease_read(&caller, id))?;
-        let left = self.server.remaining_and_granted_lease_ttl(id).await?;
+        let left = self.server.lease_ttls(id).await?;
         let keys = if keys && left.is_some() {
-            self.server.with_member(|member| member.state().keys_attached_to_lease(id))
+            self.server.with_member(|member| member.state().store.keys_with_lease(id))
         } else {
             Vec::new()
         };
@@ -96,7 +88,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseLeasesRequest>,
     ) -> RpcResult<PbLeaseLeasesResponse> {
-        let credentials = self.admit_call_served_only_by_voters("LeaseLeases", &request)?;
+        let credentials = self.admit_call_for_voters("LeaseLeases", &request)?;
         let caller = self.identify_caller(&credentials)?;
         let leases = self.server.with_member(|member| {
             let (state, checks_auth) = (member.state(), member.version_quirks().asks_who_looks);

@@ -12,8 +12,7 @@ use sha2::{Digest as _, Sha256};
 use tonic::{Request, Response, Status};
 
 use super::{
-    AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, response_header,
-    wrong_response_type_error,
+    AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, response_header, wrong_response_type,
 };
 use crate::{
     command::Op,
@@ -34,22 +33,21 @@ const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 #[tonic::async_trait]
 impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
-        let credentials =
-            self.admit_call_and_read_credentials("Status", AllowedMemberRoles::All, &request)?;
+        let credentials = self.admit_call("Status", AllowedMemberRoles::All, &request)?;
         self.map_auth_error_for_maintenance_rpc(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
 
     async fn alarm(&self, request: Request<PbAlarmRequest>) -> RpcResult<PbAlarmResponse> {
-        let credentials = self.admit_call_served_only_by_voters("Alarm", &request)?;
+        let credentials = self.admit_call_for_voters("Alarm", &request)?;
         if request.get_ref().action == 0 {
             self.map_auth_error_for_maintenance_rpc(self.require_authenticated(&credentials))?;
-        } else if self.server.with_member(|member| member.version_quirks().asks_who_looks) {
+        } else if self.server.quirks().asks_who_looks {
             self.map_auth_error_for_maintenance_rpc(self.require_root(&credentials))?;
         }
         let op = Op::Alarm(request.into_inner());
-        let Applied::Alarm(mut response) = self.server.replicate_through_raft(op).await? else {
-            return Err(wrong_response_type_error());
+        let Applied::Alarm(mut response) = self.server.replicate(op).await? else {
+            return Err(wrong_response_type());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))
@@ -79,7 +77,7 @@ impl PbMaintenanceService for GrpcApi {
         let requested = request.into_inner().revision;
         self.server.wait_for_defrag().await;
         let header = self.header_with_revision();
-        let has_revision = self.server.with_member(|member| member.version_quirks().tells_storage);
+        let has_revision = self.server.quirks().tells_storage;
         let (revision, compacted, hash) = self.server.with_member(|member| {
             let store = &member.state().store;
             let revision = if requested > 0 { requested } else { store.revision() };
@@ -104,8 +102,7 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbSnapshotRequest>,
     ) -> RpcResult<Self::SnapshotStream> {
-        let credentials =
-            self.admit_call_and_read_credentials("Snapshot", AllowedMemberRoles::All, &request)?;
+        let credentials = self.admit_call("Snapshot", AllowedMemberRoles::All, &request)?;
         self.map_auth_error_for_maintenance_rpc(self.require_root(&credentials))?;
         self.server.wait_for_defrag().await;
         let (mut state, version) = self.server.with_member(|member| {
@@ -148,17 +145,15 @@ impl PbMaintenanceService for GrpcApi {
         self.authorize_root_call("Downgrade", &request)?;
         let request = request.into_inner();
         self.server.wait_for_read_index().await?;
-        let (cluster, enabled, is_supported) = self.server.with_member(|member| {
-            let state = member.state();
-            let version = state.cluster_version.clone().unwrap_or_default();
-            (version, state.downgrade.is_some(), member.version_quirks().tells_storage)
-        });
-        if !is_supported {
-            return Err(
-                Failure::NotModelled("the Downgrade RPC on etcd versions older than 3.6").into()
-            );
+        if !self.server.quirks().tells_storage {
+            let feature = "the Downgrade RPC on etcd versions older than 3.6";
+            return Err(Failure::NotModelled(feature).into());
         }
-        let current: Version = cluster.parse().map_err(|_| wrong_response_type_error())?;
+        let (cluster, enabled) = self.server.with_member(|member| {
+            let state = member.state();
+            (state.cluster_version.clone().unwrap_or_default(), state.downgrade.is_some())
+        });
+        let current: Version = cluster.parse().map_err(|_| wrong_response_type())?;
         let op = if request.action == DOWNGRADE_CANCEL {
             (enabled.then(String::new)).ok_or(Failure::NoDowngrade)?
         } else {
@@ -173,7 +168,7 @@ impl PbMaintenanceService for GrpcApi {
             target
         };
         if request.action != DOWNGRADE_VALIDATE {
-            self.server.replicate_through_raft(Op::Downgrade(op)).await?;
+            self.server.replicate(Op::Downgrade(op)).await?;
         }
         let version = format!("{}.{}", current.major, current.minor);
         Ok(Response::new(PbDowngradeResponse { header: self.header_with_revision(), version }))
@@ -181,13 +176,13 @@ impl PbMaintenanceService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// Checks a Maintenance call as [`Self::admit_call_served_only_by_voters`] does, and also requires the root role.
+    /// Checks a Maintenance call as [`Self::admit_call_for_voters`] does, and also requires the root role.
     fn authorize_root_call<T>(
         &self,
         method: &'static str,
         request: &Request<T>,
     ) -> Result<(), Status> {
-        let credentials = self.admit_call_served_only_by_voters(method, request)?;
+        let credentials = self.admit_call_for_voters(method, request)?;
         self.map_auth_error_for_maintenance_rpc(self.require_root(&credentials))
     }
 }

@@ -82,18 +82,18 @@ impl GrpcApi {
 
     /// Records a gRPC call in the call counts, and returns the caller's credentials. Fails if this member is a learner,
     /// or if the client set `require-leader` and there is no leader.
-    fn admit_call_served_only_by_voters<T>(
+    fn admit_call_for_voters<T>(
         &self,
         method: &'static str,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
-        self.admit_call_and_read_credentials(method, AllowedMemberRoles::Voters, request)
+        self.admit_call(method, AllowedMemberRoles::Voters, request)
     }
 
     /// Runs the first steps of a gRPC call: records the call in the call counts, and returns the caller's credentials.
     /// Fails if this member is a learner and `served_by` allows only voters.
     /// Also fails if the client set `require-leader` and this member knows no leader.
-    fn admit_call_and_read_credentials<T>(
+    fn admit_call<T>(
         &self,
         method: &'static str,
         served_by: AllowedMemberRoles,
@@ -173,7 +173,7 @@ where
 }
 
 /// Returns the error for a simulator bug: applying a request produced the response of a different request type.
-fn wrong_response_type_error() -> Status {
+fn wrong_response_type() -> Status {
     Status::internal(
         "simulator bug: the result of an applied command does not match the request type",
     )

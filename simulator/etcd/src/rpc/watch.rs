@@ -34,7 +34,7 @@ impl PbWatchService for GrpcApi {
         &self,
         request: Request<Streaming<PbWatchRequest>>,
     ) -> RpcResult<Self::WatchStream> {
-        let credentials = self.admit_call_served_only_by_voters("Watch", &request)?;
+        let credentials = self.admit_call_for_voters("Watch", &request)?;
         let wants_leader = requires_leader(&request);
         let (responses, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
         let session = WatchSession {
@@ -135,20 +135,17 @@ impl WatchSession {
                     progress: create.progress_notify.then_some(true),
                 };
                 self.watchers.insert(id, watcher);
-                self.send_response(PbWatchResponse { created: true, ..empty_watch_response(id) })
-                    .await?;
+                let response = PbWatchResponse { created: true, ..empty_watch_response(id) };
+                self.send_response(response).await?;
                 self.send_events(id).await
             }
             Some(PbWatchRequestUnion::CancelRequest(cancel)) => {
-                let watch_id = cancel.watch_id;
-                if self.watchers.remove(&watch_id).is_none() {
+                let id = cancel.watch_id;
+                if self.watchers.remove(&id).is_none() {
                     return Ok(());
                 }
-                self.send_response(PbWatchResponse {
-                    canceled: true,
-                    ..empty_watch_response(watch_id)
-                })
-                .await
+                let response = PbWatchResponse { canceled: true, ..empty_watch_response(id) };
+                self.send_response(response).await
             }
             Some(PbWatchRequestUnion::ProgressRequest(_)) => {
                 self.send_response(empty_watch_response(-1)).await
@@ -169,9 +166,7 @@ impl WatchSession {
         if key_range.is_empty() {
             return Some("mvcc: watcher range is empty".to_owned());
         }
-        let refuses = self
-            .server()
-            .with_member(|member| member.version_quirks().no_watch_before_the_beginning);
+        let refuses = self.server().quirks().no_watch_before_the_beginning;
         (start_revision < 0 && refuses).then(|| Failure::Compacted.to_string())
     }
 
@@ -236,7 +231,7 @@ impl WatchSession {
     /// has been compacted.
     async fn send_events(&mut self, watch_id: i64) -> Result<(), StreamClosed> {
         let Some(watcher) = self.watchers.get_mut(&watch_id) else { return Ok(()) };
-        let (events, now, compacted) = self.api.server.with_member(|member| {
+        let (mut events, now, compacted) = self.api.server.with_member(|member| {
             let store = &member.state().store;
             let events =
                 store.events_since(watcher.next_revision, &watcher.span, watcher.with_previous);
@@ -252,8 +247,7 @@ impl WatchSession {
             return self.send_response(response).await;
         }
         watcher.next_revision = watcher.next_revision.max(now + 1);
-        let events: Vec<PbEvent> =
-            events.into_iter().filter(|event| watcher.passes_filters(event)).collect();
+        events.retain(|event| watcher.passes_filters(event));
         if events.is_empty() {
             return Ok(());
         }

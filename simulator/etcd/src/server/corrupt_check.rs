@@ -6,12 +6,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use etcd_client::proto::PbAlarmRequest;
 use tokio::time::sleep;
 
 use super::Server;
 use crate::{
-    command::Op,
     member::Member,
     peers::protocol::{PeerOperation, PeerResponse},
     state::ALARM_CORRUPT,
@@ -28,9 +26,8 @@ impl Server {
             let Some(member_id) = self.first_peer_with_different_hash().await else { continue };
             // Only a leader that can still serve a linearizable read raises the alarm.
             if self.wait_for_read_index().await.is_ok() {
-                let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next check raises the alarm.
-                let _ = self.replicate_through_raft(Op::Alarm(alarm)).await;
+                let _ = self.raise_alarm(member_id, ALARM_CORRUPT).await;
             }
         }
     }
@@ -38,13 +35,12 @@ impl Server {
     /// Returns the lowest ID of a peer whose key-value hash differs from this member's, at this member's current
     /// revision. Ignores peers that lag behind or were compacted at a different revision.
     async fn first_peer_with_different_hash(&self) -> Option<u64> {
-        let (revision, own, mut peers) = self.with_member(|member| {
+        let (revision, own, peers) = self.with_member(|member| {
             let revision = member.state().store.revision();
             let peers = member.state().members.ids().filter(|id| *id != member.id());
             (revision, member.compact_revision_and_hash_at(revision), peers.collect::<Vec<u64>>())
         });
         let (own_compacted, own_hash) = own?;
-        peers.sort_unstable();
         for peer in peers {
             let answer =
                 self.peers.send_request(peer, PeerOperation::HashAtRevision(revision)).await;

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use etcd_client::proto::{PbAlarmRequest, PbCompactionRequest};
+use etcd_client::proto::PbCompactionRequest;
 use tokio::time::{Instant, sleep};
 
 use super::Server;
@@ -33,24 +33,21 @@ const DEFRAG_BYTES_PER_SECOND: f64 = 100e6;
 impl Server {
     /// Spawns the auto-compaction and corruption check tasks that the configuration enables.
     pub(super) fn spawn_maintenance_tasks(self: &Arc<Self>) {
-        let (compaction, compares) = self.with_member(|member| {
-            let config = member.config();
-            (config.compaction, config.is_compact_hash_check_on)
-        });
-        match compaction {
+        let config = self.with_member(|member| member.config().clone());
+        match config.compaction {
             Some(AutoCompaction::Periodic(period)) => {
                 self.process.spawn(Arc::clone(self).run_periodic_compaction(period));
             }
             Some(AutoCompaction::Revision(revisions)) => {
-                let compacting = Arc::clone(self).run_compaction_by_revision(revisions);
-                self.process.spawn(compacting);
+                self.process.spawn(Arc::clone(self).run_compaction_by_revision(revisions));
             }
             None => {}
         }
-        if compares {
-            self.process.spawn(Arc::clone(self).run_compact_hash_check());
+        if config.is_compact_hash_check_on {
+            let interval = config.compact_hash_check_interval;
+            self.process.spawn(Arc::clone(self).run_compact_hash_check(interval));
         }
-        if let Some(interval) = self.with_member(|member| member.config().corrupt_check_interval) {
+        if let Some(interval) = config.corrupt_check_interval {
             self.process.spawn(Arc::clone(self).run_periodic_corruption_check(interval));
         }
     }
@@ -96,7 +93,7 @@ impl Server {
     /// Compacts the store to `revision` through Raft. Returns `true` on success, or if it was already compacted.
     async fn try_compact_through_raft(self: &Arc<Self>, revision: i64) -> bool {
         let request = PbCompactionRequest { revision, physical: false };
-        let done = self.replicate_through_raft(Op::Compact(request)).await;
+        let done = self.replicate(Op::Compact(request)).await;
         matches!(done, Ok(_) | Err(Failure::Compacted))
     }
 
@@ -104,8 +101,7 @@ impl Server {
     /// of all members. [`CorruptAlarmTargetRule`] says which members each release blames for a mismatch.
     ///
     /// Not modelled: before 3.5.10, restarting the leader during a compaction causes a false alarm (etcd issue 15919).
-    async fn run_compact_hash_check(self: Arc<Self>) {
-        let interval = self.with_member(|member| member.config().compact_hash_check_interval);
+    async fn run_compact_hash_check(self: Arc<Self>, interval: Duration) {
         let mut compared = 0;
         loop {
             sleep(interval).await;
@@ -136,11 +132,10 @@ impl Server {
             }
         }
         if by_hash.len() > 1 {
-            let attribution = self.with_member(|member| member.version_quirks().names_the_corrupt);
+            let attribution = self.quirks().names_the_corrupt;
             for member_id in choose_members_for_corrupt_alarm(attribution, own, by_hash, size) {
-                let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next comparison raises the alarm.
-                let _ = self.replicate_through_raft(Op::Alarm(alarm)).await;
+                let _ = self.raise_alarm(member_id, ALARM_CORRUPT).await;
             }
         }
         all_answered

@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use etcd_client::proto::PbAlarmRequest;
+use etcd_client::proto::PbMember;
 use parking_lot::Mutex;
 use raft::eraftpb::{Message, MessageType};
 use tokio::{
@@ -24,12 +24,12 @@ use tokio::{
 };
 
 use super::{
-    command::Op,
     crash::EtcdPanic,
     member::{Member, MemberExitReason, PendingSideEffects},
     peers::{self, PeerTransport},
     process::{LogLevel, ProcessEnvironment},
     state::ALARM_NO_SPACE,
+    version::Quirks,
 };
 
 /// How long a stopping member waits before it exits, so that its error responses to pending requests get sent.
@@ -109,6 +109,14 @@ impl Server {
         &self.peers
     }
 
+    pub(super) fn quirks(&self) -> Quirks {
+        self.with_member(Member::version_quirks)
+    }
+
+    pub(super) fn member_list(&self) -> Vec<PbMember> {
+        self.with_member(|member| member.state().members.list())
+    }
+
     pub(super) fn subscribe_revisions(&self) -> watch::Receiver<i64> {
         self.revision.subscribe()
     }
@@ -162,9 +170,7 @@ impl Server {
         if effects.members_changed {
             self.peers.sync_with_membership(self);
         }
-        if !effects.messages.is_empty() {
-            self.send_raft_messages(effects.messages);
-        }
+        self.send_raft_messages(effects.messages);
         if effects.leader_changed {
             self.leader.send_replace(self.with_member(Member::leader));
         }
@@ -173,10 +179,8 @@ impl Server {
         }
         if effects.full {
             let (server, id) = (Arc::clone(self), self.with_member(Member::id));
-            let alarm = PbAlarmRequest { action: 1, member_id: id, alarm: ALARM_NO_SPACE };
             // If this fails, the next write raises the alarm again.
-            self.process
-                .spawn(async move { drop(server.replicate_through_raft(Op::Alarm(alarm)).await) });
+            self.process.spawn(async move { drop(server.raise_alarm(id, ALARM_NO_SPACE).await) });
         }
         if let Some(end) = effects.end {
             self.handle_member_termination(end);

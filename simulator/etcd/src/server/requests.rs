@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use etcd_client::proto::PbAlarmRequest;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Server;
@@ -31,11 +32,14 @@ impl Server {
         if fits { Ok(()) } else { Err(Failure::RequestTooLarge) }
     }
 
-    pub(crate) async fn replicate_through_raft(
-        self: &Arc<Self>,
-        op: Op,
-    ) -> Result<Applied, Failure> {
+    /// Proposes `op` through Raft on behalf of etcd itself, and waits for the result.
+    pub(crate) async fn replicate(self: &Arc<Self>, op: Op) -> Result<Applied, Failure> {
         self.propose_as_caller_and_wait(None, op).await
+    }
+
+    pub(crate) async fn raise_alarm(self: &Arc<Self>, id: u64, alarm: i32) -> Result<(), Failure> {
+        let request = PbAlarmRequest { action: 1, member_id: id, alarm };
+        self.replicate(Op::Alarm(request)).await.map(drop)
     }
 
     /// Proposes `op` through Raft and waits for the result. `caller`'s permissions are checked when `op` is applied.
@@ -151,14 +155,12 @@ impl Server {
     }
 
     /// Returns a lease's remaining and granted TTL in seconds, as reported by the leader.
-    pub(crate) async fn remaining_and_granted_lease_ttl(
+    pub(crate) async fn lease_ttls(
         self: &Arc<Self>,
         id: i64,
     ) -> Result<Option<(i64, i64)>, Failure> {
         if self.with_member(Member::is_leader) {
-            return Ok(
-                self.with_member_mut(|member, now| member.remaining_and_granted_lease_ttl(id, now))
-            );
+            return Ok(self.with_member_mut(|member, now| member.lease_ttls(id, now)));
         }
         self.forward_to_leader(PeerOperation::LeaseTtl(id), |response| match response {
             PeerResponse::LeaseTtl(left) => Some(Ok(left)),

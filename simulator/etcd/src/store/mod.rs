@@ -16,14 +16,15 @@ use etcd_client::proto::{
 use super::failure::Failure;
 
 pub(super) use range::{KeyRange, validate_range_request};
-pub(super) use rows::decode_key_value_and_corruption_flag;
+pub(super) use rows::decode_key_row;
 pub(super) use txn::{check_put, check_txn, has_puts as txn_puts, has_writes as txn_writes};
 
 const EMPTY_DATABASE_BYTES: i64 = 20_480;
 const KEY_OVERHEAD_BYTES: usize = 64;
 
+/// A revision, and the position of a write within it (etcd's sub-revision).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct RevisionAndSubRevision {
+struct FullRevision {
     revision: i64,
     position: i64,
 }
@@ -46,9 +47,9 @@ pub(super) struct Store {
     revision: i64,
     /// The compact revision, or -1 before the first compaction.
     compacted: i64,
-    versions: BTreeMap<RevisionAndSubRevision, KeyVersion>,
+    versions: BTreeMap<FullRevision, KeyVersion>,
     /// Maps each key to the positions of its entries in `versions`, oldest first.
-    index: BTreeMap<Vec<u8>, Vec<RevisionAndSubRevision>>,
+    index: BTreeMap<Vec<u8>, Vec<FullRevision>>,
     bytes: i64,
     /// Fake bytes that simulate a large database. They are included in `bytes`, but no data is stored for them.
     synthetic: i64,
@@ -84,11 +85,6 @@ impl Store {
         self.is_damaged = true;
     }
 
-    pub(super) fn remove_fake_size_padding(&mut self) {
-        self.bytes -= self.synthetic;
-        self.synthetic = 0;
-    }
-
     pub(super) fn revision(&self) -> i64 {
         self.revision
     }
@@ -102,19 +98,20 @@ impl Store {
         self.bytes
     }
 
-    pub(super) fn fake_database_size_padding_bytes(&self) -> i64 {
+    pub(super) fn padding_bytes(&self) -> i64 {
         self.synthetic
     }
 
-    /// Simulates a large database: raises the reported size to at least `bytes` without storing any data.
+    /// Simulates a large database: raises the reported size to at least `bytes` without storing any data. 0 removes
+    /// the padding.
     pub(super) fn pad_to_size(&mut self, bytes: i64) {
-        let missing = (bytes - self.bytes).max(0);
-        self.synthetic += missing;
-        self.bytes += missing;
+        let change = if bytes == 0 { -self.synthetic } else { (bytes - self.bytes).max(0) };
+        self.synthetic += change;
+        self.bytes += change;
     }
 
     pub(super) fn write(&mut self) -> WriteTxn<'_> {
-        let now = RevisionAndSubRevision { revision: self.revision + 1, position: 0 };
+        let now = FullRevision { revision: self.revision + 1, position: 0 };
         WriteTxn { store: self, now }
     }
 
@@ -149,7 +146,7 @@ impl Store {
         span: &KeyRange,
         with_previous: bool,
     ) -> Vec<PbEvent> {
-        let since = self.versions.range(RevisionAndSubRevision { revision, position: 0 }..);
+        let since = self.versions.range(FullRevision { revision, position: 0 }..);
         let changes = since.filter(|(_, version)| span.contains(&version.kv.key));
         let events = changes.map(|(at, version)| PbEvent {
             r#type: i32::from(version.deleted),
@@ -181,13 +178,13 @@ impl Store {
         let bytes = EMPTY_DATABASE_BYTES + synthetic;
         let mut store = Self { revision, compacted, synthetic, bytes, ..Self::default() };
         for (position, deleted, kv) in versions {
-            let at = RevisionAndSubRevision { revision: kv.mod_revision, position };
+            let at = FullRevision { revision: kv.mod_revision, position };
             store.insert(at, KeyVersion { kv, deleted });
         }
         store
     }
 
-    fn insert(&mut self, position: RevisionAndSubRevision, version: KeyVersion) {
+    fn insert(&mut self, position: FullRevision, version: KeyVersion) {
         self.bytes += version.size_bytes();
         self.index.entry(version.kv.key.clone()).or_default().push(position);
         self.versions.insert(position, version);
@@ -197,20 +194,12 @@ impl Store {
         self.visible_version_at(self.index.get(key)?, revision)
     }
 
-    fn visible_version_at(
-        &self,
-        history: &[RevisionAndSubRevision],
-        revision: i64,
-    ) -> Option<&PbKeyValue> {
+    fn visible_version_at(&self, history: &[FullRevision], revision: i64) -> Option<&PbKeyValue> {
         let at = history.iter().rev().find(|at| at.revision <= revision)?;
         self.versions.get(at).filter(|version| !version.deleted).map(|version| &version.kv)
     }
 
-    fn previous_version_of_key(
-        &self,
-        position: RevisionAndSubRevision,
-        key: &[u8],
-    ) -> Option<PbKeyValue> {
+    fn previous_version_of_key(&self, position: FullRevision, key: &[u8]) -> Option<PbKeyValue> {
         let earlier = self.index.get(key)?.iter().rev().find(|other| **other < position)?;
         self.versions.get(earlier).filter(|version| !version.deleted).map(|v| v.kv.clone())
     }
@@ -219,7 +208,7 @@ impl Store {
 /// A write transaction in progress. It sees its own writes.
 pub(super) struct WriteTxn<'a> {
     store: &'a mut Store,
-    now: RevisionAndSubRevision,
+    now: FullRevision,
 }
 
 impl Drop for WriteTxn<'_> {

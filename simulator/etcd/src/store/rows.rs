@@ -9,7 +9,7 @@ use etcd_client::proto::PbKeyValue;
 use etcd_database::{KeyHasher, Revision, Row};
 use prost::Message as _;
 
-use super::{KeyVersion, RevisionAndSubRevision, Store};
+use super::{FullRevision, KeyVersion, Store};
 
 /// An encoded protobuf field that etcd does not define. Appended to rows to simulate corruption.
 const CORRUPTION_MARKER: [u8; 2] = [0x78, 1];
@@ -20,7 +20,7 @@ impl Store {
         self.versions.iter().map(|(at, version)| self.encode_row(*at, version))
     }
 
-    fn encode_row(&self, position: RevisionAndSubRevision, version: &KeyVersion) -> Row {
+    fn encode_row(&self, at: FullRevision, version: &KeyVersion) -> Row {
         let kv = &version.kv;
         let mut value = match version.deleted {
             true => PbKeyValue { key: kv.key.clone(), ..PbKeyValue::default() }.encode_to_vec(),
@@ -31,11 +31,7 @@ impl Store {
         if self.is_damaged {
             value.extend_from_slice(&CORRUPTION_MARKER);
         }
-        let key = Revision {
-            main: position.revision,
-            sub: position.position,
-            is_deletion: version.deleted,
-        };
+        let key = Revision { main: at.revision, sub: at.position, is_deletion: version.deleted };
         Row { key: key.to_bytes(), value: value.into() }
     }
 
@@ -45,7 +41,7 @@ impl Store {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;
             (!self.versions.get(at)?.deleted).then_some(*at)
         });
-        let live: BTreeSet<RevisionAndSubRevision> = live.collect();
+        let live: BTreeSet<FullRevision> = live.collect();
         let mut hasher = KeyHasher::default();
         for (at, version) in &self.versions {
             // A version at or below the compact revision is skipped, unless it is still live at `revision`.
@@ -59,10 +55,8 @@ impl Store {
     }
 }
 
-pub(crate) fn decode_key_value_and_corruption_flag(
-    revision: Revision,
-    row: &Row,
-) -> Option<(PbKeyValue, bool)> {
+/// Returns the key-value in `row`, and whether the row has simulated corruption.
+pub(crate) fn decode_key_row(revision: Revision, row: &Row) -> Option<(PbKeyValue, bool)> {
     let mut kv = PbKeyValue::decode(row.value.clone()).ok()?;
     let is_damaged = kv.encoded_len() != row.value.len();
     kv.mod_revision = revision.main;

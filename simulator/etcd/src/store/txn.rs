@@ -190,11 +190,8 @@ impl WriteTxn<'_> {
             choices.pop_front().expect("a transaction's branch should be chosen before it runs");
         let branch = if succeeded { &request.success } else { &request.failure };
         let responses = branch.iter().map(|op| self.execute_op(op, choices));
-        Ok(PbTxnResponse {
-            header: None,
-            succeeded,
-            responses: responses.collect::<Result<_, _>>()?,
-        })
+        let responses = responses.collect::<Result<_, _>>()?;
+        Ok(PbTxnResponse { header: None, succeeded, responses })
     }
 
     fn execute_op(
@@ -246,18 +243,17 @@ impl WriteTxn<'_> {
 }
 
 fn matches_compare(compare: &PbCompare, kv: &PbKeyValue) -> bool {
-    let number = |actual: i64, expected: i64| actual.cmp(&expected);
     let ordering = match &compare.target_union {
-        Some(PbTargetUnion::Version(expected)) => number(kv.version, *expected),
-        Some(PbTargetUnion::CreateRevision(expected)) => number(kv.create_revision, *expected),
-        Some(PbTargetUnion::ModRevision(expected)) => number(kv.mod_revision, *expected),
-        Some(PbTargetUnion::Lease(expected)) => number(kv.lease, *expected),
+        Some(PbTargetUnion::Version(expected)) => kv.version.cmp(expected),
+        Some(PbTargetUnion::CreateRevision(expected)) => kv.create_revision.cmp(expected),
+        Some(PbTargetUnion::ModRevision(expected)) => kv.mod_revision.cmp(expected),
+        Some(PbTargetUnion::Lease(expected)) => kv.lease.cmp(expected),
         Some(PbTargetUnion::Value(expected)) => kv.value.cmp(expected),
         None => match compare.target {
-            0 => number(kv.version, 0),
-            1 => number(kv.create_revision, 0),
-            2 => number(kv.mod_revision, 0),
-            4 => number(kv.lease, 0),
+            0 => kv.version.cmp(&0),
+            1 => kv.create_revision.cmp(&0),
+            2 => kv.mod_revision.cmp(&0),
+            4 => kv.lease.cmp(&0),
             _ => kv.value.as_slice().cmp(&[]),
         },
     };

@@ -8,7 +8,7 @@ mod metrics;
 mod pages;
 mod sniff;
 
-use std::{convert::Infallible, future::Future, io, sync::Arc};
+use std::{convert::Infallible, io, sync::Arc};
 
 use hyper::{rt::Executor, server::conn, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -122,7 +122,10 @@ async fn serve_grpc(api: GrpcApi, server: Arc<Server>, stream: Stream) {
 async fn serve_http1(server: Arc<Server>, stream: Stream, port: ListenPortKind) {
     let service = service_fn(move |request| {
         let server = Arc::clone(&server);
-        async move { Ok::<_, Infallible>(pages::handle_request(&server, &request, port).await) }
+        async move {
+            let page = pages::route_request(&server, &request, port, pages::ReadMode::ReadIndex);
+            Ok::<_, Infallible>(page.await)
+        }
     });
     let connection = conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
     // The client handles a broken connection.

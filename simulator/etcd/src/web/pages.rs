@@ -20,20 +20,12 @@ pub(super) enum ListenPortKind {
     Peers,
 }
 
-pub(super) async fn handle_request<B>(
-    server: &Arc<Server>,
-    request: &Request<B>,
-    port: ListenPortKind,
-) -> HttpResponse {
-    route_request(server, request, port, HealthCheckReadMode::ReadIndex).await
-}
-
 /// Passes an HTTP request to its endpoint. `read_mode` says whether health checks do or skip their linearizable read.
-async fn route_request<B>(
+pub(super) async fn route_request<B>(
     server: &Arc<Server>,
     request: &Request<B>,
     port: ListenPortKind,
-    read_mode: HealthCheckReadMode,
+    read_mode: ReadMode,
 ) -> HttpResponse {
     if let Some(call) = request.uri().path().strip_prefix("/v3/")
         && (request.method(), port) == (&Method::POST, ListenPortKind::Clients)
@@ -46,14 +38,14 @@ async fn route_request<B>(
         return text_response(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned());
     }
     let query = QueryString(request.uri().query().unwrap_or_default());
-    let quirks = server.with_member(Member::version_quirks);
+    let quirks = server.quirks();
     let path = request.uri().path();
     if ["/health", "/livez", "/readyz"].contains(&path) {
         // Each of these probes reads the database, so defragmentation blocks it.
         server.wait_for_defrag().await;
     }
     match path {
-        "/version" if port == ListenPortKind::Peers => {
+        "/version" if port != ListenPortKind::Metrics => {
             text_response(StatusCode::OK, version_json(server))
         }
         _ if port == ListenPortKind::Peers => text_response(
@@ -64,9 +56,6 @@ async fn route_request<B>(
         "/livez" if quirks.livez_and_readyz => handle_livez(&query),
         "/readyz" if quirks.livez_and_readyz => handle_readyz(server, &query, read_mode).await,
         "/metrics" => text_response(StatusCode::OK, render_metrics(server)),
-        "/version" if port == ListenPortKind::Clients => {
-            text_response(StatusCode::OK, version_json(server))
-        }
         _ => text_response(StatusCode::NOT_FOUND, "404 page not found\n".to_owned()),
     }
 }
@@ -82,20 +71,20 @@ pub(crate) fn predict_http_status_on_metrics_port(
         return None;
     }
     let request = Request::get(path).body(()).ok()?;
-    let page =
-        route_request(server, &request, ListenPortKind::Metrics, HealthCheckReadMode::Skipped);
+    let page = route_request(server, &request, ListenPortKind::Metrics, ReadMode::Skipped);
     page.now_or_never().map(|page| page.status())
 }
 
+/// How a health check does its linearizable read.
 #[derive(Clone, Copy)]
-enum HealthCheckReadMode {
+pub(super) enum ReadMode {
     ReadIndex,
     /// Report success without performing the health check's linearizable read, because the caller has already
     /// established that the read would succeed immediately.
     Skipped,
 }
 
-impl HealthCheckReadMode {
+impl ReadMode {
     async fn check_linearizable_read(self, server: &Arc<Server>) -> Result<(), Failure> {
         match self {
             Self::ReadIndex => server.wait_for_read_index().await,
@@ -119,10 +108,10 @@ impl QueryString<'_> {
 async fn handle_health(
     server: &Arc<Server>,
     query: &QueryString<'_>,
-    read_mode: HealthCheckReadMode,
+    read_mode: ReadMode,
 ) -> HttpResponse {
     let reason = unhealthy_reason(server, query, read_mode).await;
-    let with_reason = server.with_member(|member| member.version_quirks().health_has_reason);
+    let with_reason = server.quirks().health_has_reason;
     let healthy = reason.is_none();
     let reason = serde_json::Value::from(reason.unwrap_or_default());
     let body = match with_reason {
@@ -138,7 +127,7 @@ async fn handle_health(
 async fn unhealthy_reason(
     server: &Arc<Server>,
     query: &QueryString<'_>,
-    read_mode: HealthCheckReadMode,
+    read_mode: ReadMode,
 ) -> Option<String> {
     for alarm in server.with_member(|member| member.state().alarms()) {
         let name = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
@@ -167,7 +156,7 @@ fn handle_livez(query: &QueryString<'_>) -> HttpResponse {
 async fn handle_readyz(
     server: &Arc<Server>,
     query: &QueryString<'_>,
-    read_mode: HealthCheckReadMode,
+    read_mode: ReadMode,
 ) -> HttpResponse {
     let mut checks =
         vec![("data_corruption", check_no_corrupt_alarm(server)), ("serializable_read", Ok(()))];
@@ -176,7 +165,7 @@ async fn handle_readyz(
             read_mode.check_linearizable_read(server).await.map_err(|failure| failure.to_string());
         checks.push(("linearizable_read", result));
     }
-    if server.with_member(|member| member.version_quirks().learners_are_unready) {
+    if server.quirks().learners_are_unready {
         let is_learner = server.with_member(Member::is_learner);
         let learner = if is_learner { Err("not supported for learner".to_owned()) } else { Ok(()) };
         checks.push(("non_learner", learner));

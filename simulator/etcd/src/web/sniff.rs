@@ -1,13 +1,9 @@
 //! Detects TLS, gRPC or HTTP/1 from the first bytes of a connection, without consuming them.
 
-use std::{
-    io,
-    pin::Pin,
-    task::{Context, Poll},
-};
+use std::io::{self, Cursor};
 
 use simulator_net::Stream;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncReadExt, join, split};
 
 /// The start of the HTTP/2 connection preface. No HTTP/1 method starts this way.
 const HTTP2_PREFACE: [u8; 3] = *b"PRI";
@@ -26,7 +22,8 @@ pub(super) enum Protocol {
 pub(super) async fn peek_first_bytes(mut stream: Stream) -> io::Result<([u8; 3], Stream)> {
     let mut head = [0; HTTP2_PREFACE.len()];
     stream.read_exact(&mut head).await?;
-    Ok((head, Stream::new(PeekedStream { head: head.to_vec(), stream })))
+    let (reader, writer) = split(stream);
+    Ok((head, Stream::new(join(Cursor::new(head).chain(reader), writer))))
 }
 
 pub(super) async fn detect_protocol(stream: Stream) -> io::Result<(Protocol, Stream)> {
@@ -37,44 +34,4 @@ pub(super) async fn detect_protocol(stream: Stream) -> io::Result<(Protocol, Str
         _ => Protocol::Http,
     };
     Ok((protocol, stream))
-}
-
-struct PeekedStream {
-    /// Peeked bytes that have not yet been returned to the reader.
-    head: Vec<u8>,
-    stream: Stream,
-}
-
-impl AsyncRead for PeekedStream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        if self.head.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(cx, buffer);
-        }
-        let length = self.head.len().min(buffer.remaining());
-        buffer.put_slice(&self.head[..length]);
-        self.head.drain(..length);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for PeekedStream {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
 }
