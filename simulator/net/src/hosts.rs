@@ -6,7 +6,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    future::Future,
     io,
     net::Ipv4Addr,
     pin::Pin,
@@ -237,9 +236,8 @@ mod tests {
         hosts.remove(first);
         let next: Vec<_> = (0..3).map(|_| hosts.ip(hosts.add("b").unwrap())).collect();
         assert_eq!(next.iter().position(|ip| *ip == address), Some(2));
-        assert!(
-            hosts.add("c").unwrap_err().to_string().starts_with("no address left for host \"c\"")
-        );
+        let error = hosts.add("c").unwrap_err().to_string();
+        assert!(error.starts_with("no address left for host \"c\""));
     }
 
     #[test]

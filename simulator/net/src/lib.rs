@@ -32,7 +32,6 @@ mod stream;
 pub mod trace;
 
 use std::{
-    future::Future,
     io,
     net::{IpAddr, SocketAddr},
     pin::Pin,

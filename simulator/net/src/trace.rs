@@ -49,13 +49,9 @@ impl Trace {
     pub fn record(&self, component: impl Display, event: impl Display) {
         let at = self.clock.elapsed();
         let mut record = self.inner.lock();
-        let line = TraceLine {
-            ordinal: record.next,
-            at,
-            who: component.to_string(),
-            what: event.to_string(),
-        };
-        let text = format!("{} {} {}\n", at.as_micros(), line.who, line.what);
+        let (who, what) = (component.to_string(), event.to_string());
+        let text = format!("{} {who} {what}\n", at.as_micros());
+        let line = TraceLine { ordinal: record.next, at, who, what };
         let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
         record.hash = text.bytes().fold(record.hash, mix);
         record.next += 1;

@@ -150,21 +150,15 @@ fn run_on_current_thread<T>(
     process::init_simulation_thread(options.seed, SIMULATION_EPOCH)?;
     let net = SimNet::new(options.net);
     let runtime = build_runtime(options.seed, &net)?;
-    let result = runtime.block_on(run_in_runtime(options, net.clone(), body));
+    let result = runtime.block_on(async {
+        let clock = Clock::starting_at(Timestamp::UNIX_EPOCH + SIMULATION_EPOCH);
+        let trace = Trace::new(clock, options.keep_lines);
+        net.install(options.seed.stream("net"), trace.clone());
+        body(Simulation { seed: options.seed, net: net.clone(), clock, trace }).await
+    });
     drop(runtime);
     net.uninstall();
     Ok(result)
-}
-
-async fn run_in_runtime<T>(
-    options: SimulationOptions,
-    net: SimNet,
-    body: impl AsyncFnOnce(Simulation) -> T,
-) -> T {
-    let clock = Clock::starting_at(Timestamp::UNIX_EPOCH + SIMULATION_EPOCH);
-    let trace = Trace::new(clock, options.keep_lines);
-    net.install(options.seed.stream("net"), trace.clone());
-    body(Simulation { seed: options.seed, net, clock, trace }).await
 }
 
 #[cfg(tokio_unstable)]
@@ -176,10 +170,10 @@ fn build_runtime(seed: Seed, net: &SimNet) -> Result<Runtime, NotDeterministic> 
         .rng_seed(RngSeed::from_bytes(&seed.derive("tokio").0.to_le_bytes()))
         // A panic in a spawned task would otherwise end only that task, and the run would go on.
         .unhandled_panic(UnhandledPanic::ShutdownRuntime);
-    let start = process::RuntimeStartInstant::now();
-    net.add_task_hooks(&mut builder, move || {
-        start.sync_simulated_time_with_tokio(SIMULATION_EPOCH)
-    });
+    let start = tokio::time::Instant::now();
+    let follow_tokio_clock =
+        move || interpose::set_simulated_time(SIMULATION_EPOCH + start.elapsed());
+    net.add_task_hooks(&mut builder, follow_tokio_clock);
     builder.build().map_err(NotDeterministic::Thread)
 }
 

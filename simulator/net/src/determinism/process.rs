@@ -85,19 +85,3 @@ pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), 
     }
     Ok(())
 }
-
-#[cfg(tokio_unstable)]
-#[derive(Clone, Copy)]
-pub(super) struct RuntimeStartInstant(tokio::time::Instant);
-
-#[cfg(tokio_unstable)]
-impl RuntimeStartInstant {
-    pub(super) fn now() -> Self {
-        Self(tokio::time::Instant::now())
-    }
-
-    /// Sets this thread's simulated system time to `epoch` plus the time elapsed in tokio. Call it inside the runtime.
-    pub(super) fn sync_simulated_time_with_tokio(self, epoch: Duration) {
-        interpose::set_simulated_time(epoch + self.0.elapsed());
-    }
-}

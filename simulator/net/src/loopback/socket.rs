@@ -3,7 +3,6 @@
 //! A task that waits on such a socket is woken when the socket is closed or the fault ends.
 
 use std::{
-    collections::BTreeMap,
     future::poll_fn,
     io,
     pin::Pin,
@@ -27,27 +26,19 @@ use crate::{
 };
 
 #[derive(Default)]
-pub(super) struct SocketRegistry(Mutex<SocketRegistryState>);
-
-#[derive(Default)]
-struct SocketRegistryState {
-    next: u64,
-    sockets: BTreeMap<u64, Weak<dyn FaultableSocket>>,
-}
+pub(super) struct SocketRegistry(Mutex<Vec<Weak<dyn FaultableSocket>>>);
 
 impl SocketRegistry {
     fn add(&self, socket: Weak<dyn FaultableSocket>) {
-        let mut registry = self.0.lock();
-        let number = registry.next;
-        registry.next += 1;
-        registry.sockets.insert(number, socket);
-        if number.is_multiple_of(64) {
-            registry.sockets.retain(|_, socket| socket.strong_count() > 0);
+        let mut sockets = self.0.lock();
+        if sockets.len() == sockets.capacity() {
+            sockets.retain(|socket| socket.strong_count() > 0);
         }
+        sockets.push(socket);
     }
 
     fn list_open_sockets(&self) -> Vec<Arc<dyn FaultableSocket>> {
-        self.0.lock().sockets.values().filter_map(Weak::upgrade).collect()
+        self.0.lock().iter().filter_map(Weak::upgrade).collect()
     }
 
     /// Closes all sockets of `host`. Peers see a connection reset.

@@ -46,10 +46,7 @@ impl UnacknowledgedBytesTracker {
     ///
     /// This is true for every packet except an ACK without data. For such an ACK, it is true only if the host's send
     /// window was full, because the host may then have data waiting.
-    pub(super) fn record_arrival_and_check_if_receiver_may_send(
-        &mut self,
-        packet: &Packet,
-    ) -> bool {
+    pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return true };
         let (peer, local) = source_and_destination(packet, segment);
         let waited = segment.flags.ack

@@ -85,11 +85,8 @@ pub struct LeakedTasks {
 
 impl fmt::Display for LeakedTasks {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            formatter,
-            "task leak: {} tasks were still alive after host {} was killed",
-            self.tasks, self.host
-        )
+        let Self { host, tasks } = self;
+        write!(formatter, "task leak: {tasks} tasks were still alive after host {host} was killed")
     }
 }
 
@@ -346,10 +343,6 @@ impl SimNetState {
 
     fn wake_packet_forwarding(&self) {
         self.wake.notify();
-    }
-
-    fn on_socket_closed(&self, connection: (SocketAddr, SocketAddr)) {
-        self.with_switch(|switch| switch.on_socket_closed(connection));
     }
 
     fn with_switch<R>(&self, action: impl FnOnce(&mut NetworkSwitch) -> R) -> R {

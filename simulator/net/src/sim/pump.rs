@@ -2,7 +2,6 @@
 //! is due to arrive.
 
 use std::{
-    future::Future,
     pin::Pin,
     sync::{
         Arc,

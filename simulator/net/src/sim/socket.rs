@@ -189,7 +189,7 @@ impl Drop for SimStream {
         }
         let socket = self.0.select_kernel_and_get_socket();
         if let (Ok(local), Ok(peer)) = (socket.local_addr(), socket.peer_addr()) {
-            self.0.shared.on_socket_closed((local, peer));
+            self.0.shared.with_switch(|switch| switch.on_socket_closed((local, peer)));
         }
     }
 }

@@ -70,7 +70,7 @@ impl NetworkSwitch {
     pub(super) fn deliver_due_packets(&mut self, now: Instant) -> bool {
         let mut may_respond = false;
         while let Some(packet) = self.links.pop_arrived_packet(now) {
-            may_respond |= self.flow.record_arrival_and_check_if_receiver_may_send(&packet);
+            may_respond |= self.flow.on_arrival(&packet);
             self.deliver(now, packet);
         }
         may_respond

@@ -197,9 +197,8 @@ mod tests {
     fn stale_connections_are_pruned() {
         let ((local, _), mut workarounds) = (test_connection(), TcpWorkarounds::default());
         for port in 1..2_000 {
-            if workarounds
-                .record_close_and_check_prune_due((local, SocketAddr::new(local.ip(), port)))
-            {
+            let peer = SocketAddr::new(local.ip(), port);
+            if workarounds.record_close_and_check_prune_due((local, peer)) {
                 workarounds.forget_dead_connections(&BTreeSet::new());
             }
         }
