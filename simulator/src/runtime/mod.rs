@@ -274,17 +274,8 @@ impl SimRuntime {
         certain.then(|| running.process.status_at_once(probe))?
     }
 
-    fn report_probe_result(
-        &self,
-        container: ContainerId,
-        probe_token: u64,
-        result: Result<u16, String>,
-    ) {
-        self.inner.lock().observations.push(RuntimeEvent::Probed {
-            container,
-            token: probe_token,
-            result,
-        });
+    fn report_probe_result(&self, container: ContainerId, token: u64, result: Result<u16, String>) {
+        self.inner.lock().observations.push(RuntimeEvent::Probed { container, token, result });
         self.wake.notify_one();
     }
 

@@ -20,14 +20,11 @@ use crate::kubernetes::runtime::HttpProbe;
 ///
 /// # Errors
 /// If the connection fails or the probe times out. The message is the one that a real kubelet reports.
-pub async fn http_get<S>(
+pub async fn http_get<S: AsyncRead + AsyncWrite + Unpin>(
     connect_future: impl Future<Output = io::Result<S>>,
     pod_address: SocketAddr,
     probe: &HttpProbe,
-) -> Result<u16, String>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
+) -> Result<u16, String> {
     let url = format!("http://{pod_address}{}", probe.path);
     let limit = Duration::from_secs(u64::from(probe.timeout_seconds.max(1)));
     let failed = |why: &str| format!("Get \"{url}\": {why}");
@@ -39,17 +36,13 @@ where
     }
 }
 
-async fn send_probe<S>(
+async fn send_probe<S: AsyncRead + AsyncWrite + Unpin>(
     connect_future: impl Future<Output = io::Result<S>>,
     pod_address: SocketAddr,
     probe: &HttpProbe,
-) -> Result<u16, String>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let stream = connect_future
-        .await
-        .map_err(|error| format!("dial tcp {pod_address}: connect: {error}"))?;
+) -> Result<u16, String> {
+    let stream = connect_future.await;
+    let stream = stream.map_err(|error| format!("dial tcp {pod_address}: connect: {error}"))?;
     if probe.is_tcp_only() {
         return Ok(http::StatusCode::OK.as_u16());
     }

@@ -40,19 +40,16 @@ impl SimContainerRuntimeState {
             own_name: pod.sandbox.full_name.clone(),
             program,
         };
-        let is_busy = self
-            .containers
-            .values()
-            .any(|it| it.pod_uid == pod_uid && it.is_running_main_container());
+        let mut containers = self.containers.values();
+        let is_busy = containers.any(|it| it.pod_uid == pod_uid && it.is_running_main_container());
         let has_data = container.mounts.values().any(|it| matches!(it, Volume::Persistent { .. }));
         let stand_in = self.stand_ins.get_mut(image_repository(image));
         let is_sidecar = matches!(stand_in, Some(UnsimulatedImageBehavior::Idles));
         let process: Box<dyn Process> = match stand_in {
             Some(UnsimulatedImageBehavior::Idles) => Box::new(IdleSidecar::default()),
             _ if is_busy => {
-                return Err(failed(
-                    "not modelled: several containers running at the same time in one pod",
-                ));
+                let why = "not modelled: several containers running at the same time in one pod";
+                return Err(failed(why));
             }
             Some(UnsimulatedImageBehavior::Prepares(_)) if has_data => {
                 return Err(failed(

@@ -175,10 +175,8 @@ impl Bucket {
             _ => false,
         };
         let denied = starts_upload && !headers.contains_key("x-amz-server-side-encryption");
-        if self.rules.contains(&UploadRequirement::Retention)
-            && method == Method::PUT
-            && !has_checksum
-        {
+        let lacks_checksum = method == Method::PUT && !has_checksum;
+        if self.rules.contains(&UploadRequirement::Retention) && lacks_checksum {
             let message = "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters";
             let status = StatusCode::BAD_REQUEST;
             return Some(S3Response::from_error(status, "InvalidRequest", message));

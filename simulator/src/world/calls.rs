@@ -43,7 +43,7 @@ impl CallCounter {
         CallCountingLayer { counter: self.clone(), count: count_kubernetes_call }
     }
 
-    pub(super) fn layer_for_counting_etcd_calls(&self) -> CallCountingLayer {
+    pub(super) fn etcd_counting_layer(&self) -> CallCountingLayer {
         CallCountingLayer { counter: self.clone(), count: count_etcd_call }
     }
 }
@@ -60,30 +60,15 @@ pub(super) fn is_watch(uri: &Uri) -> bool {
 /// Returns the verb and resource of a request, such as `PATCH statefulsets/scale`.
 pub(super) fn kubernetes_call_name(method: &Method, uri: &Uri) -> String {
     let verb = if is_watch(uri) { "WATCH" } else { method.as_str() };
-    format!("{verb} {}", resource_from_path(uri.path()))
+    // The resource depends only on the path, and GET has an RBAC verb for every resource path.
+    let access = RbacRequestAttributes::from_request(&Method::GET, uri);
+    format!("{verb} {}", access.as_ref().map_or(uri.path(), |it| it.resource.as_str()))
 }
 
 /// Counts a call under its gRPC method, such as `MemberAdd` for `/etcdserverpb.Cluster/MemberAdd`.
 fn count_etcd_call(calls: &mut ClientCallCounts, _: &Method, uri: &Uri) {
     let method = uri.path().rsplit('/').next().unwrap_or_default();
     *calls.etcd.entry(method.to_owned()).or_default() += 1;
-}
-
-/// Returns the resource and subresource of an API path, such as `pods` or `statefulsets/scale`.
-fn resource_from_path(path: &str) -> String {
-    let segments: Vec<&str> = path.split('/').filter(|segment| !segment.is_empty()).collect();
-    let (["api", _, rest @ ..] | ["apis", _, _, rest @ ..]) = segments.as_slice() else {
-        return path.to_owned();
-    };
-    let rest = match rest {
-        ["namespaces", _, inside @ ..] if !inside.is_empty() => inside,
-        all => all,
-    };
-    match rest {
-        [resource, _, subresource, ..] => format!("{resource}/{subresource}"),
-        [resource, ..] => (*resource).to_owned(),
-        [] => path.to_owned(),
-    }
 }
 
 #[derive(Clone)]
@@ -125,11 +110,8 @@ where
         let access = RbacRequestAttributes::from_request(request.method(), request.uri());
         let record_implied = move |response: &Result<Response<B>, S::Error>| {
             let (Some(access), Ok(response)) = (access, response) else { return };
-            counter
-                .0
-                .lock()
-                .accesses
-                .extend(access.create_access_implied_by_patch(response.status()));
+            let implied = access.create_access_implied_by_patch(response.status());
+            counter.0.lock().accesses.extend(implied);
         };
         self.inner.call(request).inspect(record_implied).boxed()
     }

@@ -113,7 +113,7 @@ pub(super) async fn build_etcd_client(
     hook: Option<InterceptorWithKillHook>,
 ) -> Result<Client, Error> {
     let counted = ServiceBuilder::new()
-        .layer(counter.layer_for_counting_etcd_calls())
+        .layer(counter.etcd_counting_layer())
         .map_response(|response: Response<BoxedResponseBody>| response.map(tonic::body::Body::new))
         .layer(InterceptLayer { hook, to: CallDestination::Etcd })
         .map_err(BoxError::from)

@@ -1,11 +1,7 @@
 //! The connector through which the Kubernetes and etcd clients reach simulated hosts by name.
 
 use std::{
-    fmt,
-    future::Future,
-    io,
-    net::{IpAddr, SocketAddr},
-    pin::Pin,
+    fmt, io,
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
@@ -18,7 +14,7 @@ use tokio::time::timeout;
 use tower::Service;
 
 use super::resolver::SimulatedNameResolver;
-use crate::net::{HostId, Net, Stream};
+use crate::net::{BoxFuture, HostId, Net, Stream};
 
 /// The default connect timeout. Without a timeout, connecting to a lost node would hang forever.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -78,7 +74,7 @@ impl Connector {
 impl Service<Uri> for Connector {
     type Response = TokioIo<Stream>;
     type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
+    type Future = BoxFuture<io::Result<Self::Response>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
@@ -92,22 +88,4 @@ impl Service<Uri> for Connector {
             connector.connect(host, port).await.map(TokioIo::new)
         })
     }
-}
-
-/// Parses `host` as an IP address, allowing brackets around IPv6.
-pub(super) fn parse_ip_literal(host: &str) -> Option<IpAddr> {
-    host.trim_matches(['[', ']']).parse().ok()
-}
-
-/// Builds a socket address from `port` and the first of `addresses`, which are the DNS results for `host`. Fails with
-/// "no such host" if `addresses` is empty.
-pub(super) fn first_resolved_address(
-    addresses: &[IpAddr],
-    host: &str,
-    port: u16,
-) -> io::Result<SocketAddr> {
-    let ip = addresses.first().ok_or_else(|| {
-        io::Error::new(io::ErrorKind::NotFound, format!("lookup {host}: no such host"))
-    })?;
-    Ok(SocketAddr::new(*ip, port))
 }

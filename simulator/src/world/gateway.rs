@@ -57,7 +57,7 @@ impl Gateway {
         let to = caller.local_addr()?;
         caller.set_nodelay(true)?;
         if let Some(tap) = self.tap.as_ref().filter(|_| to.port() == API_PORT) {
-            return proxy_connection_to_api_server(caller, self.connector, to, tap).await;
+            return proxy_to_api_server(caller, self.connector, to, tap).await;
         }
         let mut target = self.connector.connect(&to.ip().to_string(), to.port()).await?;
         let mut first = [0; 3];
@@ -70,18 +70,16 @@ impl Gateway {
     }
 }
 
-async fn proxy_connection_to_api_server(
+async fn proxy_to_api_server(
     caller: TcpStream,
     connector: Connector,
     api_server: SocketAddr,
     instrumentation: &CallCounterAndInterceptor,
 ) -> Result<(), BoxError> {
+    let hook = Some(instrumentation.hook.clone());
     let upstream = ServiceBuilder::new()
         .layer(instrumentation.counter.kubernetes_counting_layer())
-        .layer(InterceptLayer {
-            hook: Some(instrumentation.hook.clone()),
-            to: CallDestination::Kubernetes,
-        })
+        .layer(InterceptLayer { hook, to: CallDestination::Kubernetes })
         .service(legacy::Client::builder(TokioExecutor::new()).build(connector))
         .boxed_clone();
     let service = service_fn(move |request| {
@@ -142,7 +140,7 @@ async fn proxy_grpc(
         ServiceBuilder::new()
             .map_err(std::io::Error::other::<BoxError>)
             .map_result(adapt_for_grpc_go)
-            .layer(instrumentation.counter.layer_for_counting_etcd_calls())
+            .layer(instrumentation.counter.etcd_counting_layer())
             .layer(InterceptLayer { hook, to: CallDestination::Etcd })
             .service(send.clone())
             .boxed()

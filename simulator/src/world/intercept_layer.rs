@@ -71,13 +71,10 @@ impl BodyFromBytes for tonic::body::Body {
 
 impl<S, B, R> Service<Request<B>> for InterceptService<S>
 where
-    S: Service<Request<B>, Response = Response<R>> + Clone + Send + 'static,
-    S::Error: Into<BoxError>,
+    S: Service<Request<B>, Response = Response<R>, Error: Into<BoxError>> + Clone + Send + 'static,
     S::Future: Send,
-    B: Body<Data = Bytes> + BodyFromBytes + Send + 'static,
-    B::Error: Into<BoxError>,
-    R: Body<Data = Bytes> + Send + 'static,
-    R::Error: Into<BoxError>,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + BodyFromBytes + Send + 'static,
+    R: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     type Response = Response<BoxedResponseBody>;
     type Error = BoxError;
@@ -103,10 +100,8 @@ where
 
 async fn call_without_interceptor<S, B, R>(mut inner: S, request: Request<B>) -> InterceptResult
 where
-    S: Service<Request<B>, Response = Response<R>>,
-    S::Error: Into<BoxError>,
-    R: Body<Data = Bytes> + Send + 'static,
-    R::Error: Into<BoxError>,
+    S: Service<Request<B>, Response = Response<R>, Error: Into<BoxError>>,
+    R: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let response = inner.call(request).await.map_err(Into::into)?;
     Ok(response.map(|body| body.map_err(Into::into).boxed_unsync()))
@@ -119,12 +114,9 @@ async fn call_through_interceptor<S, B, R>(
     destination: CallDestination,
 ) -> InterceptResult
 where
-    S: Service<Request<B>, Response = Response<R>>,
-    S::Error: Into<BoxError>,
-    B: Body<Data = Bytes> + BodyFromBytes + Send + 'static,
-    B::Error: Into<BoxError>,
-    R: Body<Data = Bytes> + Send + 'static,
-    R::Error: Into<BoxError>,
+    S: Service<Request<B>, Response = Response<R>, Error: Into<BoxError>>,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + BodyFromBytes + Send + 'static,
+    R: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let call = OutgoingCall::from_request(destination, request.method(), request.uri());
     let decision = hook.interceptor.rule(&call);
@@ -163,8 +155,7 @@ where
 
 async fn fake_success<B>(destination: CallDestination, request: Request<B>) -> InterceptResult
 where
-    B: Body<Data = Bytes>,
-    B::Error: Into<BoxError>,
+    B: Body<Data = Bytes, Error: Into<BoxError>>,
 {
     let sent = request.into_body().collect().await;
     let sent = sent.map_err(Into::into)?.to_bytes();
@@ -201,8 +192,7 @@ async fn rewrite_request<B>(
     call: &OutgoingCall,
 ) -> Result<Request<B>, BoxError>
 where
-    B: Body<Data = Bytes> + BodyFromBytes + Send + 'static,
-    B::Error: Into<BoxError>,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + BodyFromBytes + Send + 'static,
 {
     let (mut head, body) = request.into_parts();
     let mut bytes = body.collect().await.map_err(Into::into)?.to_bytes();
@@ -326,12 +316,11 @@ fn error_response(
                 "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
                 "message": message, "reason": reason, "code": code,
             });
-            let builder = Response::builder().status(*code);
-            let builder = builder.header("content-type", "application/json");
-            let builder = match code {
-                429 => builder.header("retry-after", "1"),
-                _ => builder,
-            };
+            let mut builder = Response::builder().status(*code);
+            builder = builder.header("content-type", "application/json");
+            if *code == 429 {
+                builder = builder.header("retry-after", "1");
+            }
             (builder, Bytes::from(status.to_string()))
         }
         CallDestination::Etcd => {

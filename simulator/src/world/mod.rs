@@ -23,7 +23,6 @@ mod tap;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    future::Future,
     io,
     net::{IpAddr, SocketAddr},
     sync::Arc,

@@ -72,12 +72,11 @@ impl World {
         interceptor: Option<Arc<dyn OutgoingCallInterceptor>>,
     ) -> std::io::Result<Operator> {
         let host = self.add_operator_host("operator")?;
-        let (stop, _) = watch::channel(false);
         let operator = Operator {
             world: self.clone(),
             host,
             counter: CallCounter::default(),
-            stop: Arc::new(stop),
+            stop: Arc::new(watch::channel(false).0),
             ended: Arc::default(),
             killed: Arc::default(),
             interceptor,
@@ -135,13 +134,8 @@ impl Operator {
     #[must_use]
     pub fn create_api_clients(&self) -> Backend {
         let (counter, metrics) = (self.counter.clone(), Metrics::default());
-        build_operator_clients(
-            &self.world,
-            self.host,
-            counter,
-            self.interceptor_with_kill_hook(),
-            &metrics,
-        )
+        let hook = self.interceptor_with_kill_hook();
+        build_operator_clients(&self.world, self.host, counter, hook, &metrics)
     }
 
     fn interceptor_with_kill_hook(&self) -> Option<InterceptorWithKillHook> {

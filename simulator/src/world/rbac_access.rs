@@ -20,42 +20,7 @@ pub struct RbacRequestAttributes {
 impl RbacRequestAttributes {
     /// Returns the access that a request needs, or `None` for a non-resource request.
     pub(super) fn from_request(method: &Method, uri: &Uri) -> Option<Self> {
-        let path = ResourcePath::parse(uri.path())?;
-        let verb = match (method.as_str(), path.named) {
-            ("GET", _) if is_watch(uri) => "watch",
-            ("GET", true) => "get",
-            ("GET", false) => "list",
-            ("POST", _) => "create",
-            ("PUT", _) => "update",
-            ("PATCH", _) => "patch",
-            ("DELETE", true) => "delete",
-            ("DELETE", false) => "deletecollection",
-            _ => return None,
-        };
-        Some(Self { verb, group: path.group, resource: path.resource, namespace: path.namespace })
-    }
-
-    /// Returns the additional `create` permission that a patch needs when it creates its object. Returns `None` unless
-    /// this request is a `patch` that was answered with 201 Created.
-    pub(super) fn create_access_implied_by_patch(
-        &self,
-        response_status: StatusCode,
-    ) -> Option<Self> {
-        (self.verb == "patch" && response_status == StatusCode::CREATED)
-            .then(|| Self { verb: "create", ..self.clone() })
-    }
-}
-
-struct ResourcePath {
-    group: String,
-    resource: String,
-    namespace: Option<String>,
-    named: bool,
-}
-
-impl ResourcePath {
-    fn parse(path: &str) -> Option<Self> {
-        let segments: Vec<&str> = path.split('/').filter(|it| !it.is_empty()).collect();
+        let segments: Vec<&str> = uri.path().split('/').filter(|it| !it.is_empty()).collect();
         let (group, rest) = match segments.as_slice() {
             ["api", _, rest @ ..] => ("", rest),
             ["apis", group, _, rest @ ..] => (*group, rest),
@@ -70,8 +35,27 @@ impl ResourcePath {
             [resource, ..] => (*resource).to_owned(),
             [] => return None,
         };
+        let is_named = rest.len() > 1;
+        let verb = match (method.as_str(), is_named) {
+            ("GET", _) if is_watch(uri) => "watch",
+            ("GET", true) => "get",
+            ("GET", false) => "list",
+            ("POST", _) => "create",
+            ("PUT", _) => "update",
+            ("PATCH", _) => "patch",
+            ("DELETE", true) => "delete",
+            ("DELETE", false) => "deletecollection",
+            _ => return None,
+        };
         let namespace = namespace.map(str::to_owned);
-        Some(Self { group: group.to_owned(), resource, namespace, named: rest.len() > 1 })
+        Some(Self { verb, group: group.to_owned(), resource, namespace })
+    }
+
+    /// Returns the additional `create` permission that a patch needs when it creates its object. Returns `None` unless
+    /// this request is a `patch` that was answered with 201 Created.
+    pub(super) fn create_access_implied_by_patch(&self, status: StatusCode) -> Option<Self> {
+        (self.verb == "patch" && status == StatusCode::CREATED)
+            .then(|| Self { verb: "create", ..self.clone() })
     }
 }
 
@@ -106,9 +90,7 @@ mod tests {
         let uri = Uri::from_static("/api/v1/namespaces/a/configmaps/b");
         let patch = RbacRequestAttributes::from_request(&Method::PATCH, &uri).unwrap();
         assert_eq!(patch.create_access_implied_by_patch(StatusCode::OK), None);
-        assert_eq!(
-            patch.create_access_implied_by_patch(StatusCode::CREATED).unwrap().verb,
-            "create"
-        );
+        let implied = patch.create_access_implied_by_patch(StatusCode::CREATED);
+        assert_eq!(implied.unwrap().verb, "create");
     }
 }

@@ -13,7 +13,6 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::connector::{first_resolved_address, parse_ip_literal};
 use crate::net::Resolve;
 
 /// Routes Service cluster IPs to endpoints, like kube-proxy.
@@ -54,11 +53,11 @@ impl SimulatedNameResolver {
     /// # Errors
     /// `NotFound` if the name does not resolve, or `ConnectionRefused` if it is a Service without endpoints.
     pub fn resolve_endpoint(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
-        let to = match parse_ip_literal(host) {
-            Some(ip) => SocketAddr::new(ip, port),
-            None => first_resolved_address(&self.resolve(host), host, port)?,
-        };
-        self.services.route(to)
+        let literal = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+        let ip = literal.or_else(|| self.resolve(host).first().copied()).ok_or_else(|| {
+            io::Error::new(io::ErrorKind::NotFound, format!("lookup {host}: no such host"))
+        })?;
+        self.services.route(SocketAddr::new(ip, port))
     }
 }
 
