@@ -61,9 +61,8 @@ pub(super) async fn report_managed_by_other_operator(
     cluster: &EtcdCluster,
     why: String,
 ) {
-    let (namespace, name) =
-        (cluster.metadata.namespace.as_deref(), cluster.metadata.name.as_deref());
-    warn!(namespace, cluster = name, "{why}");
+    let about = &cluster.metadata;
+    warn!(namespace = about.namespace.as_deref(), cluster = about.name.as_deref(), "{why}");
     publish_event(context, cluster, EventType::Warning, "ManagedByOtherOperator", why, None).await;
 }
 

@@ -103,10 +103,9 @@ impl ReconcileRound<'_> {
                 && self.should_member_run(**ordinal)
                 && is_down_since_restart(**ordinal, pod) == Some(true)
         })?;
-        Some((
-            RestartedMemberAwaitingHealth { ordinal: *ordinal, old_pod_uid: String::new() },
-            pod.created?,
-        ))
+        let member =
+            RestartedMemberAwaitingHealth { ordinal: *ordinal, old_pod_uid: String::new() };
+        Some((member, pod.created?))
     }
 
     /// Takes a rollout slot if `plan` restarts a healthy member. These slots limit how many clusters restart at once

@@ -169,17 +169,12 @@ impl LeaderElector {
                     self.metrics.set_operator_state(OperatorReadinessState::StandingBy);
                 }
                 Err(failed) => {
-                    let failure = error_chain_to_string(&failed);
-                    self.metrics
-                        .set_operator_state(OperatorReadinessState::Unable(failure.clone()));
-                    if failure != last_failure {
+                    let error = error_chain_to_string(&failed);
+                    self.metrics.set_operator_state(OperatorReadinessState::Unable(error.clone()));
+                    if error != last_failure {
                         let lease = &self.config.name;
-                        warn!(
-                            lease,
-                            error = failure,
-                            "failed to acquire the leader election lease"
-                        );
-                        last_failure = failure;
+                        warn!(lease, error, "failed to acquire the leader election lease");
+                        last_failure = error;
                     }
                 }
             }

@@ -30,10 +30,8 @@ pub(crate) fn corrected_member_config_if_changed(
         SpecSourceForNewPods::PendingOn(release) if known.held.is_none() => Some(release),
         _ => None,
     };
-    let (addresses, is_prepared) = (
-        actual_domain_and_peer_tls_if_different(desired, observed),
-        is_downgrade_prepared(desired, observed),
-    );
+    let addresses = actual_domain_and_peer_tls_if_different(desired, observed);
+    let is_prepared = is_downgrade_prepared(desired, observed);
     let known_ones = (known.domain.as_str(), known.peers);
     let (domain, peers) = addresses.map_or(known_ones, |(domain, peers)| (domain, Some(peers)));
     (addresses.is_some() || is_prepared || held.is_some()).then(|| CurrentMemberConfig {

@@ -75,11 +75,8 @@ impl ReconcileRound<'_> {
         observed.status = self.progress.written.clone();
         if !observed.status.join.users.is_empty() {
             // An EtcdUser takes over the joined cluster's user of its name, so deleting it later revokes the access.
-            let own = self
-                .context
-                .indexes
-                .etcd_users_within_cluster_limit(&self.desired.identity)
-                .unwrap_or_default();
+            let own = self.context.indexes.etcd_users_within_cluster_limit(&self.desired.identity);
+            let own = own.unwrap_or_default();
             let is_own =
                 |name: &String| own.iter().any(|it| it.metadata.name.as_ref() == Some(name));
             observed.status.join.users.retain(|name| !is_own(name));
@@ -94,14 +91,9 @@ impl ReconcileRound<'_> {
     async fn observe_members(&self, observed: Observed) -> Observed {
         let context = self.context;
         let (backend, policy) = (&context.backend, &context.options.policy);
-        let mut observed = observe_members_and_authorize_join(
-            backend,
-            policy,
-            self.desired,
-            observed,
-            self.connections,
-        )
-        .await;
+        let (desired, pool) = (self.desired, self.connections);
+        let mut observed =
+            observe_members_and_authorize_join(backend, policy, desired, observed, pool).await;
         context.memory.store_corruption_verdict(self.cluster, &observed.corruption);
         observed.is_compacting =
             context.memory.track_sizes_and_detect_compaction(self.cluster, &observed.databases);
@@ -189,14 +181,12 @@ impl ReconcileRound<'_> {
         };
         let can_create_pods =
             observer.add_uncached_state(objects).await.map_err(ReconcileFailed::Objects)?;
+        let (policy, namespace) = (&context.options.policy, &self.desired.identity.namespace);
         if let Some(RestoreView { source, .. }) = &mut objects.observed.restore
             && let Ok(found) = source
             // A cluster that ran with this store before restricted mode was turned on must stay restorable.
             && self.cluster.spec.backup.as_ref().is_none_or(|it| it.store != found.store)
-            && let Err(why) = context
-                .options
-                .policy
-                .check_restore_store(&found.store, &self.desired.identity.namespace)
+            && let Err(why) = policy.check_restore_store(&found.store, namespace)
         {
             *source = Err(why);
         }

@@ -86,10 +86,8 @@ mod tests {
     #[test]
     fn a_missing_nested_field_counts_but_a_changed_value_does_not() {
         let earlier = json!({"restore": {"cluster": "a", "to": 12}});
-        assert!(sets_all_earlier_fields(
-            &json!({"restore": {"cluster": "b", "to": 7, "file": "f"}}),
-            &earlier
-        ));
+        let changed = json!({"restore": {"cluster": "b", "to": 7, "file": "f"}});
+        assert!(sets_all_earlier_fields(&changed, &earlier));
         assert!(!sets_all_earlier_fields(&json!({"restore": {"cluster": "a"}}), &earlier));
         assert!(!sets_all_earlier_fields(&Value::Null, &earlier));
     }

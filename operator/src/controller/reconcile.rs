@@ -87,16 +87,10 @@ async fn prepare_and_run_reconcile_round(
     progress: &mut StateBetweenReconcileRounds,
 ) -> Result<NextReconcileTiming, ReconcileFailed> {
     let (cluster, certificates) = (&*valid_spec.cluster, progress.certificates.clone());
-    let (kube, stores) = (&context.backend.kube, &context.stores);
-    let (desired, objects) = load_desired_state(
-        kube,
-        stores,
-        &context.indexes,
-        valid_spec,
-        &progress.setup,
-        certificates.as_deref(),
-    )
-    .await?;
+    let (kube, stores, indexes) = (&context.backend.kube, &context.stores, &context.indexes);
+    let (setup, known) = (&progress.setup, certificates.as_deref());
+    let (desired, objects) =
+        load_desired_state(kube, stores, indexes, valid_spec, setup, known).await?;
     let Some(certificates) = certificates else {
         let peers = progress.setup.peers;
         let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;

@@ -120,10 +120,8 @@ impl ReconcileRound<'_> {
 
     /// Returns the longest time until the next reconcile, if no watch event comes first.
     fn max_requeue_delay(&self, observed: &Observed) -> Duration {
-        let (shortest, idle) = (
-            self.context.options.look_every,
-            self.context.idle_reconcile_interval(&self.desired.identity.namespace),
-        );
+        let shortest = self.context.options.look_every;
+        let idle = self.context.idle_reconcile_interval(&self.desired.identity.namespace);
         if observed.drill.is_some() {
             // Progress of the drill's cluster causes no event for this one.
             return shortest;

@@ -33,10 +33,7 @@ const DISABLE_AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Whether `after` has a cluster ID, member, PVC or etcd version that `before` lacks. The caller then updates the PVC
 /// annotations that record the membership.
-fn has_new_cluster_id_or_member_details(
-    before: &EtcdClusterStatus,
-    after: &EtcdClusterStatus,
-) -> bool {
+fn has_new_cluster_id_or_members(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> bool {
     let is_known = |new: &MemberStatus| {
         let mut old = before.members.iter();
         old.any(|it| it.id == new.id && it.volume == new.volume && it.version == new.version)
@@ -166,7 +163,7 @@ impl ReconcileRound<'_> {
         self.progress.status_is_due =
             report::differ_only_in_messages(&self.progress.written, &status)
                 && just_written.is_some_and(|age| age < MIN_STATUS_WRITE_INTERVAL);
-        let has_new_members = has_new_cluster_id_or_member_details(&self.progress.written, &status);
+        let has_new_members = has_new_cluster_id_or_members(&self.progress.written, &status);
         if !has_new_members {
             context.memory.set_status_annotated_on_pvcs(self.cluster, None);
         }
@@ -238,12 +235,8 @@ impl ReconcileRound<'_> {
         if let Some(step) = &plan.restoring {
             if let Err(why) = executor.execute_restore_step(step, observed).await? {
                 let reason = error_chain_to_string(&why);
-                debug!(
-                    cluster = self.desired.identity.name,
-                    ?step,
-                    reason,
-                    "restore step deferred"
-                );
+                let cluster = &self.desired.identity.name;
+                debug!(cluster, ?step, reason, "restore step deferred");
             }
             return Ok(ActionOutcome::Nothing);
         }
@@ -260,20 +253,15 @@ impl ReconcileRound<'_> {
         plan: &Plan,
         observed: &Observed,
     ) -> Result<ActionOutcome, WriteFailed> {
-        let (began, metrics) = (Instant::now(), &self.context.options.metrics);
+        let Self { context, cluster, desired, .. } = *self;
+        let (began, metrics) = (Instant::now(), &context.options.metrics);
         let outcome = executor.execute_action(plan, observed).await?;
         match &outcome {
             ActionOutcome::Nothing
             | ActionOutcome::NotNow { why: ActionDeferralReason::Draining { .. }, .. } => {}
             ActionOutcome::Done(action) => {
                 metrics.record_action(action.event_reason(), began.elapsed());
-                events::log_action_and_publish_event(
-                    self.context,
-                    self.cluster,
-                    self.desired,
-                    action,
-                )
-                .await;
+                events::log_action_and_publish_event(context, cluster, desired, action).await;
             }
             ActionOutcome::NotNow { action, why } => {
                 metrics.count_error(why.label());

@@ -97,12 +97,11 @@ pub(super) async fn apply_status_at_resource_version(
     // Only a move between shards may write `shardLease`.
     let own_fields = EtcdClusterStatus { shard_lease: None, ..status.clone() };
     match write_status(&clusters, &name, seen, &own_fields).await {
-        Ok(written) => {
-            written
-                .iter()
-                .for_each(|cluster| context.memory.record_cluster_from_api_server(cluster));
+        Ok(Some(written)) => {
+            context.memory.record_cluster_from_api_server(&written);
             Ok(())
         }
+        Ok(None) => Ok(()),
         Err(kube::Error::Api(answer))
             if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT)
                 && !context.old_crd.is_crd_from_first_operator_release() =>

@@ -17,11 +17,8 @@ impl ReconcileRound<'_> {
     /// cache may be stale after an operator restart, for example.
     pub(super) async fn reload_status_if_stale(&mut self) -> Result<bool, ReconcileFailed> {
         let context = self.context;
-        if context
-            .memory
-            .recent_status_from_api_server(self.cluster)
-            .is_none_or(|it| it == self.progress.written)
-        {
+        let recent = context.memory.recent_status_from_api_server(self.cluster);
+        if recent.is_none_or(|it| it == self.progress.written) {
             return Ok(false);
         }
         // The remembered response may be the older of the two, for example if the reply to a status write was lost.

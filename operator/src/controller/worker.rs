@@ -62,6 +62,7 @@ impl ReconcileContext {
     fn new(term: &SharedControllerState<'_>, options: Options, watches: &ClusterWatches) -> Self {
         let instance = options.leadership.as_ref().map(|it| it.identity.clone());
         let reporter = Reporter { controller: FIELD_MANAGER.to_owned(), instance };
+        let rollout = term.rollout.clone();
         Self {
             backend: term.backend.clone(),
             events: BoundedEventRecorder::new(term.backend.kube.clone(), reporter),
@@ -74,10 +75,7 @@ impl ReconcileContext {
             shard: Shard::new(&options, watches.clusters.clone(), watches.namespaces.clone()),
             backup_slots: term.backup_slots.clone(),
             connections: ConnectionPool::default(),
-            memory: ReconcileMemory::with_fleet_rollout(
-                watches.clusters.clone(),
-                term.rollout.clone(),
-            ),
+            memory: ReconcileMemory::with_fleet_rollout(watches.clusters.clone(), rollout),
             lease: term.lease.clone(),
             old_crd: CrdCompatibility::default(),
             options,
@@ -216,11 +214,8 @@ fn requeue_after_error(
     context: &ReconcileContext,
 ) -> Requeue {
     let (class, (namespace, name)) = (failure.metric_label(), cluster_key(cluster));
-    let delay = context.memory.next_backoff_delay(
-        cluster,
-        class.clone(),
-        context.idle_reconcile_interval(&namespace),
-    );
+    let longest = context.idle_reconcile_interval(&namespace);
+    let delay = context.memory.next_backoff_delay(cluster, class.clone(), longest);
     let delay = delay.max(MIN_RETRY_DELAY);
     let error = error_chain_to_string(failure);
     if context.options.metrics.record_reconcile_failure(cluster, &class) {

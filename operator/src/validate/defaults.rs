@@ -89,10 +89,8 @@ fn largest_storage_size_ever_specified(desired: &Desired, live: &LiveObjects) ->
     let earlier = live.claims.values().filter_map(|claim| {
         let recorded = claim.annotations().get(LARGEST_SPEC_SIZE_ANNOTATION).cloned().map(Quantity);
         // Cap the value at the PVC's current request, to ignore a failed expansion that the user has reverted.
-        Some(
-            quantity::min_quantity(recorded.as_ref().or(initial)?, requested_storage_size(claim)?)
-                .clone(),
-        )
+        let requested = requested_storage_size(claim)?;
+        Some(quantity::min_quantity(recorded.as_ref().or(initial)?, requested).clone())
     });
     earlier.fold(desired.storage_size.clone(), |one, other| {
         quantity::max_quantity(&one, &other).clone()
@@ -134,13 +132,10 @@ fn etcd_option_defaults_for_cluster(
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
     // A missing StatefulSet alone does not prove that the cluster is new, because the operator's cache may be stale.
     let is_new = set.is_none() && config.is_none() && !cluster.is_bootstrapped();
-    let name = set.and_then(|it| it.annotations().get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned());
-    let name =
-        name.or_else(|| config?.annotations().get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned());
-    let mut claims = live.claims.values().chain(live.left.values());
-    let on_claims =
-        claims.find_map(|it| it.annotations().get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned());
-    match name.or(on_claims) {
+    let claims = live.claims.values().chain(live.left.values()).map(ResourceExt::annotations);
+    let owned = [set.map(ResourceExt::annotations), config.map(ResourceExt::annotations)];
+    let mut annotations = owned.into_iter().flatten().chain(claims);
+    match annotations.find_map(|it| it.get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned()) {
         Some(name) if name == USE_ETCD_DEFAULTS_ANNOTATION_VALUE => EtcdDefaultsProfile::Etcd,
         Some(name) => EtcdDefaultsProfile::from_annotation_value(&name),
         None if is_joining_external_cluster(cluster) => EtcdDefaultsProfile::Joined,

@@ -113,10 +113,9 @@ pub(super) fn check_spec_against_newer_rules(
     found.retain(|it| !known.contains(&it.message));
     let found = SpecError::truncate_and_count_omitted(found);
     if found.is_empty() {
-        Ok(())
-    } else {
-        Err(InvalidSpec::Fields(SpecError::join_as_sentences(&found)))
+        return Ok(());
     }
+    Err(InvalidSpec::Fields(SpecError::join_as_sentences(&found)))
 }
 
 /// Returns all violations of the validation rules that earlier operator releases did not have.
@@ -166,7 +165,7 @@ fn suspend_backups_if_encryption_missing(
     suspends
 }
 
-pub(crate) struct ClusterWithSpecForBackups<'a> {
+pub(crate) struct SpecForBackups<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
     /// Whether the retention settings are valid, so that expired backups can be deleted.
     pub(crate) may_prune: bool,
@@ -179,16 +178,16 @@ pub(crate) struct ClusterWithSpecForBackups<'a> {
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
-) -> ClusterWithSpecForBackups<'a> {
+) -> SpecForBackups<'a> {
     let Ok(followed) = resolve_valid_spec(cluster, set) else {
         let cluster = Cow::Owned(without_settings_invalid_for_backups(cluster));
-        return ClusterWithSpecForBackups { cluster, may_prune: false };
+        return SpecForBackups { cluster, may_prune: false };
     };
     let newer =
         followed.why.iter().flat_map(|_| violations_of_newer_validation_rules(&cluster.spec));
     let mut errors = cluster.spec.refused.iter().cloned().chain(newer);
     let may_prune = !errors.any(|it| it.affects_backups());
-    ClusterWithSpecForBackups { cluster: followed.cluster, may_prune }
+    SpecForBackups { cluster: followed.cluster, may_prune }
 }
 
 /// Returns a copy of `cluster` in which invalid store or pod template settings cannot reach a backup pod.
@@ -413,10 +412,8 @@ mod tests {
         let mut new = cluster(1, json!({"podTemplate": template}));
         new.status = None;
         let message = check_spec_against_newer_rules(&new, None).unwrap_err().to_string();
-        assert!(
-            message.len() < 2000 && message.ends_with("996 more errors are not shown"),
-            "{message}"
-        );
+        assert!(message.len() < 2000, "{message}");
+        assert!(message.ends_with("996 more errors are not shown"), "{message}");
     }
 
     #[test]

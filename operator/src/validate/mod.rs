@@ -19,8 +19,7 @@ pub use crate::cluster::desired::Desired;
 pub(crate) use desired_state::desired_state;
 pub(crate) use inputs::{CurrentMemberConfig, DesiredStateInputs, EtcdRelease};
 pub(crate) use last_valid_spec::{
-    ClusterWithSpecForBackups, LastValidSpec, resolve_valid_spec, spec_for_backups,
-    was_pruned_by_old_crd,
+    LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups, was_pruned_by_old_crd,
 };
 
 use rustls::pki_types::ServerName;
@@ -312,10 +311,8 @@ fn image_for_version(
     match version_from_image(image) {
         Some(version) if version != spec_version => {
             let tag = tag.trim_start_matches(':').split('@').next();
-            Err(InvalidSpec::ImageTag {
-                tag: tag.unwrap_or_default().to_owned(),
-                version: spec_version,
-            })
+            let tag = tag.unwrap_or_default().to_owned();
+            Err(InvalidSpec::ImageTag { tag, version: spec_version })
         }
         _ => Ok(image.to_owned()),
     }

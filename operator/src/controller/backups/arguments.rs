@@ -6,6 +6,7 @@
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
+use super::outdated_pod::quorum_recovery_count;
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
     api::{
@@ -17,31 +18,41 @@ use crate::{
     k8s::lookup::find_by_name,
     observe::ParsedBeforeRestoreAnnotation,
     resources::backup::agent_keys::encryption_recipient_args,
-    validate::ClusterWithSpecForBackups,
+    validate::SpecForBackups,
 };
 
 pub(super) fn optional_backup_args(
     backup: &EtcdBackup,
-    effective_spec: &ClusterWithSpecForBackups<'_>,
+    effective_spec: &SpecForBackups<'_>,
     attempt: &BackupAttempt,
 ) -> Vec<String> {
     let cluster = &*effective_spec.cluster;
-    [
-        retention_args(backup, effective_spec),
-        args_for_cluster_creation_time(cluster),
-        args_to_look_up_existing_backup(attempt),
-        recovery_count_and_log_retention_args(cluster),
-        compression_and_encryption_args(cluster),
-    ]
-    .concat()
+    let mut args = retention_args(backup, effective_spec);
+    // A recreated cluster may reuse its predecessor's backup of the requested name. The pod reuses a backup only if it
+    // predates this time, because a later one may belong to an unrelated cluster that has the same name.
+    if let Some(created) = cluster.creation_timestamp() {
+        args.extend(["--cluster-since".to_owned(), created.0.to_string()]);
+    }
+    // The attempt must look up an existing backup in the store instead of taking a snapshot.
+    if attempt.only_found {
+        args.push("--only-found".to_owned());
+    }
+    // The number of quorum recoveries orders backups, because a recovery can lower the revision.
+    args.extend(["--recoveries".to_owned(), quorum_recovery_count(cluster).to_string()]);
+    let Some(options) = &cluster.spec.backup else { return args };
+    if let Some(hours) = options.continuous.as_ref().and_then(|it| it.retention_hours()) {
+        args.extend(["--log-hours".to_owned(), hours.to_string()]);
+    }
+    if options.compression == Some(Compression::Zstd) {
+        args.push("--compress".to_owned());
+    }
+    args.extend(encryption_recipient_args(options));
+    args
 }
 
 /// Returns the `--keep` argument, which makes the backup pod delete expired backups. Returns no argument if `backup` is
 /// not a scheduled backup, or if errors in the cluster's spec make the retention policy uncertain.
-fn retention_args(
-    backup: &EtcdBackup,
-    effective_spec: &ClusterWithSpecForBackups<'_>,
-) -> Vec<String> {
+fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
     let options = effective_spec.cluster.spec.backup.as_ref();
     let prunes =
         effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION);
@@ -67,44 +78,6 @@ fn is_restore_requested(cluster: &EtcdCluster) -> bool {
         None => !reasons.any(|it| ["RestorePending", REASON_RESTORE_REJECTED].contains(&it)),
     };
     is_open && request.split('/').next().map(str::trim) == status.cluster_id.as_deref()
-}
-
-/// Returns the backup pod's `--cluster-since` argument: the cluster's creation time.
-///
-/// A recreated cluster may reuse its predecessor's backup of the requested name. The pod reuses a backup only if it
-/// predates this time, because a later one may belong to an unrelated cluster that has the same name.
-fn args_for_cluster_creation_time(cluster: &EtcdCluster) -> Vec<String> {
-    let created = cluster.creation_timestamp().map(|it| it.0.to_string());
-    let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);
-    args.unwrap_or_default()
-}
-
-/// Returns `--only-found` if the attempt must look up an existing backup in the store instead of taking a snapshot.
-fn args_to_look_up_existing_backup(attempt: &BackupAttempt) -> Vec<String> {
-    let flag = attempt.only_found.then(|| "--only-found".to_owned());
-    flag.into_iter().collect()
-}
-
-/// Returns two arguments for the backup pod:
-/// - `--recoveries`: the number of quorum recoveries so far. It orders backups, as a recovery can lower the revision.
-/// - `--log-hours`: how long continuous backup keeps archived writes. Omitted if continuous backup is off.
-fn recovery_count_and_log_retention_args(cluster: &EtcdCluster) -> Vec<String> {
-    let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
-    let mut args = vec![
-        "--recoveries".to_owned(),
-        super::outdated_pod::quorum_recovery_count(cluster).to_string(),
-    ];
-    if let Some(hours) = continuous.and_then(|it| it.retention_hours()) {
-        args.extend(["--log-hours".to_owned(), hours.to_string()]);
-    }
-    args
-}
-
-fn compression_and_encryption_args(cluster: &EtcdCluster) -> Vec<String> {
-    let Some(options) = &cluster.spec.backup else { return Vec::new() };
-    let compresses = options.compression == Some(Compression::Zstd);
-    let flag = compresses.then(|| "--compress".to_owned());
-    flag.into_iter().chain(encryption_recipient_args(options)).collect()
 }
 
 /// Returns extra arguments for the safety backup that precedes a restore. With them, the backup pod also checks that

@@ -39,8 +39,7 @@ use crate::{
         REQUESTED_AT_ANNOTATION,
     },
     backend::Backend,
-    backup,
-    backup::{ObservedBackup, SCHEDULED_BACKUP_ANNOTATION},
+    backup::{self, BackupReconcilePlan, ObservedBackup, SCHEDULED_BACKUP_ANNOTATION},
     error::{error_chain_to_string, status_if_permanently_rejected},
     execute::{delete_by_uid, write_status},
     k8s::{indexed_store::IndexedStore, lookup::find_by_name, object::NamespacedResource},
@@ -52,7 +51,7 @@ use crate::{
         FIELD_MANAGER,
         backup::{agent_pod::BACKUP_LABEL, archiver_pod::name_prefix_for_archiver_backups},
     },
-    validate::{ClusterWithSpecForBackups, spec_for_backups},
+    validate::{SpecForBackups, spec_for_backups},
 };
 
 pub(super) struct BackupContext {
@@ -88,9 +87,8 @@ pub(super) enum BackupError {
 impl BackupError {
     /// Returns a message for the user if the API server rejected the pod and retrying cannot help.
     fn describe_pod_rejection(&self) -> Option<String> {
-        let Self::Kubernetes(_, error) = self else { return None };
+        let Self::Kubernetes(_, error @ kube::Error::Api(answer)) = self else { return None };
         // An unavailable admission webhook rejects every request until it is restored.
-        let kube::Error::Api(answer) = error else { return None };
         let is_refused = status_if_permanently_rejected(error).is_some()
             || answer.message.contains(WEBHOOK_FAILURE_TEXT);
         is_refused.then(|| format!("Kubernetes rejected the backup pod: {}", answer.message))
@@ -192,11 +190,11 @@ impl BackupContext {
     /// EtcdCluster or previous backup pod is out of date.
     async fn start_planned_backup_attempt(
         &self,
-        mut step: backup::BackupReconcilePlan,
+        mut step: BackupReconcilePlan,
         seen: &ObservedBackup<'_>,
-        effective: Option<&ClusterWithSpecForBackups<'_>>,
+        effective: Option<&SpecForBackups<'_>>,
         now: Timestamp,
-    ) -> Result<Option<backup::BackupReconcilePlan>, BackupError> {
+    ) -> Result<Option<BackupReconcilePlan>, BackupError> {
         let (Some(attempt), Some(effective)) = (&step.start, effective) else {
             return Ok(Some(step));
         };
@@ -248,9 +246,8 @@ impl BackupContext {
     /// Whether the `cached` EtcdCluster has the same spec as the one on the API server. With an outdated spec, a backup
     /// could be stored unencrypted, or could prune backups that the user wants to keep.
     async fn is_cluster_spec_current(&self, cached: &EtcdCluster) -> Result<bool, BackupError> {
-        let live = self
-            .read_live_cluster(&cached.namespace().unwrap_or_default(), &cached.name_any())
-            .await?;
+        let namespace = cached.namespace().unwrap_or_default();
+        let live = self.read_live_cluster(&namespace, &cached.name_any()).await?;
         let version = DesiredStateFingerprint::from_cluster;
         Ok(live.is_some_and(|live| version(&live) == version(cached)))
     }
@@ -312,14 +309,14 @@ impl BackupContext {
             && !own.starts_with(&name_prefix_for_archiver_backups(&of[1]));
         self.priority.check_backup_may_start(&of, &own, is_scheduled)?;
         let pods = self.pods.objects_by_index_key(&of[0], &of[1]);
-        let other_pods = pods.iter().filter_map(|pod| {
-            let works_for = pod.labels().get(BACKUP_LABEL)?;
-            (*works_for != own).then(|| (works_for, agent_pod_view(pod)))
-        });
-        let mut running = other_pods
-            .filter(|(_, pod)| !pod.terminating && matches!(pod.state, AgentState::Running { .. }));
-        if let Some((other, _)) = running.next() {
-            return Err(other.clone());
+        for pod in &pods {
+            let Some(other) = pod.labels().get(BACKUP_LABEL).filter(|it| **it != own) else {
+                continue;
+            };
+            let pod = agent_pod_view(pod);
+            if !pod.terminating && matches!(pod.state, AgentState::Running { .. }) {
+                return Err(other.clone());
+            }
         }
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         slots.retain(|_, (_, since)| since.elapsed() < MAX_POD_CACHE_LAG);
@@ -380,16 +377,13 @@ impl BackupContext {
             Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
             // The installed CRD is older and lacks these fields. Omit them rather than fail the backup.
             Err(kube::Error::Api(answer))
-                if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT) && status.reason.is_some() =>
-            {
-                let status = EtcdBackupStatus { reason: None, ..status.clone() };
-                Box::pin(self.write_backup_status_unless_stale(backup, &status)).await
-            }
-            Err(kube::Error::Api(answer))
                 if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT)
-                    && status.cluster_id.is_some() =>
+                    && (status.reason.is_some() || status.cluster_id.is_some()) =>
             {
-                let status = EtcdBackupStatus { cluster_id: None, ..status.clone() };
+                let status = match status.reason {
+                    Some(_) => EtcdBackupStatus { reason: None, ..status.clone() },
+                    None => EtcdBackupStatus { cluster_id: None, ..status.clone() },
+                };
                 Box::pin(self.write_backup_status_unless_stale(backup, &status)).await
             }
             Ok(_) => Ok(true),
@@ -402,7 +396,7 @@ impl BackupContext {
     async fn finalize_backup(
         &self,
         backup: Arc<EtcdBackup>,
-        step: &backup::BackupReconcilePlan,
+        step: &BackupReconcilePlan,
     ) -> Result<Arc<EtcdBackup>, BackupError> {
         self.delete_obsolete_backups(&backup, &step.pruned).await?;
         self.release_backup_slot(&backup);

@@ -28,7 +28,7 @@ use crate::{
         },
         image_check::add_etcdutl_check_container,
     },
-    validate::{ClusterWithSpecForBackups, validate},
+    validate::{SpecForBackups, validate},
 };
 
 /// Annotation on a backup pod: the store that it writes to, as JSON. Pods of earlier releases lack it.
@@ -111,7 +111,7 @@ impl BackupContext {
     pub(super) async fn ensure_backup_pod(
         &self,
         backup: &EtcdBackup,
-        effective: &ClusterWithSpecForBackups<'_>,
+        effective: &SpecForBackups<'_>,
         attempt: &BackupAttempt,
     ) -> Result<Store, BackupError> {
         let pod = self.build_backup_pod(backup, effective, attempt).await?;
@@ -125,16 +125,14 @@ impl BackupContext {
             return Ok(attempt.store.clone());
         }
         let existing = pods.get_opt(&name).await.map_err(wrap_kube_error("read the backup pod"))?;
-        Ok(existing
-            .as_ref()
-            .and_then(backup_store_from_pod_annotation)
-            .unwrap_or_else(|| attempt.store.clone()))
+        let store = existing.as_ref().and_then(backup_store_from_pod_annotation);
+        Ok(store.unwrap_or_else(|| attempt.store.clone()))
     }
 
     async fn build_backup_pod(
         &self,
         backup: &EtcdBackup,
-        effective: &ClusterWithSpecForBackups<'_>,
+        effective: &SpecForBackups<'_>,
         attempt: &BackupAttempt,
     ) -> Result<Value, BackupError> {
         let cluster = &*effective.cluster;

@@ -82,22 +82,14 @@ pub(super) fn hash_certificate_inputs(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
     desired: &Desired,
-    (users, ca_bundle_names, secrets): (
-        &[Arc<EtcdUser>],
-        &BTreeSet<String>,
-        SecretCountAndVersionHash,
-    ),
+    users: &[Arc<EtcdUser>],
+    ca_bundle_names: &BTreeSet<String>,
+    secrets: SecretCountAndVersionHash,
 ) -> u64 {
     let (mut hasher, identity) = (DefaultHasher::new(), &desired.identity);
     let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
-    (
-        DesiredStateFingerprint::from_cluster(cluster),
-        &identity.domain,
-        ca_bundle_names,
-        uids,
-        secrets,
-    )
-        .hash(&mut hasher);
+    let spec = DesiredStateFingerprint::from_cluster(cluster);
+    (spec, &identity.domain, ca_bundle_names, uids, secrets).hash(&mut hasher);
     // Another operator instance may have advanced the rotation.
     let bundle = context.stores.ca_bundle_name_in_pod_template(identity);
     for name in bundle.iter().chain(ca_bundle_names) {
@@ -116,8 +108,6 @@ pub(super) fn can_delay_next_certificate_reconcile(
 ) -> bool {
     let Ok(now) = target.now.checked_add(WATCHED_CERTS_RECHECK_INTERVAL) else { return false };
     let later = DesiredCertificates { now, ..*target };
-    target.own.is_none()
-        && active
-            .next_rotation_step_with_ca_policy(&later, policy)
-            .is_ok_and(|next| next == *active)
+    let next_step = || active.next_rotation_step_with_ca_policy(&later, policy);
+    target.own.is_none() && next_step().is_ok_and(|next| next == *active)
 }

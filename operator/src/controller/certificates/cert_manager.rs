@@ -18,14 +18,8 @@ use crate::{
 
 /// The spec of a cert-manager `Certificate`, as untyped fields.
 #[derive(CustomResource, Serialize, Deserialize, Clone, Debug)]
-#[kube(
-    group = "cert-manager.io",
-    version = "v1",
-    kind = "Certificate",
-    namespaced,
-    schema = "disabled"
-)]
-#[kube(status = "CertificateStatus")]
+#[kube(group = "cert-manager.io", version = "v1", kind = "Certificate", namespaced)]
+#[kube(schema = "disabled", status = "CertificateStatus")]
 struct CertificateSpec {
     #[serde(flatten)]
     fields: Map<String, Value>,

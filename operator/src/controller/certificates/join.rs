@@ -161,10 +161,8 @@ impl<'a> JoinSecretSettings<'a> {
     ) -> Option<String> {
         let is_postponed = self.must_postpone_ca_rotation(active, target);
         let postponed = is_postponed.then(|| ROTATION_POSTPONED_MESSAGE.to_owned());
-        postponed
-            .into_iter()
-            .chain(self.external_client_ca_warning(credentials))
-            .reduce(|a, b| format!("{a}. Also, {b}"))
+        let warnings = postponed.into_iter().chain(self.external_client_ca_warning(credentials));
+        warnings.reduce(|a, b| format!("{a}. Also, {b}"))
     }
 
     /// Returns a warning if members trust the joined cluster's client CA and `trustJoinedCAForClients` is unset.
@@ -197,13 +195,10 @@ impl CertificateReconciler<'_> {
         let (next, problem) = match provided {
             Some(Ok(provided)) if join.can_replace_cas_without_rotation(stored) => (provided, None),
             // The TLS Secret was deleted, and the copy with it.
-            Some(Ok(provided)) if active.is_none() => match join.is_guest {
-                true => (provided, None),
-                false => (
-                    provided.without_keys_and_password(&[]).merged_with_edited_secret(provided),
-                    None,
-                ),
-            },
+            Some(Ok(provided)) if active.is_none() && join.is_guest => (provided, None),
+            Some(Ok(provided)) if active.is_none() => {
+                (provided.without_keys_and_password(&[]).merged_with_edited_secret(provided), None)
+            }
             Some(Ok(provided)) => (stored.merged_with_edited_secret(provided), None),
             Some(Err(why)) => (stored.clone(), Some(why).filter(|_| !join.is_bootstrapped)),
             // The user has withdrawn the Secret before any member used it.

@@ -94,8 +94,7 @@ async fn reconcile_certs_unless_cached(
         return Ok(Certificates::default());
     }
     let secrets = context.secrets.digest(&desired.identity.key());
-    let fingerprint =
-        hash_certificate_inputs(cluster, context, desired, (users, &accepted, secrets));
+    let fingerprint = hash_certificate_inputs(cluster, context, desired, users, &accepted, secrets);
     if let Some(known) = context.memory.cached_certificates(cluster, fingerprint)
         && !desired.paused
         && !is_initial_ca_bundle_missing(context, desired, &known)
@@ -120,10 +119,10 @@ async fn reconcile_certs_unless_cached(
         Err(Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
         Err(Changed(object)) => return Err(ReconcileFailed::ChangedMeanwhile(object)),
         Err(Refused(why)) => (Certificates::unavailable(why), CertRecheckUrgency::Unsettled),
-        Err(Awaited(why)) => (
-            Certificates { is_awaited: true, ..Certificates::unavailable(why) },
-            CertRecheckUrgency::Unsettled,
-        ),
+        Err(Awaited(why)) => {
+            let awaited = Certificates { is_awaited: true, ..Certificates::unavailable(why) };
+            (awaited, CertRecheckUrgency::Unsettled)
+        }
     };
     let end = found.state.as_ref().and_then(|state| state.not_after);
     let lasts = end.map(|end| end.duration_since(context.backend.clock.now()));
@@ -200,10 +199,8 @@ impl CertificateReconciler<'_> {
         };
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
         let copy = kept.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
-        Ok((
-            self.build_certificates(&in_use, &copy, None, BTreeSet::new())?,
-            CertRecheckUrgency::Unsettled,
-        ))
+        let certificates = self.build_certificates(&in_use, &copy, None, BTreeSet::new())?;
+        Ok((certificates, CertRecheckUrgency::Unsettled))
     }
 
     /// Issues the cluster's certificates, or takes the next step in rotating them, and writes them to their Secrets.
@@ -398,10 +395,8 @@ impl CertificateReconciler<'_> {
         };
         let mut joined = target.joined.iter().flat_map(|it| &it.clients);
         let is_joined_ca = joined.any(|ca| own.server.is_signed_by(ca));
-        if !tls.client_certificates
-            || self.trust_issuer_for_clients_setting().is_some()
-            || is_joined_ca
-        {
+        let is_decided = self.trust_issuer_for_clients_setting().is_some();
+        if !tls.client_certificates || is_decided || is_joined_ca {
             return None;
         }
         let are_accepted =

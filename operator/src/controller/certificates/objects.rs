@@ -34,8 +34,7 @@ impl CertificateReconciler<'_> {
         name: &str,
     ) -> Result<Option<K>, CertificateError> {
         let ClusterIdentity { name: cluster, uid, .. } = &self.desired.identity;
-        let kind = EtcdCluster::kind(&());
-        self.get_owned_object(name, kind, cluster, uid).await
+        self.get_owned_object(name, EtcdCluster::kind(&()), cluster, uid).await
     }
 
     /// Gets an object if it exists. Fails if it does not belong to the given owner.
@@ -82,8 +81,7 @@ impl CertificateReconciler<'_> {
         change["metadata"]["uid"] = json!(seen.uid());
         change["metadata"]["resourceVersion"] = json!(seen.resource_version());
         let (objects, params) = (self.namespaced_api::<K>(), PatchParams::apply(FIELD_MANAGER));
-        let name = seen.name_any();
-        objects.patch(&name, &params, &Patch::Merge(change)).await?;
+        objects.patch(&seen.name_any(), &params, &Patch::Merge(change)).await?;
         Ok(())
     }
 

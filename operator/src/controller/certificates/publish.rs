@@ -123,8 +123,7 @@ impl CertificateReconciler<'_> {
         let (kind, owner) = (EtcdUser::kind(&()), user.name_any());
         let kept = self.get_owned_object::<Secret>(&name, kind, &owner, &uid).await?;
         let has = kept.as_ref().and_then(render::read_user_certificate);
-        let pair =
-            in_use.issue_or_renew_user_certificate(&user.name_any(), has, signers, self.now())?;
+        let pair = in_use.issue_or_renew_user_certificate(&owner, has, signers, self.now())?;
         let pair = pair.ok_or_else(|| {
             let why = "the cluster's CA is being replaced. The operator will issue this user's \
                  certificate afterwards";

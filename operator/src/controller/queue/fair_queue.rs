@@ -40,7 +40,7 @@ pub(in crate::controller) enum ReconcilePriority {
 const PRIORITIES: [ReconcilePriority; 3] =
     [ReconcilePriority::Background, ReconcilePriority::Urgent, ReconcilePriority::Edit];
 
-type ArrivalSequenceNumber = u64;
+type ArrivalNumber = u64;
 
 #[derive(Clone, Copy)]
 enum QueueEntryState {
@@ -49,7 +49,7 @@ enum QueueEntryState {
         priority: ReconcilePriority,
     },
     Waiting {
-        ticket: ArrivalSequenceNumber,
+        ticket: ArrivalNumber,
         priority: ReconcilePriority,
     },
     /// The cluster is being reconciled. If another reconcile has been requested meanwhile, `again` holds its priority.
@@ -89,17 +89,14 @@ impl RunningReconcileCounts {
 #[derive(Default)]
 struct NamespaceQueue {
     /// For each priority, the names of the waiting clusters.
-    waiting: [BTreeMap<ArrivalSequenceNumber, String>; PRIORITIES.len()],
+    waiting: [BTreeMap<ArrivalNumber, String>; PRIORITIES.len()],
     running: RunningReconcileCounts,
 }
 
 impl NamespaceQueue {
     /// Returns the key that decides which namespace goes next: its number of running reconciles, then the arrival of
     /// its oldest request. Returns `None` if the namespace cannot start a reconcile at this priority.
-    fn fairness_sort_key(
-        &self,
-        priority: ReconcilePriority,
-    ) -> Option<(usize, ArrivalSequenceNumber)> {
+    fn fairness_sort_key(&self, priority: ReconcilePriority) -> Option<(usize, ArrivalNumber)> {
         let (ticket, _) = self.waiting[priority as usize].first_key_value()?;
         let has_room =
             self.running.can_start_reconcile(priority, MAX_RUNNING_RECONCILES_PER_NAMESPACE);
@@ -115,10 +112,10 @@ pub(super) struct FairQueue {
     timers: BTreeSet<(Instant, ClusterKey)>,
     namespaces: BTreeMap<String, NamespaceQueue>,
     /// For each priority, the namespaces that may start a reconcile, in the order in which they will be served.
-    startable: [BTreeMap<(usize, ArrivalSequenceNumber), String>; PRIORITIES.len()],
-    waiting_since: BTreeMap<ArrivalSequenceNumber, Instant>,
+    startable: [BTreeMap<(usize, ArrivalNumber), String>; PRIORITIES.len()],
+    waiting_since: BTreeMap<ArrivalNumber, Instant>,
     running: RunningReconcileCounts,
-    next_ticket: ArrivalSequenceNumber,
+    next_ticket: ArrivalNumber,
 }
 
 impl FairQueue {
@@ -171,12 +168,7 @@ impl FairQueue {
         }
     }
 
-    fn enqueue(
-        &mut self,
-        key: &ClusterKey,
-        ticket: ArrivalSequenceNumber,
-        priority: ReconcilePriority,
-    ) {
+    fn enqueue(&mut self, key: &ClusterKey, ticket: ArrivalNumber, priority: ReconcilePriority) {
         self.clusters.insert(key.clone(), QueueEntryState::Waiting { ticket, priority });
         self.update_namespace(&key.0, |it| {
             it.waiting[priority as usize].insert(ticket, key.1.clone())
@@ -185,7 +177,7 @@ impl FairQueue {
 
     fn pop_next_startable_cluster(
         &mut self,
-    ) -> Option<(ClusterKey, ArrivalSequenceNumber, ReconcilePriority)> {
+    ) -> Option<(ClusterKey, ArrivalNumber, ReconcilePriority)> {
         let allowed = PRIORITIES
             .into_iter()
             .filter(|it| self.running.can_start_reconcile(*it, MAX_RUNNING_RECONCILES));
@@ -247,7 +239,7 @@ impl FairQueue {
         (self.waiting_since.len(), self.waiting_since.values().next().copied())
     }
 
-    fn record_request_arrival(&mut self, now: Instant) -> ArrivalSequenceNumber {
+    fn record_request_arrival(&mut self, now: Instant) -> ArrivalNumber {
         self.next_ticket += 1;
         self.waiting_since.insert(self.next_ticket, now);
         self.next_ticket
@@ -308,19 +300,12 @@ mod tests {
         (0..600).for_each(|name| queue.request(&key(0, name), Edit, now));
         assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_RECONCILES_PER_NAMESPACE);
         (0..6000).for_each(|name| queue.request(&key(name % 10, name), Edit, now));
-        assert_eq!(
-            start_all(&mut queue, now).len(),
-            MAX_RUNNING_RECONCILES - MAX_RUNNING_RECONCILES_PER_NAMESPACE
-        );
+        let remaining = MAX_RUNNING_RECONCILES - MAX_RUNNING_RECONCILES_PER_NAMESPACE;
+        assert_eq!(start_all(&mut queue, now).len(), remaining);
         queue.request(&key("quiet", "demo"), Edit, now);
         assert_eq!(queue.start_next_reconcile(now, |_| false), None);
-        assert_eq!(
-            (
-                queue.effective_cluster_count_for_polling("quiet"),
-                queue.effective_cluster_count_for_polling("0")
-            ),
-            (11, queue.cluster_count())
-        );
+        assert_eq!(queue.effective_cluster_count_for_polling("quiet"), 11);
+        assert_eq!(queue.effective_cluster_count_for_polling("0"), queue.cluster_count());
         queue.finish(&key(0, 0), None, now);
         assert_eq!(start_all(&mut queue, now), [key("quiet", "demo")]);
     }
@@ -343,19 +328,14 @@ mod tests {
         queue.request(&demo, Urgent, now);
         assert_eq!(queue.start_next_reconcile(now, |_| false), None, "it is still running");
         queue.finish(&demo, Some((delay, Background)), now);
-        assert!(
-            queue.next_scheduled_reconcile_time().is_none()
-                && queue.start_next_reconcile(now, |_| false).is_some()
-        );
+        assert!(queue.next_scheduled_reconcile_time().is_none());
+        assert!(queue.start_next_reconcile(now, |_| false).is_some());
         queue.finish(&demo, Some((delay, Background)), now);
-        assert!(
-            queue.start_next_reconcile(now, |_| false).is_none()
-                && queue.start_next_reconcile(now + delay, |_| false).is_some()
-        );
+        assert!(queue.start_next_reconcile(now, |_| false).is_none());
+        assert!(queue.start_next_reconcile(now + delay, |_| false).is_some());
         queue.finish(&demo, None, now);
-        assert!(
-            queue.cluster_count() == 0 && queue.namespaces.is_empty() && queue.counts.is_empty()
-        );
+        assert_eq!(queue.cluster_count(), 0);
+        assert!(queue.namespaces.is_empty() && queue.counts.is_empty());
     }
 
     #[test]

@@ -35,12 +35,10 @@ const MAX_URGENT_REQUEUE_DELAY: Duration = Duration::from_secs(1);
 
 impl Requeue {
     fn delay_and_priority(self, last_duration: Duration) -> Option<(Duration, ReconcilePriority)> {
+        use ReconcilePriority::{Background, Urgent};
         let Self::After(delay) = self else { return None };
         let is_in_progress = delay.max(last_duration) < MAX_URGENT_REQUEUE_DELAY;
-        Some((
-            delay,
-            if is_in_progress { ReconcilePriority::Urgent } else { ReconcilePriority::Background },
-        ))
+        Some((delay, if is_in_progress { Urgent } else { Background }))
     }
 }
 

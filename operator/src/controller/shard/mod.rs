@@ -119,15 +119,9 @@ impl Shard {
             let unsharded = format!("{}/{FIELD_MANAGER}", lease.namespace);
             (own.clone(), if options.shard.is_some() { unsharded } else { own })
         });
-        let (selectors, state) = (options.shard.clone(), Mutex::default());
-        Arc::new(Self {
-            leases,
-            selectors,
-            clusters,
-            namespaces,
-            state,
-            takeovers: Default::default(),
-        })
+        let selectors = options.shard.clone();
+        let (state, takeovers) = (Mutex::default(), ClustersAwaitingTakeover::default());
+        Arc::new(Self { leases, selectors, clusters, namespaces, state, takeovers })
     }
 
     /// Decides whether this shard should manage, claim, release or ignore `cluster`. Pass the latest cached object.
@@ -163,10 +157,8 @@ impl Shard {
     ) -> Option<ClusterOwnershipGuard<'_>> {
         // A cluster that is not in the cache always gets a guard. The only work is to report it as missing, which any
         // shard can safely do.
-        if self
-            .cached_cluster(&key)
-            .is_some_and(|it| self.decide_ownership(&it) != ShardOwnershipDecision::Manage)
-        {
+        let cached = self.cached_cluster(&key);
+        if cached.is_some_and(|it| self.decide_ownership(&it) != ShardOwnershipDecision::Manage) {
             return None;
         }
         *self.lock().permits.entry(key.clone()).or_default() += 1;
@@ -201,7 +193,8 @@ impl Shard {
 
     async fn claim_cluster(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
         let own = self.leases.as_ref().filter(|(own, unsharded)| own != unsharded);
-        if write_shard_lease_to_status(kube, cluster, own.map(|(own, _)| own.as_str())).await?
+        let lease = own.map(|(own, _)| own.as_str());
+        if write_shard_lease_to_status(kube, cluster, lease).await?
             == ShardLeaseStatusPatchOutcome::Pruned
         {
             self.lock().pruned_at = Some(Instant::now());
@@ -224,9 +217,8 @@ impl Shard {
             return Ok(());
         }
         self.lock().releasing.insert(key, cluster.resource_version());
-        write_shard_lease_to_status(kube, cluster, Some(UNCLAIMED_SHARD_LEASE_VALUE))
-            .await
-            .map(drop)
+        write_shard_lease_to_status(kube, cluster, Some(UNCLAIMED_SHARD_LEASE_VALUE)).await?;
+        Ok(())
     }
 
     fn lock(&self) -> MutexGuard<'_, ShardOwnershipState> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tracing::info;
 
-use super::ShardOwnershipDecision;
+use super::ShardOwnershipDecision::{AwaitRelease, Claim, Ignore, Manage, Release, Unmanaged};
 use crate::{
     api::EtcdCluster,
     controller::{ReconcileContext, ReconcileFailed, queue::Requeue},
@@ -21,18 +21,11 @@ pub(in crate::controller) async fn reconcile_shard_ownership(
 ) -> Result<Option<Requeue>, ReconcileFailed> {
     let (shard, kube, key) = (&context.shard, &context.backend.kube, cluster_key(cluster));
     let ownership = shard.decide_ownership(cluster);
-    if ownership != ShardOwnershipDecision::Release {
+    if ownership != Release {
         shard.clear_pending_cluster_release(&key);
     }
-    let is_unmanaged = !matches!(
-        ownership,
-        ShardOwnershipDecision::Manage
-            | ShardOwnershipDecision::Ignore
-            | ShardOwnershipDecision::Release
-    );
-    if context.gauges.set_awaiting_shard(&key, is_unmanaged)
-        && ownership == ShardOwnershipDecision::Unmanaged
-    {
+    let is_unmanaged = !matches!(ownership, Manage | Ignore | Release);
+    if context.gauges.set_awaiting_shard(&key, is_unmanaged) && ownership == Unmanaged {
         let ((namespace, name), lease) = (&key, cluster.shard_lease_name());
         info!(
             namespace,
@@ -44,27 +37,21 @@ pub(in crate::controller) async fn reconcile_shard_ownership(
         );
     }
     match ownership {
-        ShardOwnershipDecision::Manage => return Ok(None),
-        ShardOwnershipDecision::Ignore | ShardOwnershipDecision::Unmanaged => {
+        Manage => return Ok(None),
+        Ignore | Unmanaged => {
             context.forget_cluster(&key);
             return Ok(Some(Requeue::OnChange));
         }
-        ShardOwnershipDecision::Release => {
+        Release => {
             context.forget_cluster(&key);
             shard.release_cluster_if_idle(kube, cluster).await.map_err(ReconcileFailed::Status)?;
             return Ok(Some(Requeue::After(CLUSTER_RELEASE_RETRY_DELAY)));
         }
-        ShardOwnershipDecision::Claim | ShardOwnershipDecision::AwaitRelease(_)
-            if shard.is_crd_outdated() => {}
-        ShardOwnershipDecision::Claim => {
-            shard.claim_cluster(kube, cluster).await.map_err(ReconcileFailed::Status)?
-        }
-        ShardOwnershipDecision::AwaitRelease(lease) => shard.takeovers.add(lease, key.clone()),
+        Claim | AwaitRelease(_) if shard.is_crd_outdated() => {}
+        Claim => shard.claim_cluster(kube, cluster).await.map_err(ReconcileFailed::Status)?,
+        AwaitRelease(lease) => shard.takeovers.add(lease, key.clone()),
     }
-    let delay = context.memory.next_backoff_delay(
-        cluster,
-        "shard".to_owned(),
-        context.idle_reconcile_interval(&key.0),
-    );
+    let longest = context.idle_reconcile_interval(&key.0);
+    let delay = context.memory.next_backoff_delay(cluster, "shard".to_owned(), longest);
     Ok(Some(Requeue::After(delay)))
 }

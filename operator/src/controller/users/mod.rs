@@ -45,6 +45,10 @@ impl EtcdUserReadyCondition {
     fn not_ready(reason: &'static str, message: impl Into<String>) -> Self {
         Self { ready: false, reason, message: message.into() }
     }
+
+    fn invalid_spec(user: &EtcdUser) -> Self {
+        Self::not_ready("InvalidSpec", SpecError::join_as_sentences(&user.spec.refused))
+    }
 }
 
 impl ReconcileRound<'_> {
@@ -123,32 +127,22 @@ impl ReconcileRound<'_> {
                 "the cluster already has {MAX_USERS_PER_CLUSTER} EtcdUsers, which is the maximum: \
                  delete one that is no longer needed"
             );
-            self.write_user_statuses(
-                &users.over_limit,
-                &EtcdUserReadyCondition::not_ready("TooManyUsers", why),
-            )
-            .await?;
+            let condition = EtcdUserReadyCondition::not_ready("TooManyUsers", why);
+            self.write_user_statuses(&users.over_limit, &condition).await?;
         }
         Ok(Some(users.accepted))
     }
 
     /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
     async fn write_user_statuses_while_paused(&self) -> Result<(), ReconcileFailed> {
-        let users = self
-            .context
-            .indexes
-            .etcd_users_within_cluster_limit(&self.desired.identity)
-            .unwrap_or_default();
+        let users = self.context.indexes.etcd_users_within_cluster_limit(&self.desired.identity);
         let has_changed = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
             known != user.metadata.generation
         };
-        let condition = EtcdUserReadyCondition::not_ready(
-            "ClusterPaused",
-            "the cluster is paused, so \
-             changes to this EtcdUser are not applied yet",
-        );
-        for user in users.iter().filter(has_changed) {
+        let why = "the cluster is paused, so changes to this EtcdUser are not applied yet";
+        let condition = EtcdUserReadyCondition::not_ready("ClusterPaused", why);
+        for user in users.iter().flatten().filter(has_changed) {
             write_user_status(self.context, user, &condition).await?;
         }
         Ok(())
@@ -171,10 +165,7 @@ impl ReconcileRound<'_> {
             );
             EtcdUserReadyCondition::not_ready("NameTaken", why)
         } else if !user.spec.refused.is_empty() {
-            EtcdUserReadyCondition::not_ready(
-                "InvalidSpec",
-                SpecError::join_as_sentences(&user.spec.refused),
-            )
+            EtcdUserReadyCondition::invalid_spec(user)
         } else if let Some(why) = self.certificates.users_without.get(&name) {
             EtcdUserReadyCondition::not_ready("NoCertificate", why.clone())
         } else {
@@ -432,10 +423,7 @@ pub(super) async fn report_orphaned_users(
             let why = format!("there is no EtcdCluster {cluster} in the namespace");
             EtcdUserReadyCondition::not_ready("ClusterNotFound", why)
         } else {
-            EtcdUserReadyCondition::not_ready(
-                "InvalidSpec",
-                SpecError::join_as_sentences(&user.spec.refused),
-            )
+            EtcdUserReadyCondition::invalid_spec(&user)
         };
         write_user_status(context, &user, &condition).await?;
     }

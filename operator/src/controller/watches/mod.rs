@@ -8,7 +8,7 @@ mod source;
 mod triggers;
 mod trim;
 
-use std::{fmt::Debug, future::ready, sync::Arc};
+use std::{fmt::Debug, future::ready, iter::once, sync::Arc};
 
 use futures::{StreamExt, stream::BoxStream};
 use k8s_openapi::{
@@ -17,7 +17,7 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client, Resource, ResourceExt,
-    core::{DeserializeGuard, PartialObjectMeta},
+    core::{DeserializeGuard, ObjectMeta, PartialObjectMeta},
     runtime::{
         reflector::{self, Store},
         watcher::{self, Event},
@@ -46,8 +46,9 @@ use crate::{
 };
 pub(super) use secret_versions::{SecretCountAndVersionHash, SecretVersionTracker};
 use source::{
-    WatchCacheImportance, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object,
-    watch_events, watch_events_and_errors,
+    WatchCacheImportance::{self, Optional, Required, Shortcut},
+    WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object, watch_events,
+    watch_events_and_errors,
 };
 use triggers::{
     ReconcileTriggers, does_backup_change_need_reconcile, needs_reconcile, owning_cluster,
@@ -87,28 +88,19 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
     let (pods, mut writer) = reflector::store();
     // The receiver lives as long as the watches.
     let on_pod_change = move |cluster| drop(touch.send(cluster));
-    watches.watch_managed_objects(
-        WatchCacheImportance::Required,
-        trim::trim_pod_spec,
-        move |it| writer.apply_watcher_event(it),
-        on_pod_change,
-    );
+    let update_pods = move |it: &Event<CompressedObject<Pod>>| writer.apply_watcher_event(it);
+    watches.watch_managed_objects(Required, trim::trim_pod_spec, update_pods, on_pod_change);
     let (claims, mut writer) = IndexedStore::new_store_and_writer(cluster_name_of_pvc);
-    watches.watch_managed_objects(
-        WatchCacheImportance::Required,
-        |_| (),
-        move |it| drop(writer.apply(it)),
-        drop,
-    );
+    watches.watch_managed_objects(Required, |_| (), move |it| drop(writer.apply(it)), drop);
     let indexes = ClusterIndexes { claims, users: watches.watch_users() };
     let stores = ObjectCaches {
         pods,
         claims: indexes.claims.store.clone(),
-        stateful_sets: watches.watch_and_cache_managed_objects(WatchCacheImportance::Required),
-        config_maps: watches.watch_and_cache_managed_objects(WatchCacheImportance::Required),
-        services: watches.watch_and_cache_managed_objects(WatchCacheImportance::Required),
-        budgets: watches.watch_and_cache_managed_objects(WatchCacheImportance::Required),
-        policies: watches.watch_and_cache_managed_objects(WatchCacheImportance::Optional),
+        stateful_sets: watches.watch_and_cache_managed_objects(Required),
+        config_maps: watches.watch_and_cache_managed_objects(Required),
+        services: watches.watch_and_cache_managed_objects(Required),
+        budgets: watches.watch_and_cache_managed_objects(Required),
+        policies: watches.watch_and_cache_managed_objects(Optional),
         users: indexes.users.store.clone(),
         latest_backups: LatestBackupTracker::default(),
         changed: Arc::default(),
@@ -138,22 +130,19 @@ pub(super) fn watch_backups(
     let (pod_store, mut writer) = IndexedStore::new_store_and_writer(cluster_name_of_backup_pod);
     latest.set_pod_cache(pod_store.clone());
     let config = paged_watcher_config().labels(BACKUP_LABEL);
-    let pods = watches
-        .stream_of_watch_events::<Pod>(config, WatchCacheImportance::Required)
-        .filter_map(move |event| {
-            let event = event.modify(|pod| {
-                pod.managed_fields_mut().clear();
-                trim::trim_pod_spec(pod);
-            });
-            writer.apply(&event);
-            ready(into_object(event))
+    let pods = watches.stream_of_watch_events::<Pod>(config, Required).filter_map(move |event| {
+        let event = event.modify(|pod| {
+            pod.managed_fields_mut().clear();
+            trim::trim_pod_spec(pod);
         });
+        writer.apply(&event);
+        ready(into_object(event))
+    });
     let (store, mut writer) =
         IndexedStore::new_store_and_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
     let policy = options.policy.clone();
-    let backups = watches
-        .custom_resource_events::<EtcdBackup>(WatchCacheImportance::Optional)
-        .filter_map(move |event| {
+    let backups =
+        watches.custom_resource_events::<EtcdBackup>(Optional).filter_map(move |event| {
             latest.apply_event(&event);
             let event = event.modify(|backup| {
                 policy.enforce_on_backup(backup);
@@ -241,23 +230,20 @@ impl<'a> WatchBuilder<'a> {
         let (mut triggers, policy) =
             (ReconcileTriggers::with_edit_priority(&self.queue), self.options.policy.clone());
         let cached = store.store.clone();
-        let events = self
-            .custom_resource_events::<EtcdCluster>(WatchCacheImportance::Required)
-            .map(move |event| {
-                let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
-                let before = writer.apply(&event);
-                let is_deleted = matches!(event, Event::Delete(_));
-                triggers.request_reconciles_for_event(&event, |after| {
-                    match before.filter(|_| !is_deleted) {
-                        Some(before) if !needs_reconcile(&before, after) => Vec::new(),
-                        // The temporary cluster of a drill (restore test) changes shards together with this cluster.
-                        _ => [cluster_key(after)]
-                            .into_iter()
-                            .chain(find_restore_drill_cluster(after, &cached))
-                            .collect(),
-                    }
-                });
+        let events = self.custom_resource_events::<EtcdCluster>(Required).map(move |event| {
+            let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
+            let before = writer.apply(&event);
+            let is_deleted = matches!(event, Event::Delete(_));
+            triggers.request_reconciles_for_event(&event, |after| {
+                match before.filter(|_| !is_deleted) {
+                    Some(before) if !needs_reconcile(&before, after) => Vec::new(),
+                    // The temporary cluster of a drill (restore test) changes shards together with this cluster.
+                    _ => once(cluster_key(after))
+                        .chain(find_restore_drill_cluster(after, &cached))
+                        .collect(),
+                }
             });
+        });
         self.streams.push(events.boxed());
         store
     }
@@ -265,19 +251,17 @@ impl<'a> WatchBuilder<'a> {
     fn watch_users(&mut self) -> IndexedStore<EtcdUser> {
         let (store, mut writer) = IndexedStore::new_store_and_writer(cluster_name_of_user);
         let mut triggers = ReconcileTriggers::new(&self.queue);
-        let events = self.custom_resource_events::<EtcdUser>(WatchCacheImportance::Optional).map(
-            move |event| {
-                let event = event.modify(trim::fill_empty_cluster_ref_from_status);
-                writer.apply(&event);
-                triggers.request_reconciles_for_event(&event, |user| {
-                    // A user that moves to another cluster affects both clusters.
-                    let left = user.status.as_ref().and_then(|status| status.cluster.clone());
-                    let namespace = user.namespace().unwrap_or_default();
-                    let names = [cluster_name_of_user(user)].into_iter().chain(left);
-                    names.map(move |name| (namespace.clone(), name))
-                });
-            },
-        );
+        let events = self.custom_resource_events::<EtcdUser>(Optional).map(move |event| {
+            let event = event.modify(trim::fill_empty_cluster_ref_from_status);
+            writer.apply(&event);
+            triggers.request_reconciles_for_event(&event, |user| {
+                // A user that moves to another cluster affects both clusters.
+                let left = user.status.as_ref().and_then(|status| status.cluster.clone());
+                let namespace = user.namespace().unwrap_or_default();
+                let names = [cluster_name_of_user(user)].into_iter().chain(left);
+                names.map(move |name| (namespace.clone(), name))
+            });
+        });
         self.streams.push(events.boxed());
         store
     }
@@ -290,12 +274,8 @@ impl<'a> WatchBuilder<'a> {
         let api = api_for_watched_namespace::<PartialObjectMeta<Secret>>(self.client, self.options);
         let writer = versions.clone();
         // The API server's cache answers this list. Otherwise it would read and decrypt every Secret in etcd.
-        let results = watch_events_and_errors(
-            api,
-            config.any_semantic(),
-            WatchCacheImportance::Shortcut,
-            &self.options.metrics,
-        );
+        let config = config.any_semantic();
+        let results = watch_events_and_errors(api, config, Shortcut, &self.options.metrics);
         let events = results.map(move |result| match result {
             Ok(event) => {
                 writer.apply_secret_event(&event);
@@ -317,22 +297,16 @@ impl<'a> WatchBuilder<'a> {
         let api = Api::<PartialObjectMeta<Namespace>>::all(self.client.clone());
         let ((store, mut writer), clusters) = (reflector::store(), clusters.clone());
         let mut triggers = ReconcileTriggers::new(&self.queue);
-        let events =
-            watch_events(api, config, WatchCacheImportance::Required, &self.options.metrics).map(
-                move |event| {
-                    let event = event.modify(|it| {
-                        it.metadata = kube::api::ObjectMeta {
-                            name: it.metadata.name.take(),
-                            ..Default::default()
-                        }
-                    });
-                    writer.apply_watcher_event(&event);
-                    triggers.request_reconciles_for_event(&event, |namespace| {
-                        let clusters = clusters.objects_by_index_key(&namespace.name_any(), "");
-                        clusters.into_iter().map(|it| cluster_key(&it))
-                    });
-                },
-            );
+        let events = watch_events(api, config, Required, &self.options.metrics).map(move |event| {
+            let event = event.modify(|it| {
+                it.metadata = ObjectMeta { name: it.metadata.name.take(), ..ObjectMeta::default() };
+            });
+            writer.apply_watcher_event(&event);
+            triggers.request_reconciles_for_event(&event, |namespace| {
+                let clusters = clusters.objects_by_index_key(&namespace.name_any(), "");
+                clusters.into_iter().map(|it| cluster_key(&it))
+            });
+        });
         self.streams.push(events.boxed());
         Some(store)
     }
@@ -370,10 +344,8 @@ impl<'a> WatchBuilder<'a> {
                 trim(object);
             });
             update_cache(&compress_watch_event(&compressor, &event));
-            triggers
-                .request_reconciles_for_event(&event, owning_cluster)
-                .into_iter()
-                .for_each(&on_change);
+            let clusters = triggers.request_reconciles_for_event(&event, owning_cluster);
+            clusters.into_iter().for_each(&on_change);
         });
         self.streams.push(events.boxed());
     }

@@ -57,16 +57,10 @@ impl SecretVersionTracker {
         let state = &mut *self.lock();
         state.is_outdated &= matches!(event, Event::Init | Event::InitApply(_));
         match event {
-            Event::Apply(secret) => {
-                record_secret_resource_version(&mut state.current, secret, true)
-            }
-            Event::Delete(secret) => {
-                record_secret_resource_version(&mut state.current, secret, false)
-            }
+            Event::Apply(secret) => record_version(&mut state.current, secret, true),
+            Event::Delete(secret) => record_version(&mut state.current, secret, false),
             Event::Init => state.listed.clear(),
-            Event::InitApply(secret) => {
-                record_secret_resource_version(&mut state.listed, secret, true)
-            }
+            Event::InitApply(secret) => record_version(&mut state.listed, secret, true),
             Event::InitDone => state.current = std::mem::take(&mut state.listed),
         }
     }
@@ -76,7 +70,7 @@ impl SecretVersionTracker {
     }
 }
 
-fn record_secret_resource_version(
+fn record_version(
     by_cluster: &mut SecretVersionHashesByCluster,
     secret: &PartialObjectMeta<Secret>,
     exists: bool,

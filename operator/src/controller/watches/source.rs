@@ -53,9 +53,8 @@ pub(super) fn watch_events<K>(
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    watch_events_and_errors(api, config, requirement, metrics)
-        .filter_map(|event| ready(event.ok()))
-        .boxed()
+    let results = watch_events_and_errors(api, config, requirement, metrics);
+    results.filter_map(|event| ready(event.ok())).boxed()
 }
 
 /// Like [`watch_events`], but also yields the errors.
@@ -86,11 +85,8 @@ where
             sync.set_sync_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
                 let next = if is_excused { "continuing without caching them" } else { "retrying" };
-                warn!(
-                    error = error_chain_to_string(error),
-                    "failed to list {}, {next}",
-                    K::plural(&())
-                );
+                let error = error_chain_to_string(error);
+                warn!(error, "failed to list {}, {next}", K::plural(&()));
             }
         }
         Err(error) => debug!(error = error_chain_to_string(error), "watch failed, retrying"),

@@ -139,11 +139,8 @@ pub fn plan_auth_changes(
     if !current.enabled && !desired.is_empty() {
         let everything = || [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
         let had = current.roles.get(SHARED_CLIENT_USER_NAME).filter(|had| !had.is_empty());
-        next.ensure_user(
-            SHARED_CLIENT_USER_NAME,
-            &had.cloned().unwrap_or_else(everything),
-            current,
-        );
+        let permissions = had.cloned().unwrap_or_else(everything);
+        next.ensure_user(SHARED_CLIENT_USER_NAME, &permissions, current);
         // A manually created shared user is deliberate, so it is not reported as a conflict.
         next.taken.clear();
     }
