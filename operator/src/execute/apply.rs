@@ -29,21 +29,17 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use super::{
-    Executor, ObservedUidAndResourceVersion, WriteFailed, create_from_json_if_missing,
-    new_write_error,
-};
+use super::{Executor, ObservedVersion, WriteFailed, create_from_json_if_missing, new_write_error};
 use crate::{
     api::{DesiredStateFingerprint, RetentionPolicy},
     k8s::{object::NamespacedResource, quantity},
-    observe,
-    observe::{LiveObjects, Observed, UnownedObject},
+    observe::{self, LiveObjects, Observed, UnownedObject},
     plan::{Plan, must_service_select_by_serving_label},
-    resources,
-    resources::network_policy::network_policy_admitting_operator,
     resources::{
-        FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift, member_config, pod, services,
-        stateful_set, stateful_set::POD_TEMPLATE_RENDERER_VERSION,
+        self, FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift, member_config,
+        network_policy::network_policy_admitting_operator,
+        pod, services,
+        stateful_set::{self, POD_TEMPLATE_RENDERER_VERSION, pod_template_renderer_version},
     },
 };
 
@@ -66,8 +62,8 @@ fn first_volume_claim_template(live: &LiveObjects) -> Option<&PersistentVolumeCl
     spec.volume_claim_templates.as_ref()?.first()
 }
 
-fn claim_template_size(live: &LiveObjects) -> Option<&Quantity> {
-    observe::requested_storage_size(first_volume_claim_template(live)?)
+fn is_from_newer_release(set: &StatefulSet) -> bool {
+    pod_template_renderer_version(set) > POD_TEMPLATE_RENDERER_VERSION
 }
 
 impl Executor<'_> {
@@ -229,7 +225,7 @@ impl Executor<'_> {
             return Ok(false);
         }
         let (uid, version) = (ours.uid().unwrap_or_default(), ours.resource_version());
-        let seen = ObservedUidAndResourceVersion::new(&uid, version.as_ref());
+        let seen = ObservedVersion::new(&uid, version.as_ref());
         let deleted =
             self.delete_if_unchanged::<NetworkPolicy>(ours.name_any(), seen, "the NetworkPolicy");
         deleted.await.map(|it| it.is_ok())
@@ -275,10 +271,7 @@ impl Executor<'_> {
         if set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()) {
             return Ok(true);
         }
-        let is_newer = |set: &StatefulSet| {
-            stateful_set::pod_template_renderer_version(set) > POD_TEMPLATE_RENDERER_VERSION
-        };
-        if let Some(set) = set.filter(|set| plan.keeps_template || is_newer(set)) {
+        if let Some(set) = set.filter(|set| plan.keeps_template || is_from_newer_release(set)) {
             return self.ensure_stateful_set_replicas(set, replicas, membership).await;
         }
         let size = self.size_for_new_pvc(plan, live);
@@ -328,10 +321,7 @@ impl Executor<'_> {
     ) -> Result<bool, WriteFailed> {
         let live = set.spec.as_ref().and_then(|spec| spec.replicas);
         // Record the last valid spec even while the pod template stays unchanged.
-        let note = self.desired.followed.as_ref();
-        let note = note.filter(|_| {
-            stateful_set::pod_template_renderer_version(set) <= POD_TEMPLATE_RENDERER_VERSION
-        });
+        let note = self.desired.followed.as_ref().filter(|_| !is_from_newer_release(set));
         let is_noted =
             note.is_none_or(|note| set.annotations().get(LAST_VALID_SPEC_ANNOTATION) == Some(note));
         if live == i32::try_from(replicas).ok() && is_noted {
@@ -350,7 +340,8 @@ impl Executor<'_> {
 
     fn is_claim_template_too_small(&self, plan: &Plan, live: &LiveObjects) -> bool {
         let size = self.size_for_new_pvc(plan, live);
-        claim_template_size(live).is_some_and(|fixed| quantity::is_less(fixed, size))
+        let fixed = first_volume_claim_template(live).and_then(observe::requested_storage_size);
+        fixed.is_some_and(|fixed| quantity::is_less(fixed, size))
     }
 
     /// Returns the size for a new PVC. This is the size in the spec, raised to that of the largest existing PVC so that

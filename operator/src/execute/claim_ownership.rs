@@ -19,7 +19,7 @@ use crate::{
         },
         member_config,
         pod::ETCD_CONTAINER,
-        stateful_set,
+        stateful_set::{self, patch_to_set_pvc_owner_and_member},
     },
     validate::version_from_image,
 };
@@ -92,11 +92,8 @@ impl Executor<'_> {
                 self.remove_owner_reference(claim).await
             } else {
                 let name = identity.pvc_name(*ordinal);
-                let mut rendered = stateful_set::patch_to_set_pvc_owner_and_member(
-                    self.desired,
-                    &name,
-                    member.as_deref(),
-                );
+                let mut rendered =
+                    patch_to_set_pvc_owner_and_member(self.desired, &name, member.as_deref());
                 if has_auth {
                     rendered["metadata"]["annotations"][AUTH_ALREADY_ENABLED_ANNOTATION] =
                         json!("true");

@@ -85,7 +85,7 @@ impl Executor<'_> {
             self.patch_if_unchanged::<K>(name, Patch::Merge, change, "the object").await?;
         let Ok(patched) = patched else { return Ok(false) };
         let patched = pod_spec_or_service_ports(&json!(patched));
-        self.record_fields_removed_from_template(&has, &patched, is_template);
+        self.record_removed_fields(&has, &patched, is_template);
         // If the additions survived the patch, a webhook adds them on every write. Remember that to avoid a hot loop.
         let is_from_webhook = without(&patched, &usual) != patched;
         if is_from_webhook {
@@ -121,16 +121,11 @@ impl Executor<'_> {
         // If the template hash has changed, extra keys may come from an earlier spec instead of a manual edit.
         if hash(&live) == hash(desired) {
             let nodes = |set: &Value| json!({"nodeSelector": pod_spec_or_service_ports(set)["nodeSelector"]});
-            self.record_fields_removed_from_template(&nodes(&live), &nodes(desired), true);
+            self.record_removed_fields(&nodes(&live), &nodes(desired), true);
         }
     }
 
-    fn record_fields_removed_from_template(
-        &self,
-        before: &Value,
-        after: &Value,
-        is_template: bool,
-    ) {
+    fn record_removed_fields(&self, before: &Value, after: &Value, is_template: bool) {
         let mut gone = Vec::new();
         collect_removed_paths(before, after, "", &mut gone);
         if is_template && !gone.is_empty() {
@@ -263,10 +258,8 @@ mod tests {
             "dnsPolicy": "ClusterFirst", "hostAliases": [{"ip": "10.0.0.1"}],
         });
         assert!(has_extra_fields(&usual, &desired), "fields added by a webhook count as extra");
-        assert_eq!(
-            merge_patch_for_existing_fields(&usual, &without_extra_fields(&usual, &usual)),
-            None
-        );
+        let unchanged = without_extra_fields(&usual, &usual);
+        assert_eq!(merge_patch_for_existing_fields(&usual, &unchanged), None);
         let mut edited = usual.clone();
         edited["hostNetwork"] = json!(true);
         edited["containers"][0]["stdin"] = json!(true);

@@ -34,19 +34,17 @@ pub(crate) use create::{
     create_agent_pod_if_absent, create_from_json_if_missing, create_if_missing,
 };
 pub use outcome::{ActionDeferralReason, ActionOutcome, WriteFailed};
-use write::ObservedUidAndResourceVersion;
+use write::ObservedVersion;
 pub(crate) use write::{delete_by_uid, force_delete, write_status};
 
 pub use crate::compat::execute::*;
 use crate::{
     api::EtcdCluster,
     backend::Backend,
-    etcd::Member,
-    etcd::MemberClient,
+    etcd::{Member, MemberClient},
     k8s::{lease_guard::LeaderLeaseGuard, object::NamespacedResource},
     memory::ReconcileMemory,
-    observe::MemberEndpoint,
-    observe::{ConnectionPool, Observed},
+    observe::{ConnectionPool, MemberEndpoint, Observed},
     plan::{Action, Plan},
     validate::Desired,
 };
@@ -104,12 +102,10 @@ impl Executor<'_> {
             return Ok(ActionOutcome::NotNow { action, why });
         }
         let (pods, claims) = (&observed.pods, &observed.claims);
-        let pod = |ordinal, uid| {
-            ObservedUidAndResourceVersion::new(uid, pods.get(ordinal).map(|it| &it.revision))
-        };
-        let claim = |ordinal, uid| {
-            ObservedUidAndResourceVersion::new(uid, claims.get(ordinal).map(|it| &it.revision))
-        };
+        let pod =
+            |ordinal, uid| ObservedVersion::new(uid, pods.get(ordinal).map(|it| &it.revision));
+        let claim =
+            |ordinal, uid| ObservedVersion::new(uid, claims.get(ordinal).map(|it| &it.revision));
         let result = match &action {
             Action::DeleteClaim { ordinal, uid } => {
                 let preconditions = action.preconditions(observed);
@@ -140,10 +136,7 @@ impl Executor<'_> {
             }
             Action::RecreateStatefulSet { uid } => {
                 let version = observed.stateful_set.as_ref().map(|it| &it.revision);
-                self.delete_stateful_set_keeping_pods(ObservedUidAndResourceVersion::new(
-                    uid, version,
-                ))
-                .await?
+                self.delete_stateful_set_keeping_pods(ObservedVersion::new(uid, version)).await?
             }
             _ => self.execute_etcd_action(&action, observed).await?,
         };
@@ -180,10 +173,8 @@ impl Executor<'_> {
         observed_at: Instant,
         observed: &Observed,
     ) -> ExecutionStepResult {
-        match self
-            .check_preconditions(action.preconditions(observed), observed_at, observed)
-            .await?
-        {
+        let preconditions = action.preconditions(observed);
+        match self.check_preconditions(preconditions, observed_at, observed).await? {
             Ok(()) => self.drain_member_from_client_service(action, observed).await,
             deferred => Ok(deferred),
         }

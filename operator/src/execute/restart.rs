@@ -13,8 +13,8 @@ use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::json;
 
 use super::{
-    ActionDeferralReason, ExecutionStepResult, Executor, ObservedUidAndResourceVersion,
-    WriteFailed, new_write_error,
+    ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
+    new_write_error,
 };
 use crate::{
     observe::{Observed, dry_run_pod_and_claim_admission},
@@ -33,7 +33,7 @@ impl Executor<'_> {
     pub(super) async fn restart_pod(
         &self,
         ordinal: u32,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
         reason: RestartReason,
         plan: &Plan,
         observed: &Observed,
@@ -81,7 +81,7 @@ impl Executor<'_> {
     async fn evict_pod_if_api_usable(
         &self,
         ordinal: u32,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
     ) -> Result<Option<Result<(), ActionDeferralReason>>, WriteFailed> {
         let name = self.desired.identity.member_name(ordinal);
         // Check the pod first. The API server charges an eviction to the budget before it checks preconditions, and
@@ -115,7 +115,7 @@ impl Executor<'_> {
     pub(super) async fn update_image(
         &self,
         ordinal: u32,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
         image: &str,
     ) -> ExecutionStepResult {
         let name = self.desired.identity.member_name(ordinal);
@@ -126,7 +126,7 @@ impl Executor<'_> {
     pub(super) async fn trigger_kubelet_pod_sync(
         &self,
         ordinal: u32,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
     ) -> ExecutionStepResult {
         let name = self.desired.identity.member_name(ordinal);
         let change = pod::patch_to_trigger_kubelet_sync(seen.uid, seen.version);

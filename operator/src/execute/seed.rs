@@ -52,12 +52,8 @@ impl Executor<'_> {
             }
             EmptyClusterBootstrapStep::Limit { members } => {
                 let Some(claim) = observed.claims.get(&0) else { return Ok(()) };
-                let change = patch_to_limit_initial_size(
-                    self.desired,
-                    &claim.uid,
-                    &claim.revision,
-                    *members,
-                );
+                let (uid, version) = (&claim.uid, &claim.revision);
+                let change = patch_to_limit_initial_size(self.desired, uid, version, *members);
                 self.patch_member_pvc(0, change).await.map(drop)
             }
             EmptyClusterBootstrapStep::Delete { pods, how } => {

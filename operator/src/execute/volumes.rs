@@ -14,8 +14,8 @@ use kube::{
 use serde_json::Value;
 
 use super::{
-    ActionDeferralReason, ExecutionStepResult, Executor, ObservedUidAndResourceVersion,
-    WriteFailed, new_write_error,
+    ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
+    new_write_error,
 };
 use crate::resources::{FIELD_MANAGER, stateful_set};
 
@@ -34,7 +34,7 @@ impl Executor<'_> {
     pub(super) async fn delete_member_pvc(
         &self,
         ordinal: u32,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
     ) -> ExecutionStepResult {
         let name = self.desired.identity.pvc_name(ordinal);
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the PVC").await
@@ -46,7 +46,7 @@ impl Executor<'_> {
     /// count, because deleting the old StatefulSet frees quota.
     pub(super) async fn delete_stateful_set_keeping_pods(
         &self,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
     ) -> ExecutionStepResult {
         let (desired, name) = (self.desired, self.desired.identity.name.clone());
         let next = stateful_set::stateful_set(desired, desired.size, &desired.storage_size);
@@ -55,13 +55,8 @@ impl Executor<'_> {
             Err(source) => return Err(new_write_error("create", "StatefulSet", name, source)),
             Ok(_) => {}
         }
-        self.delete_with_params::<StatefulSet>(
-            name,
-            seen,
-            DeleteParams::orphan(),
-            "the StatefulSet",
-        )
-        .await
+        let params = DeleteParams::orphan();
+        self.delete_with_params::<StatefulSet>(name, seen, params, "the StatefulSet").await
     }
 
     /// Protects a member's data before its PVC is deleted. First sets the PV's reclaim policy to `Retain`, unless the
@@ -70,7 +65,7 @@ impl Executor<'_> {
     pub(super) async fn retain_volume(
         &self,
         ordinal: u32,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
         volume: &str,
     ) -> ExecutionStepResult {
         let params = PatchParams::apply(FIELD_MANAGER);
@@ -95,7 +90,7 @@ impl Executor<'_> {
     pub(super) async fn expand_volume(
         &self,
         ordinal: u32,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
         size: &str,
     ) -> ExecutionStepResult {
         let size = Quantity(size.to_owned());

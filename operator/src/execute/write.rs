@@ -16,12 +16,12 @@ use crate::{k8s::object::NamespacedResource, resources::FIELD_MANAGER};
 
 /// The UID and `resourceVersion` of an observed object, used as write preconditions.
 #[derive(Clone, Copy)]
-pub(super) struct ObservedUidAndResourceVersion<'a> {
+pub(super) struct ObservedVersion<'a> {
     pub(super) uid: &'a str,
     pub(super) version: &'a str,
 }
 
-impl<'a> ObservedUidAndResourceVersion<'a> {
+impl<'a> ObservedVersion<'a> {
     pub(super) fn new(uid: &'a str, version: Option<&'a String>) -> Self {
         let version = version.map(String::as_str).unwrap_or_default();
         Self { uid, version }
@@ -93,7 +93,7 @@ impl Executor<'_> {
     pub(super) async fn delete_if_unchanged<K: NamespacedResource>(
         &self,
         name: String,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
         description: &'static str,
     ) -> ExecutionStepResult {
         self.delete_with_params::<K>(name, seen, DeleteParams::default(), description).await
@@ -102,7 +102,7 @@ impl Executor<'_> {
     pub(super) async fn delete_with_params<K: NamespacedResource>(
         &self,
         name: String,
-        seen: ObservedUidAndResourceVersion<'_>,
+        seen: ObservedVersion<'_>,
         params: DeleteParams,
         description: &'static str,
     ) -> ExecutionStepResult {
@@ -114,14 +114,9 @@ impl Executor<'_> {
         let params = DeleteParams { preconditions, ..params };
         let deleted = self.namespaced_api::<K>().delete(&name, &params).await;
         let deleted = deleted.map(|_| None::<K>);
-        self.interpret_conditional_write_response(
-            "delete",
-            name,
-            seen.version,
-            deleted,
-            description,
-        )
-        .map(|it| it.map(drop))
+        let result =
+            self.interpret_write_response("delete", name, seen.version, deleted, description);
+        Ok(result?.map(drop))
     }
 
     /// Sends a strategic merge patch. `change` must contain the observed UID and `resourceVersion` as preconditions.
@@ -132,10 +127,8 @@ impl Executor<'_> {
         description: &'static str,
     ) -> ExecutionStepResult {
         // A strategic merge patch can change one container without replacing the others.
-        Ok(self
-            .patch_if_unchanged::<K>(name, Patch::Strategic, change, description)
-            .await?
-            .map(drop))
+        let patched = self.patch_if_unchanged::<K>(name, Patch::Strategic, change, description);
+        Ok(patched.await?.map(drop))
     }
 
     /// Patches the object `name`, unless it has changed since it was observed. `change` must contain the observed
@@ -154,13 +147,7 @@ impl Executor<'_> {
         }
         let params = PatchParams::apply(FIELD_MANAGER);
         let patched = self.namespaced_api::<K>().patch(&name, &params, &patch_type(change)).await;
-        self.interpret_conditional_write_response(
-            "patch",
-            name,
-            &seen,
-            patched.map(Some),
-            description,
-        )
+        self.interpret_write_response("patch", name, &seen, patched.map(Some), description)
     }
 
     /// Turns the API server's response to a conditional write into a step result. A 404 or 409 defers the step.
@@ -168,7 +155,7 @@ impl Executor<'_> {
     /// If the object is no longer at `version`, remembers that this `resourceVersion` is outdated. That keeps the
     /// operator from repeating the write while the cache still shows the old version.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
-    fn interpret_conditional_write_response<K: NamespacedResource>(
+    fn interpret_write_response<K: NamespacedResource>(
         &self,
         verb: &'static str,
         name: String,

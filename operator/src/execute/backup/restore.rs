@@ -15,8 +15,8 @@ use crate::{
     api::EtcdCluster,
     cluster::identity::RESTORE_ANNOTATION,
     execute::{
-        ActionDeferralReason, ExecutionStepResult, Executor, ObservedUidAndResourceVersion,
-        WriteFailed, create_agent_pod_if_absent, new_write_error,
+        ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
+        create_agent_pod_if_absent, new_write_error,
     },
     observe::{Observed, first_member_data_dir},
     plan::RestoreStep,
@@ -66,7 +66,7 @@ impl Executor<'_> {
             }
             RestoreStep::CleanUp { pod } => {
                 let view = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
-                let seen = ObservedUidAndResourceVersion::new(pod, view.map(|it| &it.revision));
+                let seen = ObservedVersion::new(pod, view.map(|it| &it.revision));
                 let name = restore_pod_name(&self.desired.identity);
                 self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
             }

@@ -93,14 +93,9 @@ impl Executor<'_> {
             match self.run_task(task, observed).await {
                 Ok(result) => results.extend(result),
                 Err(error) => {
-                    let (cluster, why) =
-                        (&self.desired.identity.name, error_chain_to_string(&error));
-                    warn!(
-                        cluster,
-                        task = task.to_string(),
-                        error = why,
-                        "task failed and will be retried"
-                    );
+                    let why = error_chain_to_string(&error);
+                    let (cluster, name) = (&self.desired.identity.name, task.to_string());
+                    warn!(cluster, task = name, error = why, "task failed and will be retried");
                     let what = match task {
                         Task::BackUp { .. } => "create an EtcdBackup".to_owned(),
                         Task::Follow { pod } => format!("create pod {pod}"),

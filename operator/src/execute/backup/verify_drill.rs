@@ -39,13 +39,11 @@ impl Executor<'_> {
     ) -> Option<DrillStatus> {
         let cluster = &self.desired.identity.name;
         let found = self.compare_restored_hash_with_backup(observed, backup).await;
-        let found = found.inspect_err(|why| {
+        let found = found.inspect_err(|error| {
             debug!(
                 cluster,
-                backup,
-                error = why,
-                "cannot verify the data of the drill (restore test) yet"
-            )
+                backup, error, "cannot verify the data of the drill (restore test) yet"
+            );
         });
         let found = found.ok()?;
         let (result, detail) = match &found {
