@@ -116,11 +116,8 @@ impl ObjectCaches {
         identity: &ClusterIdentity,
         cluster: &EtcdCluster,
     ) -> ClusterObjects {
-        self.cluster_objects_using_pvc_index(
-            &ClusterIndexes::from_current_objects(self).claims,
-            identity,
-            cluster,
-        )
+        let claims = ClusterIndexes::from_current_objects(self).claims;
+        self.cluster_objects_using_pvc_index(&claims, identity, cluster)
     }
 
     /// Like [`Self::cluster_objects`], but uses an existing index of the PVCs.
@@ -142,10 +139,8 @@ impl ObjectCaches {
             seen.collect()
         };
         let given = given.is_some_and(|_| !live.left.is_empty());
-        let left = live
-            .left
-            .iter()
-            .map(|(o, it)| (*o, views::view_of_pvc_left_by_other_cluster(it, identity)));
+        let left = live.left.iter();
+        let left = left.map(|(o, it)| (*o, views::view_of_pvc_left_by_other_cluster(it, identity)));
         let (set, config) = (live.stateful_set.as_ref(), live.config_map.as_ref());
         let config = config.filter(|config| views::is_owned_by_cluster(*config, identity));
         let newest = earlier.next();
@@ -231,12 +226,9 @@ impl ObjectCaches {
         let services = names.into_iter().filter_map(|name| {
             Some((name.clone(), clone_cached_object(&self.services, &name, namespace)?))
         });
+        let config_name = identity.config_map_name();
         LiveObjects {
-            config_map: clone_cached_object(
-                &self.config_maps,
-                &identity.config_map_name(),
-                namespace,
-            ),
+            config_map: clone_cached_object(&self.config_maps, &config_name, namespace),
             stateful_set,
             services: services.collect(),
             budget: clone_cached_object(&self.budgets, &identity.name, namespace),
@@ -325,14 +317,11 @@ pub(crate) async fn fetch_uncached_objects<'a>(
     }))
 }
 
-fn clone_cached_object<K>(
+fn clone_cached_object<K: NamespacedResource + Send + Sync + 'static>(
     store: &Store<CompressedObject<K>>,
     name: &str,
     namespace: &str,
-) -> Option<K>
-where
-    K: NamespacedResource + Send + Sync + 'static,
-{
+) -> Option<K> {
     get_cached_arc(store, name, namespace).map(Arc::unwrap_or_clone)
 }
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     PodView,
-    status_request::{MemberStatusRequestError, STATUS_TIMEOUT},
+    status_request::{STATUS_TIMEOUT, StatusRequestError},
 };
 use crate::{
     api::EtcdCluster,
@@ -144,14 +144,9 @@ impl ConnectionPool {
         }
         let dialled = self.dial_pod_detecting_tls(dial, pod, address);
         let (client, over_tls) = with_connect_timeout(dialled).await??;
-        let address = address.to_owned();
-        let open = PooledConnection {
-            address,
-            client: client.clone(),
-            over_tls,
-            used: Instant::now(),
-            login_due: None,
-        };
+        let (address, used) = (address.to_owned(), Instant::now());
+        let open =
+            PooledConnection { address, client: client.clone(), over_tls, used, login_due: None };
         self.insert_connection(pod.uid.clone(), open);
         Ok(client)
     }
@@ -177,7 +172,7 @@ impl ConnectionPool {
     /// A user-facing message if the member is unreachable.
     pub async fn connect_to_url(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
         match self.connect_and_log_in(dial, url).await? {
-            (_, LoginOutcome::Rejected) => Err(MemberStatusRequestError::LoginRejected.to_string()),
+            (_, LoginOutcome::Rejected) => Err(StatusRequestError::LoginRejected.to_string()),
             // Without a login, the member may still report its status.
             (client, _) => Ok(client),
         }
@@ -223,11 +218,8 @@ impl ConnectionPool {
         &self,
         url: &str,
     ) -> Result<Option<bool>, EtcdCallError> {
-        let (Some(client), Some(login)) =
-            (self.pooled_client_if_login_allowed(url), &self.external.login)
-        else {
-            return Ok(None);
-        };
+        let Some(client) = self.pooled_client_if_login_allowed(url) else { return Ok(None) };
+        let Some(login) = &self.external.login else { return Ok(None) };
         client.is_login_token_jwt(&login.username, &login.password).await.map(Some)
     }
 
@@ -238,7 +230,7 @@ impl ConnectionPool {
     }
 
     async fn dial_url(&self, dial: &dyn Dial, url: &str) -> Result<PooledConnection, String> {
-        let (over_tls, host, port) = parse_endpoint_into_tls_host_port(url)?;
+        let (over_tls, host, port) = parse_endpoint(url)?;
         let attempts: Vec<(Option<TlsClient>, bool)> = if over_tls {
             let clients = self.tls_clients_for_external_member(&host).into_iter();
             clients.map(|(tls, is_joined)| (Some(tls), is_joined)).collect()
@@ -348,7 +340,7 @@ async fn with_connect_timeout<T>(connecting: impl Future<Output = T>) -> Result<
     result.map_err(|_| format!("connection timed out after {CONNECT_TIMEOUT:?}"))
 }
 
-pub(super) fn parse_endpoint_into_tls_host_port(url: &str) -> Result<(bool, String, u16), String> {
+pub(super) fn parse_endpoint(url: &str) -> Result<(bool, String, u16), String> {
     let wrong =
         || format!("{url:?} is not a valid etcd endpoint: use the form http://etcd.shop.svc:2379");
     let parsed: http::Uri = url.trim().parse().map_err(|_| wrong())?;

@@ -12,11 +12,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{
     ConnectionPool, ExternalClusterToJoin, JoinTargetAuthAndTlsFindings, JoinTargetCluster,
     MemberOfClusterToJoin, Observed,
-    connections::parse_endpoint_into_tls_host_port,
+    connections::parse_endpoint,
     parse_member_id,
-    status_request::{
-        MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, MemberStatusRequestError, STATUS_TIMEOUT,
-    },
+    status_request::{MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, STATUS_TIMEOUT, StatusRequestError},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
@@ -72,14 +70,9 @@ impl ExternalMembers {
     pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| {
-            ExternalClusterToJoin {
-                endpoints: join.endpoints.clone(),
-                found: Err(
-                    "the operator has not queried spec.bootstrap.join.endpoints yet. No action \
-                is needed"
-                        .to_owned(),
-                ),
-            }
+            let why = "the operator has not queried spec.bootstrap.join.endpoints yet. No action \
+                is needed";
+            ExternalClusterToJoin { endpoints: join.endpoints.clone(), found: Err(why.to_owned()) }
         });
         let members = observed.status.members.iter();
         // Once all of this operator's members have left the etcd cluster, no URL is queried any more.
@@ -115,10 +108,7 @@ impl ExternalMembers {
 
 /// Whether `status.guest`, which records that this cluster joined an existing one, seems to have been lost. The API
 /// server prunes that field if the installed CRD is too old.
-pub(super) fn was_join_status_pruned_by_old_crd(
-    identity: &ClusterIdentity,
-    observed: &Observed,
-) -> bool {
+pub(super) fn was_join_status_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     let external = observed.external_members_in_status(identity).filter(|it| !it.learner);
     // The same CRD also lacks `members[].endpoints`, so look for a majority of external voters without endpoints.
@@ -134,12 +124,12 @@ pub(super) async fn fetch_external_statuses(
     member_count: usize,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> BTreeMap<String, Result<MemberStatusResponse, MemberStatusRequestError>> {
+) -> BTreeMap<String, Result<MemberStatusResponse, StatusRequestError>> {
     let asked =
         urls.iter().map(async |url| (url.clone(), fetch_status(url, dial, connections).await));
     let mut asked: FuturesUnordered<_> = asked.collect();
     let mut answers: BTreeMap<_, _> =
-        urls.iter().map(|url| (url.clone(), Err(MemberStatusRequestError::Timeout))).collect();
+        urls.iter().map(|url| (url.clone(), Err(StatusRequestError::Timeout))).collect();
     let mut found = BTreeSet::new();
     let mut deadline = Instant::now() + connections.external_member_status_timeout();
     while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
@@ -156,20 +146,18 @@ async fn fetch_status(
     url: &str,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> Result<MemberStatusResponse, MemberStatusRequestError> {
+) -> Result<MemberStatusResponse, StatusRequestError> {
     let asked = async {
         let connected = connections.connect_and_log_in(dial, url).await;
-        let (client, login) = connected.map_err(MemberStatusRequestError::Failed)?;
+        let (client, login) = connected.map_err(StatusRequestError::Failed)?;
         if login == LoginOutcome::Rejected {
-            return Err(MemberStatusRequestError::LoginRejected);
+            return Err(StatusRequestError::LoginRejected);
         }
-        client
-            .fetch_member_status()
-            .await
-            .map_err(|it| MemberStatusRequestError::from_error_after_login(it, login))
+        let status = client.fetch_member_status().await;
+        status.map_err(|it| StatusRequestError::from_error_after_login(it, login))
     };
     let answer = timeout(connections.external_member_status_timeout(), asked).await;
-    let answer = answer.unwrap_or(Err(MemberStatusRequestError::Timeout));
+    let answer = answer.unwrap_or(Err(StatusRequestError::Timeout));
     if answer.is_err() {
         connections.evict_connection_to_url(url);
     }
@@ -201,7 +189,7 @@ pub(super) async fn observe_join_target(
     }
     let mut why = "spec.bootstrap.join.endpoints is empty".to_owned();
     for (url, answer) in &answers {
-        if *answer == Err(MemberStatusRequestError::LoginRequired) {
+        if *answer == Err(StatusRequestError::LoginRequired) {
             return Ok(JoinTargetCluster { authenticates: true, ..JoinTargetCluster::default() });
         }
         let may_be_tls = answer.as_ref().is_err_and(|it| !it.is_login_failure());
@@ -222,7 +210,7 @@ const TLS_ENDPOINT_ADVICE: &str = "For a TLS endpoint, spec.bootstrap.join.secre
 
 async fn query_cluster_to_join(
     url: &str,
-    answer: &Result<MemberStatusResponse, MemberStatusRequestError>,
+    answer: &Result<MemberStatusResponse, StatusRequestError>,
     endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
     connections: &ConnectionPool,
@@ -253,11 +241,12 @@ async fn fetch_member_details(
         let asked = async {
             let (client, login) = connections.connect_and_log_in(dial, url).await?;
             if login == LoginOutcome::Rejected {
-                return Err(MemberStatusRequestError::LoginRejected.to_string());
+                return Err(StatusRequestError::LoginRejected.to_string());
             }
-            client.status().await.map_err(|it| {
-                MemberStatusRequestError::from_error_after_login(it, login).to_string()
-            })
+            client
+                .status()
+                .await
+                .map_err(|it| StatusRequestError::from_error_after_login(it, login).to_string())
         };
         let answer = timeout(connections.external_member_status_timeout(), asked).await;
         if !matches!(answer, Ok(Ok(_))) {
@@ -294,14 +283,12 @@ async fn fetch_metrics_at(
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Option<String> {
-    let (over_tls, host, port) = parse_endpoint_into_tls_host_port(url).ok()?;
-    let clients: Vec<_> = match over_tls {
-        true => connections
-            .tls_clients_for_external_member(&host)
-            .iter()
-            .map(|it| Some(it.0.for_http1()))
-            .collect(),
-        false => vec![None],
+    let (over_tls, host, port) = parse_endpoint(url).ok()?;
+    let clients: Vec<_> = if over_tls {
+        let clients = connections.tls_clients_for_external_member(&host);
+        clients.iter().map(|it| Some(it.0.for_http1())).collect()
+    } else {
+        vec![None]
     };
     for host in connections.host_names_to_try(&host) {
         for tls in &clients {
@@ -377,14 +364,11 @@ mod tests {
 
     #[test]
     fn an_address_has_a_scheme_a_host_and_a_port() {
-        let read = |url| parse_endpoint_into_tls_host_port(url).ok();
+        let read = |url| parse_endpoint(url).ok();
         assert_eq!(read("http://etcd.shop.svc:2379"), Some((false, "etcd.shop.svc".into(), 2379)));
         assert_eq!(read(" https://[fd00::1]:4001"), Some((true, "fd00::1".into(), 4001)));
         for wrong in ["etcd.shop.svc:2379", "http://etcd", "ftp://a:1", ""] {
-            assert!(
-                parse_endpoint_into_tls_host_port(wrong).is_err_and(|why| why.contains("http://")),
-                "{wrong}"
-            );
+            assert!(parse_endpoint(wrong).is_err_and(|why| why.contains("http://")), "{wrong}");
         }
     }
 
@@ -399,7 +383,7 @@ mod tests {
                 endpoints: endpoints.to_vec(),
                 ..MemberStatus::default()
             }));
-            was_join_status_pruned_by_old_crd(&identity, &observed)
+            was_join_status_pruned(&identity, &observed)
         };
         assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
         assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));

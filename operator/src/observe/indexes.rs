@@ -96,11 +96,8 @@ mod tests {
     fn only_the_newest_users_without_access_are_over_the_limit() {
         let (old, new) = ("2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z");
         let over_limit = |users| -> Vec<String> {
-            partition_users_by_limit(users, "demo")
-                .over_limit
-                .iter()
-                .map(|it| it.name_any())
-                .collect()
+            let split = partition_users_by_limit(users, "demo");
+            split.over_limit.iter().map(|it| it.name_any()).collect()
         };
         let full = |status| vec![user("z", old, status); MAX_USERS_PER_CLUSTER];
         assert_eq!(over_limit(full(None)), [""; 0]);

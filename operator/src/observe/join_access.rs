@@ -7,8 +7,8 @@ use tokio::time::timeout;
 
 use super::{
     ConnectionPool, JoinTargetAuthAndTlsFindings, JoinTargetCluster, Observed, PeerTlsProblem,
-    connections::parse_endpoint_into_tls_host_port,
-    status_request::{MemberStatusRequestError, STATUS_TIMEOUT},
+    connections::parse_endpoint,
+    status_request::{STATUS_TIMEOUT, StatusRequestError},
 };
 use crate::{
     api::{JoinStatus, MAX_USERS_PER_CLUSTER, Phase},
@@ -68,12 +68,12 @@ async fn list_roles_if_root(
     for url in endpoints {
         why = match connections.connect_and_log_in(dial, url).await {
             Ok((_, LoginOutcome::Rejected)) => {
-                format!("{url}: {}", MemberStatusRequestError::LoginRejected)
+                format!("{url}: {}", StatusRequestError::LoginRejected)
             }
             Ok((client, login)) => match client.list_roles().await {
                 Ok(roles) => return Ok(Some((url.clone(), roles))),
                 Err(_) if login == LoginOutcome::TimedOut => {
-                    format!("{url}: {}", MemberStatusRequestError::LoginTimedOut)
+                    format!("{url}: {}", StatusRequestError::LoginTimedOut)
                 }
                 Err(EtcdCallError::WantsLogin | EtcdCallError::Refused { .. }) => return Ok(None),
                 Err(failed) => format!("{url}: {}", error_chain_to_string(&failed)),
@@ -91,8 +91,7 @@ async fn probe_peer_tls(
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Option<PeerTlsProblem> {
-    let mut urls =
-        member.peer_urls.iter().filter_map(|url| parse_endpoint_into_tls_host_port(url).ok());
+    let mut urls = member.peer_urls.iter().filter_map(|url| parse_endpoint(url).ok());
     let (_, host, port) = urls.find(|(is_secure, ..)| *is_secure)?;
     let tls = match tls.for_host(&host) {
         Ok(tls) => tls.for_http1(),

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kube::{Api, Client, ResourceExt};
 
 use super::{
-    ConnectionPool, Membership, Observed, connections::parse_endpoint_into_tls_host_port,
-    join_access, observe_etcd_members,
+    ConnectionPool, Membership, Observed, connections::parse_endpoint, join_access,
+    observe_etcd_members,
 };
 use crate::{
     api::{EtcdCluster, TenantPolicy},
@@ -223,7 +223,7 @@ impl JoinPermissionChecker<'_> {
 }
 
 fn host_of(url: &str) -> Option<String> {
-    let (_, host, _) = parse_endpoint_into_tls_host_port(url).ok()?;
+    let (_, host, _) = parse_endpoint(url).ok()?;
     Some(host.trim_end_matches('.').to_ascii_lowercase())
 }
 

@@ -65,12 +65,8 @@ impl KubernetesObserver<'_> {
         let (kube, identity) = (&self.backend.kube, &self.desired.identity);
         let now = self.backend.clock.now();
         let ClusterObjects { observed, live } = objects;
-        rebuild_member_statuses_from_pvcs(
-            identity,
-            live,
-            observed,
-            self.desired.recovery_token.as_deref(),
-        );
+        let recovery_token = self.desired.recovery_token.as_deref();
+        rebuild_member_statuses_from_pvcs(identity, live, observed, recovery_token);
         let (stores, status) = (self.stores, &observed.status);
         observed.backups =
             ObservedBackupState::from_caches(stores, self.cluster, self.desired, status, now);
@@ -193,11 +189,8 @@ fn rebuild_member_statuses_from_pvcs(
         }
     }
     // Edits of `spec.version` are validated against this version, also before the members have a quorum.
-    let versions = observed
-        .status
-        .members
-        .iter()
-        .filter_map(|it| it.version.as_ref()?.parse::<EtcdVersion>().ok());
+    let members = observed.status.members.iter();
+    let versions = members.filter_map(|it| it.version.as_ref()?.parse::<EtcdVersion>().ok());
     if let Some(highest) = versions.max() {
         observed.status.version = Some(highest.to_string());
     }

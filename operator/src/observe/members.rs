@@ -10,10 +10,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{
     ConnectionPool, ExternalClusterToJoin, LogArchiverPodView, Membership, Observed, PodView,
     corruption::identify_corrupt_members,
-    external_members, foreign_cluster, seeds,
-    status_request::{
-        MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, MemberStatusRequestError, STATUS_TIMEOUT,
-    },
+    external_members::{self, find_members_disconnected_from_leader},
+    foreign_cluster, seeds,
+    status_request::{MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, STATUS_TIMEOUT, StatusRequestError},
 };
 use crate::{
     agent::protocol::LAST_ARCHIVED_REVISION_METRIC,
@@ -22,6 +21,8 @@ use crate::{
     etcd::{DatabaseStatus, MemberStatusResponse},
     resources::backup::archiver_pod,
 };
+
+type StatusResult = Result<(MemberStatusResponse, DatabaseStatus), StatusRequestError>;
 
 /// Adds each member's status and the cluster's membership to `observed`.
 pub async fn observe_etcd_members(
@@ -33,8 +34,7 @@ pub async fn observe_etcd_members(
     if observed.status.cluster_id.is_none() {
         seeds::mark_seed_pods_that_have_data(&mut observed.seeds, dial).await;
     }
-    observed.status.guest |=
-        external_members::was_join_status_pruned_by_old_crd(identity, &observed);
+    observed.status.guest |= external_members::was_join_status_pruned(identity, &observed);
     let (urls, expected) =
         (&observed.others.urls, observed.external_members_in_status(identity).count());
     let (reports, answers) = futures::join!(
@@ -44,7 +44,7 @@ pub async fn observe_etcd_members(
     let locked = record_status_responses(&mut observed, reports);
     let denied = answers
         .iter()
-        .filter(|(_, it)| it.as_ref().is_err_and(MemberStatusRequestError::is_login_failure));
+        .filter(|(_, it)| it.as_ref().is_err_and(StatusRequestError::is_login_failure));
     observed.others.locked = denied.map(|(url, _)| url.clone()).collect();
     let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
     // By now, a Service of the external members may route to one of our pods.
@@ -65,13 +65,8 @@ pub async fn observe_etcd_members(
     }
     foreign_cluster::discard_foreign_status_of_exited_pods(&mut observed);
     observed.corruption = identify_corrupt_members(&observed, dial, connections).await;
-    let unreached = external_members::find_members_disconnected_from_leader(
-        identity,
-        &observed,
-        dial,
-        connections,
-    )
-    .await;
+    let unreached =
+        find_members_disconnected_from_leader(identity, &observed, dial, connections).await;
     observed.others.reach_is_unknown = unreached.is_none();
     observed.others.unreached = unreached.unwrap_or_default();
     if let Some(ExternalClusterToJoin { endpoints, found }) = &mut observed.others.host {
@@ -127,14 +122,11 @@ async fn observe_member_and_archive_revisions(observed: &mut Observed, dial: &dy
 /// Adds the status reports to `observed`. Returns the ordinals of the members that require authentication.
 fn record_status_responses(
     observed: &mut Observed,
-    reports: BTreeMap<
-        u32,
-        Result<(MemberStatusResponse, DatabaseStatus), MemberStatusRequestError>,
-    >,
+    reports: BTreeMap<u32, StatusResult>,
 ) -> Vec<u32> {
     let mut locked = Vec::new();
     for (ordinal, answer) in reports {
-        if answer.as_ref().is_err_and(|why| *why == MemberStatusRequestError::LoginRequired) {
+        if answer.as_ref().is_err_and(|why| *why == StatusRequestError::LoginRequired) {
             locked.push(ordinal);
         }
         let report = answer.map(|(report, database)| {
@@ -177,12 +169,10 @@ async fn scrape_metrics_by_ordinal<const N: usize>(
 ) -> Vec<(u32, [Option<u64>; N])> {
     let running = observed.pods.iter().filter(|(_, pod)| pod.is_running_and_not_deleted());
     let asked = running.map(|(ordinal, pod)| async {
-        let page = dial.page(pod.ip.as_deref()?, METRICS_PORT, "/metrics").await;
-        let page = page.ok()?;
+        let page = dial.page(pod.ip.as_deref()?, METRICS_PORT, "/metrics").await.ok()?;
         Some((*ordinal, names.map(|name| parse_metric(&page, name))))
     });
-    let asked = join_all(asked).await;
-    asked.into_iter().flatten().collect()
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// The etcd metric that gives a member's applied Raft index. The value is also correct after a restart, because a
@@ -196,7 +186,7 @@ async fn fetch_all_statuses(
     observed: &Observed,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> BTreeMap<u32, Result<(MemberStatusResponse, DatabaseStatus), MemberStatusRequestError>> {
+) -> BTreeMap<u32, StatusResult> {
     let began = Instant::now();
     let with_address = observed.pods.iter().filter(|(_, pod)| pod.ip.is_some());
     let mut silent: BTreeMap<u32, &PodView> = with_address.map(|(o, pod)| (*o, pod)).collect();
@@ -212,9 +202,8 @@ async fn fetch_all_statuses(
     while let Ok(Some((ordinal, answer))) = timeout_at(deadline, asked.next()).await {
         silent.remove(&ordinal);
         reports.insert(ordinal, answer);
-        let all_awaited = !silent
-            .keys()
-            .any(|ordinal| is_running_and_was_last_healthy(identity, observed, *ordinal));
+        let all_awaited =
+            !silent.keys().any(|ordinal| is_expected_to_answer(identity, observed, *ordinal));
         if all_awaited && reports.values().any(Result::is_ok) {
             let limit = (began.elapsed() * 10).max(MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT);
             deadline = deadline.min(began + limit);
@@ -222,16 +211,12 @@ async fn fetch_all_statuses(
     }
     for (ordinal, pod) in silent {
         connections.evict_pod_connection(pod);
-        reports.insert(ordinal, Err(MemberStatusRequestError::Timeout));
+        reports.insert(ordinal, Err(StatusRequestError::Timeout));
     }
     reports
 }
 
-fn is_running_and_was_last_healthy(
-    identity: &ClusterIdentity,
-    observed: &Observed,
-    ordinal: u32,
-) -> bool {
+fn is_expected_to_answer(identity: &ClusterIdentity, observed: &Observed, ordinal: u32) -> bool {
     let Some(pod) = observed.pods.get(&ordinal) else { return false };
     let mut members = observed.status.members.iter();
     pod.is_running_and_not_deleted()
@@ -243,17 +228,14 @@ async fn fetch_status(
     dial: &dyn Dial,
     connections: &ConnectionPool,
     pod: &PodView,
-) -> Result<(MemberStatusResponse, DatabaseStatus), MemberStatusRequestError> {
+) -> StatusResult {
     let asked = async {
-        let client = connections
-            .connect_to_pod(dial, pod)
-            .await
-            .map_err(MemberStatusRequestError::Failed)?;
+        let connected = connections.connect_to_pod(dial, pod).await;
+        let client = connected.map_err(StatusRequestError::Failed)?;
         Ok(client.status().await?)
     };
-    let answer =
-        timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(MemberStatusRequestError::Timeout));
-    if answer.as_ref().is_err_and(|why| *why != MemberStatusRequestError::LoginRequired) {
+    let answer = timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(StatusRequestError::Timeout));
+    if answer.as_ref().is_err_and(|why| *why != StatusRequestError::LoginRequired) {
         connections.evict_pod_connection(pod);
     }
     answer
@@ -273,14 +255,12 @@ async fn fetch_membership(
     let voters = observed.responding_voter_endpoints().into_iter();
     for (endpoint, report) in voters.filter(|(_, report)| report.leader.is_some()) {
         let answer = match connections.connect(dial, endpoint).await {
-            Ok(client) => {
-                client.linearizable_member_list().await.map_err(MemberStatusRequestError::from)
-            }
-            Err(error) => Err(MemberStatusRequestError::Failed(error)),
+            Ok(client) => client.linearizable_member_list().await.map_err(StatusRequestError::from),
+            Err(error) => Err(StatusRequestError::Failed(error)),
         };
         match answer {
             Ok(members) => return Membership::Known { cluster_id: report.cluster_id, members },
-            Err(MemberStatusRequestError::LoginRequired) => return Membership::Withheld,
+            Err(StatusRequestError::LoginRequired) => return Membership::Withheld,
             Err(error) => why = error.to_string(),
         }
     }

@@ -501,13 +501,10 @@ impl Observed {
             let (mut unowned, suffix) = (self.strangers.iter(), format!("-{ordinal}"));
             let in_the_way = unowned.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
             return match (in_the_way, self.refused_pods.get(&ordinal)) {
-                (Some(it), _) => {
-                    format!(
-                        "its own pod cannot be created, because a pod named {} already exists and \
-                         belongs to {}",
-                        it.name, it.owner
-                    )
-                }
+                (Some(UnownedObject { name, owner, .. }), _) => format!(
+                    "its own pod cannot be created, because a pod named {name} already exists and \
+                     belongs to {owner}"
+                ),
                 (None, Some(why)) => format!("Kubernetes rejected its pod: {why}"),
                 (None, None) => "it has no pod".to_owned(),
             };

@@ -89,9 +89,8 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> CompressedObj
     pub fn unpack(&self) -> K {
         let dictionary = &self.common.dictionary;
         let text = lz4_flex::block::decompress_size_prepended_with_dict(&self.packed, dictionary);
-        let object = text.map(|text| serde_json::from_slice(&text));
-        let object = object.expect("packed data decompresses");
-        object.expect("packed JSON deserializes")
+        let text = text.expect("packed data decompresses");
+        serde_json::from_slice(&text).expect("packed JSON deserializes")
     }
 
     /// Returns the object, unpacking it only if it was not read recently.

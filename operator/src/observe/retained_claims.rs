@@ -22,15 +22,14 @@ pub(super) fn pvcs_of_clusters_with_same_name<'a>(
     claims: &'a PvcIndex,
     identity: &'a ClusterIdentity,
 ) -> impl Iterator<Item = (String, PersistentVolumeClaim)> + 'a {
-    claims.objects_by_index_key(&identity.namespace, &identity.name).into_iter().filter_map(
-        |claim| {
-            let name = Lookup::name(claim.as_ref())?.into_owned();
-            // `data-UID-NAME-ORDINAL`
-            let (uid, member) = name.strip_prefix("data-")?.split_once('-')?;
-            identity.ordinal_of_name(member)?;
-            Some((format!("data-{uid}"), claim.unpack()))
-        },
-    )
+    let same_name = claims.objects_by_index_key(&identity.namespace, &identity.name);
+    same_name.into_iter().filter_map(|claim| {
+        let name = Lookup::name(claim.as_ref())?.into_owned();
+        // `data-UID-NAME-ORDINAL`
+        let (uid, member) = name.strip_prefix("data-")?.split_once('-')?;
+        identity.ordinal_of_name(member)?;
+        Some((format!("data-{uid}"), claim.unpack()))
+    })
 }
 
 /// Looks up the name prefix (`data-UID`) of the PVCs of the EtcdCluster with this `uid`. The UID in the prefix can

@@ -17,7 +17,7 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum MemberStatusRequestError {
+pub(super) enum StatusRequestError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     LoginRequired,
     #[error(
@@ -36,8 +36,8 @@ pub(super) enum MemberStatusRequestError {
     Failed(String),
 }
 
-impl MemberStatusRequestError {
-    /// Converts the error of a status request into a `MemberStatusRequestError`. If the preceding `login` timed out, a "login
+impl StatusRequestError {
+    /// Converts the error of a status request into a `StatusRequestError`. If the preceding `login` timed out, a "login
     /// required" error becomes `LoginTimedOut`, because the timeout is the real cause.
     pub(super) fn from_error_after_login(error: EtcdCallError, login: LoginOutcome) -> Self {
         match (error, login) {
@@ -52,7 +52,7 @@ impl MemberStatusRequestError {
     }
 }
 
-impl From<EtcdCallError> for MemberStatusRequestError {
+impl From<EtcdCallError> for StatusRequestError {
     fn from(failed: EtcdCallError) -> Self {
         match failed {
             EtcdCallError::WantsLogin => Self::LoginRequired,
@@ -67,16 +67,13 @@ mod tests {
 
     #[test]
     fn a_denial_after_a_slow_login_is_a_timeout_of_a_live_member() {
-        let denied = |login| {
-            MemberStatusRequestError::from_error_after_login(EtcdCallError::WantsLogin, login)
-        };
-        assert_eq!(denied(LoginOutcome::Admitted), MemberStatusRequestError::LoginRequired);
-        assert_eq!(denied(LoginOutcome::TimedOut), MemberStatusRequestError::LoginTimedOut);
+        let denied =
+            |login| StatusRequestError::from_error_after_login(EtcdCallError::WantsLogin, login);
+        assert_eq!(denied(LoginOutcome::Admitted), StatusRequestError::LoginRequired);
+        assert_eq!(denied(LoginOutcome::TimedOut), StatusRequestError::LoginTimedOut);
         assert!(denied(LoginOutcome::TimedOut).is_login_failure());
         let silent = EtcdCallError::Undecided(STATUS_TIMEOUT);
-        assert!(
-            !MemberStatusRequestError::from_error_after_login(silent, LoginOutcome::TimedOut)
-                .is_login_failure()
-        );
+        let error = StatusRequestError::from_error_after_login(silent, LoginOutcome::TimedOut);
+        assert!(!error.is_login_failure());
     }
 }

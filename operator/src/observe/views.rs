@@ -149,6 +149,7 @@ fn last_exit(container: &ContainerStatus) -> Option<ContainerExit> {
 pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdentity) -> ClaimView {
     use VolumeReachability::{Gone, Unknown};
     let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
+    let annotations = claim.annotations();
     ClaimView {
         uid: claim.uid().unwrap_or_default(),
         revision: claim.resource_version().unwrap_or_default(),
@@ -162,17 +163,14 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         // `Lost` means that the PVC's volume no longer exists.
         home: if phase == Some("Lost") { Gone } else { Unknown },
         owned: is_owned_by_cluster(claim, identity),
-        restored: claim.annotations().get(RESTORED_BACKUP_NAME_ANNOTATION).cloned(),
-        replaces: claim.annotations().get(REPLACED_CLUSTER_ID_ANNOTATION).cloned(),
-        backed_up: claim.annotations().get(BACKED_UP_DATA_DIR_ANNOTATION).cloned(),
-        data_of: claim
-            .annotations()
-            .get(PVC_MEMBER_IDENTITY_ANNOTATION)
-            .and_then(|it| it.parse().ok()),
-        first_seed: claim.annotations().get(SPEC_AT_PVC_CREATION_ANNOTATION).cloned(),
-        seed_limit: claim.annotations().get(INITIAL_MEMBER_LIMIT_ANNOTATION).cloned(),
-        created_for: claim.annotations().get(ORIGINAL_STORAGE_REQUEST_ANNOTATION).cloned(),
-        kept: claim.annotations().get(DATA_RETENTION_ANNOTATION).map(|how| match how.as_str() {
+        restored: annotations.get(RESTORED_BACKUP_NAME_ANNOTATION).cloned(),
+        replaces: annotations.get(REPLACED_CLUSTER_ID_ANNOTATION).cloned(),
+        backed_up: annotations.get(BACKED_UP_DATA_DIR_ANNOTATION).cloned(),
+        data_of: annotations.get(PVC_MEMBER_IDENTITY_ANNOTATION).and_then(|it| it.parse().ok()),
+        first_seed: annotations.get(SPEC_AT_PVC_CREATION_ANNOTATION).cloned(),
+        seed_limit: annotations.get(INITIAL_MEMBER_LIMIT_ANNOTATION).cloned(),
+        created_for: annotations.get(ORIGINAL_STORAGE_REQUEST_ANNOTATION).cloned(),
+        kept: annotations.get(DATA_RETENTION_ANNOTATION).map(|how| match how.as_str() {
             RETAIN_PVC_ANNOTATION_VALUE => DroppedMemberDataRetention::Claim,
             _ => DroppedMemberDataRetention::Volume,
         }),

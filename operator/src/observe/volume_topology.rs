@@ -84,12 +84,10 @@ fn volume_reachability(
 
 /// Whether the node meets all requirements of `term` (Kubernetes API reference, `NodeSelector`).
 fn term_matches_node(term: &NodeSelectorTerm, node: &PartialObjectMeta<Node>) -> bool {
-    let labels = term.match_expressions.iter().flatten();
-    let fields = term.match_fields.iter().flatten();
-    let mut labels =
-        labels.map(|it| requirement_matches(it, node.labels().get(&it.key).map(String::as_str)));
-    let mut fields = fields.map(|it| requirement_matches(it, node.metadata.name.as_deref()));
-    labels.all(|holds| holds) && fields.all(|holds| holds)
+    let mut labels = term.match_expressions.iter().flatten();
+    let mut fields = term.match_fields.iter().flatten();
+    labels.all(|it| requirement_matches(it, node.labels().get(&it.key).map(String::as_str)))
+        && fields.all(|it| requirement_matches(it, node.metadata.name.as_deref()))
 }
 
 fn requirement_matches(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {

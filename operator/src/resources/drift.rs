@@ -1,6 +1,8 @@
 //! Detects drift between a live object and the desired one, to skip needless writes and to find manual edits. Fields
 //! that the operator does not set are not drift.
 
+use std::{collections::BTreeMap, iter::zip};
+
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Map, Value};
 
@@ -44,10 +46,7 @@ pub fn contains_desired_fields(live: &Value, desired: &Value) -> bool {
         }),
         (Value::Array(live), Value::Array(desired)) => {
             live.len() == desired.len()
-                && live
-                    .iter()
-                    .zip(desired)
-                    .all(|(live, desired)| contains_desired_fields(live, desired))
+                && zip(live, desired).all(|(live, desired)| contains_desired_fields(live, desired))
         }
         // The API server leaves empty maps and lists out.
         (Value::Null, Value::Object(desired)) => desired.is_empty(),
@@ -85,7 +84,7 @@ pub(crate) fn pair_by_merge_key<'a>(
     let (items, candidates) = (items.as_array()?, candidates.as_array()?);
     let merge_key = |item: &Value| keys.iter().map(|key| item[key].to_string()).collect::<Vec<_>>();
     // Reversed, so that the first of several candidates with one key wins.
-    let mut by_key = std::collections::BTreeMap::new();
+    let mut by_key = BTreeMap::new();
     by_key.extend(candidates.iter().rev().map(|it| (merge_key(it), it)));
     let pair = |item: &'a Value| Some((item, *by_key.get(&merge_key(item))?));
     Some(items.iter().filter_map(pair).collect())

@@ -22,7 +22,7 @@ use crate::{
     etcd::Member,
 };
 
-const INITIAL_CLUSTER_STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
+const CLUSTER_STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
 const CLUSTER_STATE_NEW_LINE: &str = "initial-cluster-state: new";
 const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// A deliberately invalid config line that keeps a member from starting ("fences" it). The value is not a boolean, so
@@ -50,7 +50,7 @@ pub fn config_files_for_existing_cluster(
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
 ) -> BTreeMap<String, String> {
-    render_member_config_files(INITIAL_CLUSTER_STATE_EXISTING_LINE, desired, members, started, &[])
+    render_member_config_files(CLUSTER_STATE_EXISTING_LINE, desired, members, started, &[])
 }
 
 /// Renders the config files for a cluster that also has `external` members, which this operator does not run. In
@@ -63,13 +63,7 @@ pub fn config_files_with_external_members(
     started: &BTreeSet<u32>,
     external: &[&Member],
 ) -> BTreeMap<String, String> {
-    render_member_config_files(
-        INITIAL_CLUSTER_STATE_EXISTING_LINE,
-        desired,
-        members,
-        started,
-        external,
-    )
+    render_member_config_files(CLUSTER_STATE_EXISTING_LINE, desired, members, started, external)
 }
 
 fn render_member_config_files(
@@ -115,13 +109,8 @@ pub fn config_file_with_force_new_cluster(
     let identity = &desired.identity;
     let name = identity.member_name_during_quorum_recovery(ordinal, recovery_number);
     let itself = format!("{name}={}", identity.peer_url(ordinal));
-    let file = MemberConfigRenderer::new(desired).render(
-        ordinal,
-        id,
-        &name,
-        &itself,
-        INITIAL_CLUSTER_STATE_EXISTING_LINE,
-    );
+    let renderer = MemberConfigRenderer::new(desired);
+    let file = renderer.render(ordinal, id, &name, &itself, CLUSTER_STATE_EXISTING_LINE);
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
@@ -169,7 +158,7 @@ pub fn previous_pod_uid_in_config(file: &str) -> Option<&str> {
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
 #[must_use]
 pub fn with_existing_as_cluster_state(file: &str) -> String {
-    file.replace(CLUSTER_STATE_NEW_LINE, INITIAL_CLUSTER_STATE_EXISTING_LINE)
+    file.replace(CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE)
 }
 
 /// Updates a member's etcd config `file` to the desired settings. Keeps the member's name, ID, `initial-cluster` and
@@ -178,7 +167,7 @@ pub fn with_existing_as_cluster_state(file: &str) -> String {
 pub fn config_with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
     let (name, id) = (member_name(file)?, member_id(file)?);
     let initial_cluster = setting_value(file, "initial-cluster")?;
-    let state = [CLUSTER_STATE_NEW_LINE, INITIAL_CLUSTER_STATE_EXISTING_LINE]
+    let state = [CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE]
         .into_iter()
         .find(|state| file.lines().any(|line| line == *state))?;
     let rendered =
@@ -255,7 +244,7 @@ pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
 
 #[must_use]
 pub fn is_config_for_existing_cluster(file: &str) -> bool {
-    file.lines().any(|line| line == INITIAL_CLUSTER_STATE_EXISTING_LINE)
+    file.lines().any(|line| line == CLUSTER_STATE_EXISTING_LINE)
 }
 
 #[must_use]
@@ -349,7 +338,7 @@ impl<'a> MemberConfigRenderer<'a> {
         let identity = &self.desired.identity;
         let name = identity.member_name(ordinal);
         let itself = format_initial_cluster(identity, [ordinal]);
-        self.render(ordinal, id, &name, &itself, INITIAL_CLUSTER_STATE_EXISTING_LINE)
+        self.render(ordinal, id, &name, &itself, CLUSTER_STATE_EXISTING_LINE)
     }
 
     fn render(

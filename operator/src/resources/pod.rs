@@ -123,10 +123,8 @@ fn compute_template_hash(desired: &Desired) -> String {
 
 pub(super) fn member_pod_template(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
-    let rendering = (
-        POD_TEMPLATE_CODE_VERSION_ANNOTATION.to_owned(),
-        POD_TEMPLATE_RENDERER_VERSION.to_string(),
-    );
+    let version = POD_TEMPLATE_RENDERER_VERSION.to_string();
+    let rendering = (POD_TEMPLATE_CODE_VERSION_ANNOTATION.to_owned(), version);
     let mut template = pod_template_with_annotations(desired, [hash, rendering].into());
     template["metadata"]["labels"][IN_CLIENT_SERVICE_LABEL] = json!("true");
     add_linux_node_selector(&mut template["spec"]["nodeSelector"]);
@@ -464,10 +462,8 @@ mod tests {
             }),
             "1Gi",
         );
-        assert!(
-            drift::contains_desired_fields(&stored, &written),
-            "{stored} does not cover {written}"
-        );
+        let is_covered = drift::contains_desired_fields(&stored, &written);
+        assert!(is_covered, "{stored} does not cover {written}");
         assert_eq!(written["tolerations"][0]["tolerationSeconds"], 0);
     }
 

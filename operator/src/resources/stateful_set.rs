@@ -98,11 +98,8 @@ pub(crate) const BACKUP_NAME_OF_DISCARDED_RESTORE: &str = "@withdrawn";
 
 /// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.
 pub(crate) fn patch_to_mark_restore_discarded(uid: &str, resource_version: &str) -> Value {
-    annotation_patch(
-        uid,
-        resource_version,
-        json!({RESTORED_BACKUP_NAME_ANNOTATION: BACKUP_NAME_OF_DISCARDED_RESTORE}),
-    )
+    let annotations = json!({RESTORED_BACKUP_NAME_ANNOTATION: BACKUP_NAME_OF_DISCARDED_RESTORE});
+    annotation_patch(uid, resource_version, annotations)
 }
 
 /// The PVC annotation with the time at which a new cluster adopted the PVC.

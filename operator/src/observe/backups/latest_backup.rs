@@ -150,13 +150,8 @@ impl LatestBackupTracker {
         let own = identity.namespace_name_and_uid();
         if latest.cluster.as_ref().is_some_and(|it| *it != own) {
             let LatestBackup { failing, upgrades, deleted, before_removal, .. } = latest;
-            latest = LatestBackup {
-                failing,
-                upgrades,
-                deleted,
-                before_removal,
-                ..LatestBackup::default()
-            };
+            let empty = LatestBackup::default();
+            latest = LatestBackup { failing, upgrades, deleted, before_removal, ..empty };
         }
         Some(latest)
     }
@@ -428,10 +423,9 @@ mod tests {
             (false, None, None),
             (true, silent(300), at(300)),
         ] {
-            assert_eq!(
-                known.update_and_get_archiver_stall_start(&identity, is_enabled, pod.as_ref()),
-                expected
-            );
+            let since =
+                known.update_and_get_archiver_stall_start(&identity, is_enabled, pod.as_ref());
+            assert_eq!(since, expected);
         }
     }
 
@@ -445,8 +439,7 @@ mod tests {
         };
         let (waited, overtook) = (timed("waited", 1, 9, 68), timed("overtook", 2, 8, 54));
         for order in [[&waited, &overtook], [&overtook, &waited]] {
-            let mut latest = LatestBackup::default();
-            order.into_iter().for_each(|it| latest.record_backup(it));
+            let latest = latest_of(&order.map(EtcdBackup::clone));
             assert_eq!((latest.name.as_deref(), latest.revision), (Some("waited"), Some(68)));
         }
     }

@@ -144,10 +144,8 @@ fn highest_version_of_managed_members(
     let (managed, external): (Vec<_>, Vec<_>) =
         status.members.iter().partition(|it| identity.ordinal_of_name(&it.name).is_some());
     let versions = managed.iter().filter_map(|it| it.version.as_ref()?.parse().ok());
-    versions
-        .max()
-        .filter(|_| !external.is_empty())
-        .or_else(|| status.version.as_ref()?.parse().ok())
+    let highest = versions.max().filter(|_| !external.is_empty());
+    highest.or_else(|| status.version.as_ref()?.parse().ok())
 }
 
 /// Returns the name of the backup that must complete before the cluster changes to etcd version `target`, or `None`
@@ -219,11 +217,8 @@ mod tests {
                 healthy,
                 ..MemberStatus::default()
             };
-            let status = EtcdClusterStatus {
-                version,
-                members: vec![member],
-                ..EtcdClusterStatus::default()
-            };
+            let members = vec![member];
+            let status = EtcdClusterStatus { version, members, ..EtcdClusterStatus::default() };
             let now = created + SignedDuration::from_hours(hours);
             backup_required_before_version_change(&desired, &status, Some(&latest), now)
         };

@@ -59,10 +59,7 @@ pub(crate) fn first_member_data_dir(
 
 /// Returns the old data directory that the last in-place restore left on member 0's volume. Returns `None` if that
 /// restore never finished, because the member then still uses the directory.
-fn data_dir_left_over_from_last_restore(
-    identity: &ClusterIdentity,
-    observed: &Observed,
-) -> Option<String> {
+fn leftover_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
     let claim = observed.claims.get(&0)?;
     let (cluster, member) = identity
         .cluster_and_member_id_after_restore(claim.restored.as_ref()?, claim.replaces.as_ref());
@@ -211,20 +208,16 @@ impl RestoreRequestResolver<'_> {
     ) -> (Option<RestoreView>, Option<InPlaceRestoreRequest>) {
         let Some(id) = &observed.status.cluster_id else {
             let source = self.resolve_bootstrap_source().await;
-            return (
-                source.map(|it| self.build_restore_view(it, PreRestoreBackupProgress::Done, now)),
-                None,
-            );
+            let view =
+                source.map(|it| self.build_restore_view(it, PreRestoreBackupProgress::Done, now));
+            return (view, None);
         };
         let value = self.cluster.annotations().get(RESTORE_ANNOTATION);
         let parsed = value.and_then(|it| parse_restore_annotation(it, id));
         let Some((value, parsed)) = value.zip(parsed) else { return (None, None) };
         let outage = parsed.as_ref().ok().and_then(|it| it.outage);
-        let mut request = InPlaceRestoreRequest {
-            value: value.clone(),
-            outage,
-            ..InPlaceRestoreRequest::default()
-        };
+        let mut request =
+            InPlaceRestoreRequest { value: value.clone(), outage, ..Default::default() };
         let recorded =
             observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(value));
         if recorded.is_some_and(|it| it.phase == RestorePhase::Rejected) {
@@ -326,7 +319,7 @@ impl RestoreRequestResolver<'_> {
         let parsed = parsed?;
         let source = RestoreSource {
             replaces: Some(cluster_id.to_owned()),
-            backed_up: data_dir_left_over_from_last_restore(&self.desired.identity, observed),
+            backed_up: leftover_data_dir(&self.desired.identity, observed),
             ..match parsed.backup.strip_prefix(RESTORE_TARGET_PREFIX) {
                 Some(target) => self.resolve_point_in_time(target, parsed.backup).await?,
                 None => self.resolve_backup(parsed.backup).await?,
@@ -439,15 +432,14 @@ impl RestoreRequestResolver<'_> {
                 })
             }
             (phase, _, _) => {
-                let is_completed = phase == BackupPhase::Completed;
-                let problem = if is_completed { "cannot be located" } else { "is not complete" };
-                let phase = match phase {
-                    BackupPhase::Pending => "Pending",
-                    BackupPhase::Running => "Running",
-                    BackupPhase::Completed => {
-                        "Completed, but status.store or status.cluster is missing"
-                    }
-                    BackupPhase::Failed => "Failed",
+                let (problem, phase) = match phase {
+                    BackupPhase::Pending => ("is not complete", "Pending"),
+                    BackupPhase::Running => ("is not complete", "Running"),
+                    BackupPhase::Failed => ("is not complete", "Failed"),
+                    BackupPhase::Completed => (
+                        "cannot be located",
+                        "Completed, but status.store or status.cluster is missing",
+                    ),
                 };
                 Err(format!("EtcdBackup {name} {problem}: its phase is {phase}").into())
             }
@@ -460,9 +452,8 @@ impl RestoreRequestResolver<'_> {
         if !self.is_restore_test_cluster() {
             return Ok(self.cluster.spec.backup.clone());
         }
-        let owners = self.cluster.metadata.owner_references.iter().flatten();
-        let Some(of) = owners.map(|it| &it.name).next() else { return Ok(None) };
-        Ok(self.read_cluster(of).await?.and_then(|it| it.spec.backup))
+        let Some(owner) = self.cluster.owner_references().first() else { return Ok(None) };
+        Ok(self.read_cluster(&owner.name).await?.and_then(|it| it.spec.backup))
     }
 
     async fn read_cluster(&self, name: &str) -> Result<Option<EtcdCluster>, RestoreSourceError> {

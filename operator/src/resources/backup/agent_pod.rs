@@ -307,14 +307,8 @@ fn agent_fetch_arguments(
         to_strings(["--file", &source.backup])
     } else if source.backup.starts_with(RESTORE_TARGET_PREFIX) {
         // A point-in-time target is not a backup name in the store, but it identifies the restored data on the volume.
-        to_strings([
-            "--cluster",
-            &source.cluster,
-            "--from",
-            LATEST_BACKUP,
-            "--named",
-            &source.backup,
-        ])
+        let (cluster, target) = (&source.cluster, &source.backup);
+        to_strings(["--cluster", cluster, "--from", LATEST_BACKUP, "--named", target])
     } else {
         to_strings(["--cluster", &source.cluster, "--from", &source.backup])
     });

@@ -130,12 +130,8 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
 /// admission policy may require these labels. The copy also gets a readiness gate that never passes, so that a Service
 /// that selects these labels sends it no traffic.
 pub(crate) fn with_missing_user_labels_added(pod: &Value, desired: &Desired) -> Option<Value> {
-    let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
-    let labels = template::agent_labels_distinct_from_members(
-        &desired.pod_template,
-        own,
-        &identity.labels(),
-    );
+    let (own, member) = (archiver_labels(&desired.identity), desired.identity.labels());
+    let labels = template::agent_labels_distinct_from_members(&desired.pod_template, own, &member);
     labels.keys().find(|key| pod["metadata"]["labels"][key].is_null())?;
     let mut pod = pod.clone();
     for (key, value) in labels {
@@ -256,18 +252,10 @@ mod tests {
         let again = |continuous, recoveries| {
             read_pod_hash_annotation(&render_archiver_pod(continuous, recoveries).expect("one"))
         };
-        assert_eq!(
-            again(json!({"interval": "2s", "keep": "3d"}), 1),
-            read_pod_hash_annotation(&rendered)
-        );
-        assert_ne!(
-            again(json!({"interval": "3s", "keep": "3d"}), 1),
-            read_pod_hash_annotation(&rendered)
-        );
-        assert_ne!(
-            again(json!({"interval": "2s", "keep": "3d"}), 2),
-            read_pod_hash_annotation(&rendered)
-        );
+        let hash = read_pod_hash_annotation(&rendered);
+        assert_eq!(again(json!({"interval": "2s", "keep": "3d"}), 1), hash);
+        assert_ne!(again(json!({"interval": "3s", "keep": "3d"}), 1), hash);
+        assert_ne!(again(json!({"interval": "2s", "keep": "3d"}), 2), hash);
     }
 
     #[test]

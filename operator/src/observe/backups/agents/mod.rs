@@ -45,9 +45,8 @@ impl AgentPod {
     /// Marks the pod as stuck if no container has started in time. This covers causes that the pod's status does not
     /// show: the kubelet reports a volume that it cannot attach or mount only in events.
     pub(crate) fn mark_stuck_if_not_started_in_time(&mut self, pod: &Pod, now: Timestamp) {
-        let mut states =
-            pod.status.iter().flat_map(container_statuses).filter_map(|it| it.state.as_ref());
-        let has_started = states.any(|it| it.running.is_some() || it.terminated.is_some());
+        let mut containers = pod.status.iter().flat_map(container_statuses);
+        let has_started = containers.any(|it| is_running(it) || terminated_state(it).is_some());
         let is_late =
             self.created.is_some_and(|it| now.duration_since(it) >= FIRST_CONTAINER_START_TIMEOUT);
         if let AgentState::Running { trouble: trouble @ None } = &mut self.state
@@ -120,6 +119,10 @@ fn is_operator_defined_container(container: &ContainerStatus) -> bool {
         .contains(&container.name.as_str())
 }
 
+fn is_running(container: &ContainerStatus) -> bool {
+    container.state.as_ref().is_some_and(|it| it.running.is_some())
+}
+
 fn terminated_state(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     container.state.as_ref()?.terminated.as_ref()
 }
@@ -127,9 +130,7 @@ fn terminated_state(container: &ContainerStatus) -> Option<&ContainerStateTermin
 /// Whether the pod's `agent` container, which takes the backup, is running. If so, it may be reading a snapshot.
 pub(in crate::observe) fn is_agent_running(pod: &Pod) -> bool {
     let mut all = pod.status.iter().flat_map(container_statuses);
-    all.any(|it| {
-        it.name == AGENT_CONTAINER && it.state.as_ref().is_some_and(|it| it.running.is_some())
-    })
+    all.any(|it| it.name == AGENT_CONTAINER && is_running(it))
 }
 
 fn agent_termination_message(status: &PodStatus) -> String {
@@ -196,8 +197,7 @@ fn why_pod_is_stuck(status: &PodStatus) -> Option<String> {
     if let Some(why) = data_dir_read_error(status) {
         return Some(why);
     }
-    let runs = |it: &ContainerStatus| it.state.as_ref().is_some_and(|it| it.running.is_some());
-    if container_statuses(status).any(|it| is_operator_defined_container(it) && runs(it)) {
+    if container_statuses(status).any(|it| is_operator_defined_container(it) && is_running(it)) {
         return None;
     }
     let waiting = container_statuses(status)

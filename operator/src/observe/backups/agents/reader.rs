@@ -5,7 +5,7 @@
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodStatus};
 use serde_json::Value;
 
-use super::terminated_state;
+use super::{is_running, terminated_state};
 use crate::{
     etcd::exit_cause::ExitCause,
     resources::{backup::agent_pod::AGENT_CONTAINER, pod::ETCD_CONTAINER},
@@ -28,8 +28,7 @@ pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
     let container =
         |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
     let reader = container(ETCD_CONTAINER)?;
-    let is_running = reader.state.as_ref().is_some_and(|it| it.running.is_some());
-    let may_succeed = is_running && reader.restart_count <= MAX_SIDECAR_RESTARTS;
+    let may_succeed = is_running(reader) && reader.restart_count <= MAX_SIDECAR_RESTARTS;
     if may_succeed || container(AGENT_CONTAINER).and_then(terminated_state).is_some() {
         return None;
     }

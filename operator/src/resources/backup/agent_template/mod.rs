@@ -76,14 +76,11 @@ fn make_matching_selector_counter(
     template: &PodTemplate,
     member_labels: &Labels,
 ) -> impl Fn(&Labels) -> usize + use<> {
-    let (member_labels, mut selectors) =
-        (merged_labels(template, member_labels.clone()), Vec::new());
-    collect_label_selectors(&json!(template.affinity), &member_labels, &mut selectors);
-    collect_label_selectors(
-        &json!(template.topology_spread_constraints),
-        &member_labels,
-        &mut selectors,
-    );
+    let member_labels = merged_labels(template, member_labels.clone());
+    let mut selectors = Vec::new();
+    for rules in [json!(template.affinity), json!(template.topology_spread_constraints)] {
+        collect_selectors(&rules, &member_labels, &mut selectors);
+    }
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
@@ -119,11 +116,7 @@ fn is_third_party_tool_label(key: &str) -> bool {
 
 /// Recursively collects the label selectors in `spec_fragment` into `found`. Expands `matchLabelKeys` and
 /// `mismatchLabelKeys` as Kubernetes would for a pod that has `member_labels`.
-fn collect_label_selectors(
-    spec_fragment: &Value,
-    member_labels: &Labels,
-    found: &mut Vec<Selector>,
-) {
+fn collect_selectors(spec_fragment: &Value, member_labels: &Labels, found: &mut Vec<Selector>) {
     let selector = spec_fragment.get("labelSelector").cloned();
     let selector = selector.and_then(|it| serde_json::from_value::<LabelSelector>(it).ok());
     if let Some(mut selector) = selector.and_then(|it| Selector::try_from(it).ok()) {
@@ -140,10 +133,10 @@ fn collect_label_selectors(
     }
     match spec_fragment {
         Value::Object(fields) => {
-            fields.values().for_each(|it| collect_label_selectors(it, member_labels, found))
+            fields.values().for_each(|it| collect_selectors(it, member_labels, found))
         }
         Value::Array(items) => {
-            items.iter().for_each(|it| collect_label_selectors(it, member_labels, found))
+            items.iter().for_each(|it| collect_selectors(it, member_labels, found))
         }
         _ => {}
     }
