@@ -107,8 +107,7 @@ impl Firewall {
 
     fn peer_matches_source(&self, peer: &Value, policy: &Value, from: IpAddr) -> bool {
         if peer["ipBlock"].is_object() {
-            let except = peer.items("/ipBlock/except").iter();
-            let mut except = except.filter_map(Value::as_str);
+            let mut except = peer.items("/ipBlock/except").iter().filter_map(Value::as_str);
             return is_in_cidr(from, peer.text("/ipBlock/cidr"))
                 && !except.any(|it| is_in_cidr(from, it));
         }
@@ -174,8 +173,7 @@ mod tests {
                 "metadata": {"name": name, "namespace": "default", "labels": {"app": app}},
                 "spec": {"nodeName": format!("node-{name}"), "containers": [{"name": "c", "image": "i"}]},
             });
-            let pod = api.create(now, "test", &PODS, pod).expect("a valid pod");
-            let mut pod = (*pod).clone();
+            let mut pod = (*api.create(now, "test", &PODS, pod).expect("a valid pod")).clone();
             pod["status"]["podIP"] = ip.into();
             api.update(now, "test", &PODS, "status", pod).expect("a valid status");
         }

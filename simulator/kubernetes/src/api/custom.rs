@@ -61,9 +61,8 @@ impl CustomResourceKind {
 
     /// Whether this kind was built from a CRD with the same `spec` and `status.acceptedNames` as `definition`.
     pub(crate) fn matches_crd(&self, definition: &Value) -> bool {
-        let names = |definition: &Value| definition["status"]["acceptedNames"].clone();
         self.definition["spec"] == definition["spec"]
-            && names(&self.definition) == names(definition)
+            && self.definition["status"]["acceptedNames"] == definition["status"]["acceptedNames"]
     }
 
     pub(crate) fn prune_and_default(&self, resource: &Resource, stored: Arc<Value>) -> Arc<Value> {
@@ -120,25 +119,22 @@ fn deprecation_warning(definition: &Value, version: &Value) -> String {
     let newer = newer.filter(|it| api_version_sort_key(it) > api_version_sort_key(&old));
     let newest = newer.max_by_key(|it| api_version_sort_key(it));
     let instead = newest.map(|newest| format!("; use {group}/{newest} {kind}"));
-    let instead = instead.unwrap_or_default();
-    format!("{group}/{old} {kind} is deprecated{instead}")
+    format!("{group}/{old} {kind} is deprecated{}", instead.unwrap_or_default())
 }
 
 impl PrinterColumn {
     fn from_crd(column: &Value) -> Option<Self> {
+        let path = column["jsonPath"].as_str()?;
         Some(Self {
             name: string_or_empty(&column["name"]),
             kind: string_or_empty(&column["type"]),
             format: string_or_empty(&column["format"]),
             description: match column["description"].as_str().unwrap_or_default() {
-                "" => format!(
-                    "Custom resource definition column (in JSONPath format): {}",
-                    string_or_empty(&column["jsonPath"])
-                ),
+                "" => format!("Custom resource definition column (in JSONPath format): {path}"),
                 given => given.to_owned(),
             },
             priority: column["priority"].as_i64().unwrap_or(0),
-            path: JsonPath::parse(column["jsonPath"].as_str()?)?,
+            path: JsonPath::parse(path)?,
         })
     }
 }

@@ -63,6 +63,11 @@ impl StatusCause {
         Self::new("FieldValueDuplicate", field, format!("Duplicate value: {value}"))
     }
 
+    pub(super) fn too_long(field: &str, max_bytes: usize) -> Self {
+        let message = format!("Too long: may not be more than {max_bytes} bytes");
+        Self::new("FieldValueTooLong", field, message)
+    }
+
     pub fn new(reason: &'static str, field: impl Into<String>, message: impl Into<String>) -> Self {
         Self { reason, field: field.into(), message: message.into() }
     }

@@ -101,11 +101,8 @@ mod tests {
             ("-a", false, false, false),
             ("", false, false, false),
         ] {
-            assert_eq!(
-                find_dns_subdomain_problem(name).is_none(),
-                as_subdomain,
-                "subdomain {name:?}"
-            );
+            let is_subdomain = find_dns_subdomain_problem(name).is_none();
+            assert_eq!(is_subdomain, as_subdomain, "subdomain {name:?}");
             assert_eq!(check_dns_label(name).is_none(), as_label, "label {name:?}");
             assert_eq!(check_dns_1035_label(name).is_none(), as_1035, "1035 label {name:?}");
         }

@@ -85,8 +85,7 @@ impl ParsedQuantity {
     }
 
     pub(super) fn minus(self, other: Self) -> Self {
-        let nanos = -other.nanos;
-        self.plus(Self { nanos, ..other })
+        self.plus(Self { nanos: -other.nanos, ..other })
     }
 }
 
@@ -194,11 +193,8 @@ mod tests {
         for (one, other) in
             [("1Gi", "1024Mi"), ("1", "1000m"), ("0.5", "500m"), ("1e3", "1k"), ("2E", "2000P")]
         {
-            assert_eq!(
-                parse_quantity_as_nanos(one).unwrap(),
-                parse_quantity_as_nanos(other).unwrap(),
-                "{one} {other}"
-            );
+            let nanos = |text: &str| parse_quantity_as_nanos(text).unwrap();
+            assert_eq!(nanos(one), nanos(other), "{one} {other}");
         }
         assert!(parse_quantity_as_nanos("2Gi") > parse_quantity_as_nanos("1.5Gi"));
         assert!(parse_quantity_as_nanos("-1") < parse_quantity_as_nanos("0"));

@@ -4,7 +4,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock},
+    sync::{Arc, LazyLock},
 };
 
 use serde_json::Value;
@@ -22,11 +22,8 @@ pub(super) struct ResourceTypeRegistry {
     custom: BTreeMap<String, Arc<CustomResourceKind>>,
 }
 
-fn built_in_resources() -> &'static [Arc<Resource>] {
-    static BUILT_IN_RESOURCES: OnceLock<Vec<Arc<Resource>>> = OnceLock::new();
-    BUILT_IN_RESOURCES
-        .get_or_init(|| BUILT_INS.iter().map(|known| Arc::new((*known).clone())).collect())
-}
+static BUILT_IN_RESOURCES: LazyLock<Vec<Arc<Resource>>> =
+    LazyLock::new(|| BUILT_INS.iter().map(|known| Arc::new((*known).clone())).collect());
 
 impl ResourceTypeRegistry {
     pub(super) fn find(&self, group: &str, version: &str, plural: &str) -> Option<&Arc<Resource>> {
@@ -37,20 +34,20 @@ impl ResourceTypeRegistry {
     /// Every resource in every version: built-in ones first, then custom ones by name.
     pub(super) fn all_served_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().flat_map(|kind| &kind.versions);
-        built_in_resources().iter().chain(custom.map(|version| &version.resource))
+        BUILT_IN_RESOURCES.iter().chain(custom.map(|version| &version.resource))
     }
 
     /// Returns each resource once, in its storage version. Skips aliases, such as the Events of `events.k8s.io`.
     pub(super) fn resources_in_storage_version(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().filter_map(|kind| kind.storage_version());
         let own = |known: &&Arc<Resource>| known.rules.view.is_none();
-        built_in_resources().iter().filter(own).chain(custom.map(|version| &version.resource))
+        BUILT_IN_RESOURCES.iter().filter(own).chain(custom.map(|version| &version.resource))
     }
 
     pub(super) fn storage_version(&self, resource: &Resource) -> String {
         let stored = match self.custom.get(resource.id.as_ref()) {
             Some(kind) => kind.storage_version().map(|version| &version.resource),
-            None => built_in_resources().iter().find(|known| known.id == resource.id),
+            None => BUILT_IN_RESOURCES.iter().find(|known| known.id == resource.id),
         };
         stored.map_or_else(|| resource.api_version(), |stored| stored.api_version())
     }

@@ -124,9 +124,8 @@ impl ApiServer {
         namespace: &str,
         name: &str,
     ) -> ApiResult<&Arc<Value>> {
-        self.store
-            .get(&resource.id, namespace, name)
-            .ok_or_else(|| ApiError::not_found(resource, name))
+        let stored = self.store.get(&resource.id, namespace, name);
+        stored.ok_or_else(|| ApiError::not_found(resource, name))
     }
 
     /// Returns the objects of `resource` in `namespace` (all namespaces if `None`), ordered by namespace and name.

@@ -222,20 +222,20 @@ impl InjectedFaults {
 
     pub(super) fn trigger_error_fault(&self, call: &ApiRequest) -> Option<ApiError> {
         self.trigger_matching_fault(call, |_, effect| match effect {
-            FaultEffect::Fail(code) => Some(ApiError::new(
-                code,
-                status_reason(call.verb, code),
-                format!("injected fault: {call}"),
-            )),
+            FaultEffect::Fail(code) => {
+                let message = format!("injected fault: {call}");
+                Some(ApiError::new(code, status_reason(call.verb, code), message))
+            }
             _ => None,
         })
     }
 
     pub(super) fn trigger_lost_reply_fault(&self, call: &ApiRequest) -> bool {
-        self.trigger_matching_fault(call, |_, effect| {
-            (effect == FaultEffect::LoseReply).then_some(())
-        })
-        .is_some()
+        self.trigger_fault_with_effect(call, FaultEffect::LoseReply)
+    }
+
+    fn trigger_fault_with_effect(&self, call: &ApiRequest, wanted: FaultEffect) -> bool {
+        self.trigger_matching_fault(call, |_, effect| (effect == wanted).then_some(())).is_some()
     }
 
     /// Wraps the watch stream `events` so that current and future faults can stall or expire the watch.
@@ -317,9 +317,7 @@ impl FaultyWatch {
         }
         let events = serde_json::Deserializer::from_slice(lines).into_iter::<Value>();
         for _ in events.flatten().filter(|event| event["type"] != "BOOKMARK") {
-            self.table.trigger_matching_fault(&self.call, |_, effect| {
-                (effect == FaultEffect::Stall).then_some(())
-            });
+            self.table.trigger_fault_with_effect(&self.call, FaultEffect::Stall);
         }
     }
 }

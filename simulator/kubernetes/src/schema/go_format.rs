@@ -12,11 +12,8 @@ pub(super) fn format_like_go(value: &Value) -> String {
             format!("[{}]", items.join(" "))
         }
         Value::Object(fields) => {
-            let fields: Vec<String> = fields
-                .iter()
-                .map(|(name, value)| format!("{name}:{}", format_like_go(value)))
-                .collect();
-            format!("map[{}]", fields.join(" "))
+            let fields = fields.iter().map(|(name, it)| format!("{name}:{}", format_like_go(it)));
+            format!("map[{}]", fields.collect::<Vec<_>>().join(" "))
         }
         other => other.to_string(),
     }

@@ -142,13 +142,8 @@ fn replay_recorded_scenario(scenario: &Value) {
         } else {
             assert_patch_result(before.as_ref(), step, &schema, &step_label);
             if let Some(expected) = expected {
-                assert_managed_fields_after_update(
-                    before.as_ref(),
-                    expected,
-                    &manager,
-                    &schema,
-                    &step_label,
-                );
+                let found = track_recorded_update(before.as_ref(), expected, &manager, &schema);
+                assert_same_managed_fields(&found, expected, &step_label);
             }
         }
         before = expected.cloned().or(before);
@@ -176,13 +171,13 @@ fn assert_same_managed_fields(found: &Value, expected: &Value, step_label: &str)
     assert_json_equal(&entries(found), &entries(expected), step_label);
 }
 
-fn assert_managed_fields_after_update(
+/// Replays the update that led to `after`, and returns the object with the simulator's `managedFields`.
+fn track_recorded_update(
     before: Option<&Value>,
     after: &Value,
     manager: &Manager,
     schema: &TypeSchema,
-    step_label: &str,
-) {
+) -> Value {
     let mut new = after.clone();
     new["metadata"].as_object_mut().unwrap().remove("managedFields");
     if after["metadata"].get("managedFields").is_none() {
@@ -191,8 +186,7 @@ fn assert_managed_fields_after_update(
     if before.is_none() {
         drop_fields_added_by_admission(&mut new);
     }
-    let found = track_update(before, &new, manager, schema);
-    assert_same_managed_fields(&found, after, step_label);
+    track_update(before, &new, manager, schema)
 }
 
 /// Removes the fields that a real API server adds to a new object through admission plugins and IP allocation. The

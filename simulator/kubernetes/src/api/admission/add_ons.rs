@@ -98,9 +98,7 @@ mod tests {
         let mesh = AdmissionAddOns { mesh: true, ..AdmissionAddOns::default() };
         let names = |metadata| {
             let pod = create_pod(mesh, metadata).expect("created");
-            let containers = pod["spec"]["containers"].as_array().cloned();
-            let names = containers.into_iter().flatten().map(|it| it["name"].clone());
-            names.collect::<Vec<_>>()
+            pod.items("/spec/containers").iter().map(|it| it["name"].clone()).collect::<Vec<_>>()
         };
         assert_eq!(names(json!({})), [MESH_CONTAINER, "own"]);
         let without = json!({"annotations": {SIDECAR_INJECT_KEY: "false"}});

@@ -2,7 +2,7 @@
 //!
 //! Invariants: defaults never override a container's own requests or limits.
 
-use std::collections::BTreeMap;
+use std::{cmp::Ordering, collections::BTreeMap};
 
 use serde_json::{Map, Value};
 
@@ -139,50 +139,41 @@ struct LimitRangeChecker<'a> {
 
 impl LimitRangeChecker<'_> {
     fn collect_violations(&self, violations: &mut Vec<String>) {
-        for (name, least) in parse_resource_list(&self.limit["min"]) {
-            let too_little = |amount: &ParsedQuantity| *amount < least;
-            violations.extend(
-                self.find_min_or_max_violation("minimum", &name, least, too_little, "request"),
-            );
-        }
-        for (name, most) in parse_resource_list(&self.limit["max"]) {
-            let too_much = |amount: &ParsedQuantity| *amount > most;
-            violations
-                .extend(self.find_min_or_max_violation("maximum", &name, most, too_much, "limit"));
+        for (field, forbidden) in [("min", Ordering::Less), ("max", Ordering::Greater)] {
+            for (name, bound) in parse_resource_list(&self.limit[field]) {
+                violations.extend(self.find_violation(&name, bound, forbidden));
+            }
         }
         if self.limit["maxLimitRequestRatio"].is_object() {
-            violations.push(
-                "not modelled: the simulator does not support maxLimitRequestRatio in a LimitRange"
-                    .to_owned(),
-            );
+            let why =
+                "not modelled: the simulator does not support maxLimitRequestRatio in a LimitRange";
+            violations.push(why.to_owned());
         }
     }
 
-    /// Checks `resource_name`, such as `cpu`, against one bound of a LimitRange. Returns a message on a violation.
-    /// - `bound_name` is `"minimum"` or `"maximum"`, and `bound_value` is the value of that bound.
-    /// - `violates_bound` returns `true` for an amount that violates the bound.
-    /// - `required_field` is `"request"` or `"limit"`. Leaving that value unset is also a violation.
-    fn find_min_or_max_violation(
+    /// Checks the resource `name`, such as `cpu`, against one bound of a LimitRange. Returns a message on a violation.
+    /// `forbidden` is `Less` for a minimum, which also requires a request, and `Greater` for a maximum, which requires
+    /// a limit.
+    fn find_violation(
         &self,
-        bound_name: &str,
-        resource_name: &str,
-        bound_value: ParsedQuantity,
-        violates_bound: impl Fn(&ParsedQuantity) -> bool,
-        required_field: &str,
+        name: &str,
+        bound: ParsedQuantity,
+        forbidden: Ordering,
     ) -> Option<String> {
+        let (bound_name, required_field) =
+            if forbidden.is_lt() { ("minimum", "request") } else { ("maximum", "limit") };
         let kind = self.limit["type"].as_str().unwrap_or_default();
-        let rule = format!("{bound_name} {resource_name} usage per {kind} is {bound_value}");
+        let rule = format!("{bound_name} {name} usage per {kind} is {bound}");
         let claim = kind == "PersistentVolumeClaim";
         let required_field = if claim { "request" } else { required_field };
         let known = BTreeMap::from([("request", self.requests), ("limit", self.limits)]);
-        if !known[required_field].contains_key(resource_name) {
+        if !known[required_field].contains_key(name) {
             return Some(format!("{rule}.  No {required_field} is specified"));
         }
         let others = known.keys().filter(|other| **other != required_field && !claim);
-        let broken = [&required_field].into_iter().chain(others).find_map(|what| {
-            let amount = known[*what].get(resource_name).filter(|amount| violates_bound(amount))?;
-            Some((*what, *amount))
-        });
-        broken.map(|(what, amount)| format!("{rule}, but {what} is {amount}"))
+        [&required_field].into_iter().chain(others).find_map(|what| {
+            let amount: ParsedQuantity = *known[*what].get(name)?;
+            (amount.cmp(&bound) == forbidden).then(|| format!("{rule}, but {what} is {amount}"))
+        })
     }
 }

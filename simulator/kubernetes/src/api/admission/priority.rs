@@ -41,10 +41,9 @@ pub(crate) fn resolve_pod_priority(
     }
     let policy = class.and_then(|class| class["preemptionPolicy"].as_str());
     let policy = policy.unwrap_or("PreemptLowerPriority").to_owned();
-    let name = class.map(|class| class.name().to_owned());
     let spec = ensure_object(&mut pod["spec"]);
-    if let Some(name) = name {
-        spec.insert("priorityClassName".into(), name.into());
+    if let Some(class) = class {
+        spec.insert("priorityClassName".into(), class.name().into());
     }
     spec.insert("priority".into(), value.into());
     spec.insert("preemptionPolicy".into(), policy.into());

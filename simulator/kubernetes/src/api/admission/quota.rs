@@ -66,13 +66,11 @@ impl ApiServer {
 fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     let limited = parse_resource_list(&quota["status"]["hard"]);
     let mut missing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let limits = COMPUTE_QUOTA_KEYS.into_iter();
-    for name in limits.filter(|name| limited.contains_key(*name)) {
+    for name in COMPUTE_QUOTA_KEYS.into_iter().filter(|name| limited.contains_key(*name)) {
         let (part, resource) = name.split_once('.').unwrap_or(("requests", name));
         for container in usage::all_containers(spec) {
             if container["resources"][part].get(resource).is_none() {
-                let container = container["name"].as_str().unwrap_or_default();
-                missing.entry(name).or_default().push(container);
+                missing.entry(name).or_default().push(container.text("/name"));
             }
         }
     }
@@ -84,8 +82,7 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
         format!("{name} for: {}", containers.join(","))
     };
     let parts: Vec<String> = missing.into_iter().map(describe).collect();
-    let name = quota.name();
-    Err(format!("failed quota: {name}: must specify {}", parts.join("; ")))
+    Err(format!("failed quota: {}: must specify {}", quota.name(), parts.join("; ")))
 }
 
 /// Returns a copy of the ResourceQuota with `increase` added to `status.used`. Returns `None` if the quota limits none

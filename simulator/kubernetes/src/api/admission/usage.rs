@@ -32,15 +32,19 @@ pub(crate) fn effective_pod_resources(spec: &Value, requests_or_limits: &str) ->
             .map(move |container| parse_resource_list(&container["resources"][requests_or_limits]))
     };
     let mut total = ResourceAmounts::new();
-    for (name, amount) in of("containers").flatten() {
-        let known = total.entry(name).or_default();
-        *known = known.plus(amount);
-    }
+    add_amounts(&mut total, of("containers").flatten());
     for (name, amount) in of("initContainers").flatten() {
         let known = total.entry(name).or_default();
         *known = (*known).max(amount);
     }
     total
+}
+
+fn add_amounts(total: &mut ResourceAmounts, more: impl Iterator<Item = (String, ParsedQuantity)>) {
+    for (name, amount) in more {
+        let known = total.entry(name).or_default();
+        *known = known.plus(amount);
+    }
 }
 
 /// Returns the quota usage of one object, including its object count.
@@ -55,17 +59,11 @@ pub(crate) fn quota_usage_of_one_object(quota_key: &str) -> ResourceAmounts {
 }
 
 #[must_use]
-pub(crate) fn namespace_quota_usage(
-    api: &ApiServer,
-    namespace: &str,
-) -> BTreeMap<String, ParsedQuantity> {
+pub(crate) fn namespace_quota_usage(api: &ApiServer, namespace: &str) -> ResourceAmounts {
     let mut total = ResourceAmounts::new();
     for r in api.resources().iter().filter(|r| r.namespaced) {
         for object in api.store.list(&r.id, Some(namespace)) {
-            for (name, amount) in object_quota_usage(r, object) {
-                let known = total.entry(name).or_default();
-                *known = known.plus(amount);
-            }
+            add_amounts(&mut total, object_quota_usage(r, object).into_iter());
         }
     }
     total

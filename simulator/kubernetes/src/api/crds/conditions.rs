@@ -55,10 +55,9 @@ pub(crate) fn stored_versions(definition: &Value) -> Value {
 pub(super) fn set_condition(
     definition: &mut Value,
     condition_type: &str,
-    status_reason_message: [&str; 3],
+    [status, reason, message]: [&str; 3],
     now: Timestamp,
 ) {
-    let [status, reason, message] = status_reason_message;
     let new =
         json!({"type": condition_type, "status": status, "reason": reason, "message": message});
     let conditions = &mut definition["status"]["conditions"];

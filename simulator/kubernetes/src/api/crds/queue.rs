@@ -7,6 +7,7 @@ use tokio::sync::watch;
 
 const CRD_CONTROLLER_DELAY: SignedDuration = SignedDuration::from_millis(10);
 
+#[derive(Default)]
 pub(crate) struct CrdQueue {
     tasks: BTreeMap<String, QueuedCrd>,
     pub(super) next: watch::Sender<Option<Timestamp>>,
@@ -17,12 +18,6 @@ pub(super) struct QueuedCrd {
     pub(super) due: Timestamp,
     /// When to stop waiting for the CRD's custom resources to disappear. `None` until their deletion has started.
     pub(super) deadline: Option<Timestamp>,
-}
-
-impl Default for CrdQueue {
-    fn default() -> Self {
-        Self { tasks: BTreeMap::new(), next: watch::channel(None).0 }
-    }
 }
 
 impl CrdQueue {

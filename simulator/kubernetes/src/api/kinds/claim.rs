@@ -116,11 +116,10 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<StatusCause> {
         let why = "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims";
         return vec![StatusCause::forbidden("spec", why)];
     }
-    let (requested, previous) =
-        (requested_storage_nanobytes(claim), requested_storage_nanobytes(live));
+    let requested = requested_storage_nanobytes(claim);
     let capacity =
         live["status"]["capacity"]["storage"].as_str().and_then(quantity::parse_quantity_as_nanos);
-    if requested < previous && requested < capacity.max(Some(0)) {
+    if requested < requested_storage_nanobytes(live) && requested < capacity.max(Some(0)) {
         let why = "field can not be less than status.capacity";
         return vec![StatusCause::forbidden("spec.resources.requests.storage", why)];
     }
@@ -141,8 +140,7 @@ fn admit_pvc_expansion(api: &ApiServer, claim: &Value, live: &Value) -> ApiResul
         let why = "Only bound persistent volume claims can be expanded";
         return Err(ApiError::forbidden(&PERSISTENT_VOLUME_CLAIMS, name, why));
     }
-    let class = live["spec"]["storageClassName"].as_str().unwrap_or_default();
-    let class = api.store.get(&STORAGE_CLASSES.id, "", class);
+    let class = api.store.get(&STORAGE_CLASSES.id, "", live.text("/spec/storageClassName"));
     if class.is_some_and(|class| class["allowVolumeExpansion"] == true) {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{KindDefinition, age, array_items, non_empty_str_or, workload};
+use super::{KindDefinition, age, workload};
 use crate::{api::Resource, object::Meta};
 
 pub static CONTROLLER_REVISIONS: Resource = Resource::from_built_in_kind(&KindDefinition {
@@ -16,14 +16,10 @@ pub static CONTROLLER_REVISIONS: Resource = Resource::from_built_in_kind(&KindDe
 });
 
 fn table_cells(now: Timestamp, revision: &Value) -> Vec<Value> {
-    let owner = array_items(&revision["metadata"]["ownerReferences"])
-        .find(|owner| owner["controller"] == true)
-        .map_or("<none>".to_owned(), |owner| {
-            let kind = non_empty_str_or(&owner["kind"], "").to_lowercase();
-            let group =
-                non_empty_str_or(&owner["apiVersion"], "").split('/').next().unwrap_or_default();
-            format!("{kind}.{group}/{}", non_empty_str_or(&owner["name"], ""))
-        });
+    let owner = revision.controller().map_or("<none>".to_owned(), |owner| {
+        let group = owner.api_version.split('/').next().unwrap_or_default();
+        format!("{}.{group}/{}", owner.kind.to_lowercase(), owner.name)
+    });
     let number = workload::replica_count_table_cell(&revision["revision"]);
     vec![revision.name().into(), owner.into(), number, age::age_cell(now, revision)]
 }

@@ -32,13 +32,8 @@ pub(crate) fn decode_base64(value: &Value) -> Option<Vec<u8>> {
 pub(super) fn check_data_keys(object: &Value, field_name: &str, causes: &mut Vec<StatusCause>) {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     for (key, _) in object[field_name].as_object().into_iter().flatten() {
-        let mut reject = |why: &str| {
-            causes.push(StatusCause::invalid_string_value(
-                format!("{field_name}[{key}]"),
-                key,
-                why,
-            ));
-        };
+        let at = format!("{field_name}[{key}]");
+        let mut reject = |why: &str| causes.push(StatusCause::invalid_string_value(&at, key, why));
         if key.len() > 253 {
             reject("must be no more than 253 characters");
         }
@@ -68,9 +63,7 @@ pub(super) fn base64_decoded_size(entries: &Value) -> usize {
 
 pub(super) fn check_total_data_size(size: usize, field_path: &str, causes: &mut Vec<StatusCause>) {
     if size > MAX_CONFIG_MAP_OR_SECRET_BYTES {
-        let message =
-            format!("Too long: may not be more than {MAX_CONFIG_MAP_OR_SECRET_BYTES} bytes");
-        causes.push(StatusCause::new("FieldValueTooLong", field_path, message));
+        causes.push(StatusCause::too_long(field_path, MAX_CONFIG_MAP_OR_SECRET_BYTES));
     }
 }
 

@@ -147,14 +147,9 @@ fn validate(event: &Value, is_core_group: bool) -> Vec<StatusCause> {
     }
     if !is_core_group || !event["eventTime"].is_null() {
         let controller = if is_core_group { "reportingComponent" } else { "reportingController" };
-        let required = [
-            (&event[controller], "reportingController"),
-            (&event["reportingInstance"], "reportingInstance"),
-            (&event["action"], "action"),
-            (&event["reason"], "reason"),
-        ];
-        for (value, at) in required {
-            if value.as_str().is_none_or(str::is_empty) {
+        for at in ["reportingController", "reportingInstance", "action", "reason"] {
+            let field = if at == "reportingController" { controller } else { at };
+            if event[field].as_str().is_none_or(str::is_empty) {
                 causes.push(StatusCause::required(at, ""));
             }
         }

@@ -89,11 +89,8 @@ fn prepare_create(job: &mut Value) {
     if shares_labels {
         job["metadata"]["labels"] = labels.clone().into();
     }
-    set_if_empty(
-        ensure_object_at(job, &["spec", "selector", "matchLabels"]),
-        CONTROLLER_UID_LABEL,
-        uid,
-    );
+    let selector = ensure_object_at(job, &["spec", "selector", "matchLabels"]);
+    set_if_empty(selector, CONTROLLER_UID_LABEL, uid);
 }
 
 fn validate(job: &Value) -> Vec<StatusCause> {
@@ -140,11 +137,8 @@ fn check_generated_selector(job: &Value, causes: &mut Vec<StatusCause>) {
         expected[key] = value.into();
     }
     if !selects(selector, &expected) {
-        causes.push(StatusCause::invalid(
-            "spec.selector",
-            selector,
-            "`selector` not auto-generated",
-        ));
+        let why = "`selector` not auto-generated";
+        causes.push(StatusCause::invalid("spec.selector", selector, why));
     }
 }
 

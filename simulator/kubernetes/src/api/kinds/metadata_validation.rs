@@ -29,15 +29,11 @@ pub(super) fn check_labels(labels: &Value, field_path: &str, causes: &mut Vec<St
     for (key, value) in labels.as_object().into_iter().flatten() {
         check_qualified_name(key, field_path, causes);
         let value = value.as_str().unwrap_or_default();
+        let invalid = |why: &str| StatusCause::invalid_string_value(field_path, value, why);
         if value.len() > 63 {
-            let why = "must be no more than 63 characters";
-            causes.push(StatusCause::invalid_string_value(field_path, value, why));
+            causes.push(invalid("must be no more than 63 characters"));
         } else if !value.is_empty() && !is_valid_qualified_name_part(value) {
-            causes.push(StatusCause::invalid_string_value(
-                field_path,
-                value,
-                INVALID_LABEL_VALUE_MESSAGE,
-            ));
+            causes.push(invalid(INVALID_LABEL_VALUE_MESSAGE));
         }
     }
 }
@@ -53,14 +49,14 @@ pub(super) fn check_annotations(
         size += key.len() + value.as_str().map_or(0, str::len);
     }
     if size > MAX_ANNOTATION_BYTES {
-        let message = format!("Too long: may not be more than {MAX_ANNOTATION_BYTES} bytes");
-        causes.push(StatusCause::new("FieldValueTooLong", field_path, message));
+        causes.push(StatusCause::too_long(field_path, MAX_ANNOTATION_BYTES));
     }
 }
 
 fn check_owner_references(meta: &Value, causes: &mut Vec<StatusCause>) {
     let at = "metadata.ownerReferences";
-    for owner in array_items(&meta["ownerReferences"]) {
+    let owners = || array_items(&meta["ownerReferences"]);
+    for owner in owners() {
         for (field, why) in [
             ("apiVersion", "version must not be empty"),
             ("kind", "must not be empty"),
@@ -78,8 +74,7 @@ fn check_owner_references(meta: &Value, causes: &mut Vec<StatusCause>) {
             causes.push(StatusCause::invalid(at, format_owner_reference(owner), why));
         }
     }
-    let controllers: Vec<&Value> =
-        array_items(&meta["ownerReferences"]).filter(|owner| owner["controller"] == true).collect();
+    let controllers: Vec<&Value> = owners().filter(|owner| owner["controller"] == true).collect();
     if let [first, second, ..] = controllers.as_slice() {
         let name = |owner: &Value| format!("{}/{}", owner.text("/kind"), owner.text("/name"));
         let why = format!(
@@ -87,8 +82,7 @@ fn check_owner_references(meta: &Value, causes: &mut Vec<StatusCause>) {
             name(first),
             name(second)
         );
-        let shown: Vec<String> =
-            array_items(&meta["ownerReferences"]).map(format_owner_reference).collect();
+        let shown: Vec<String> = owners().map(format_owner_reference).collect();
         let shown = format!("[{}]", shown.join(","));
         causes.push(StatusCause::invalid(at, shown, why));
     }

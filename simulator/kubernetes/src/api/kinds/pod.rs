@@ -17,9 +17,9 @@ use crate::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
         admission::{
             limits, priority,
-            usage::{ResourceAmounts, all_containers, effective_pod_resources},
+            usage::{self, ResourceAmounts, all_containers, effective_pod_resources},
         },
-        quantity::{self, ParsedQuantity},
+        quantity,
         resource::SERVICE_ACCOUNTS,
     },
     object::Meta,
@@ -124,10 +124,7 @@ fn tolerates_taint(toleration: &Value, key: &str) -> bool {
 /// Makes `podIP` equal the first entry of `podIPs`. If one field is missing, it is filled in from the other. If they
 /// differ, `podIPs` is overwritten, as in Kubernetes' `Convert_v1_PodStatus_To_core_PodStatus`.
 fn sync_pod_ips(pod: &mut Value) {
-    if !pod["status"].is_object() {
-        return;
-    }
-    let status = ensure_object(&mut pod["status"]);
+    let Some(status) = pod.get_mut("status").and_then(Value::as_object_mut) else { return };
     let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
     let one = text(status.get("podIP")).filter(|it| !it.is_empty());
     let first = text(status.get("podIPs").map(|all| &all[0]["ip"]));
@@ -187,7 +184,7 @@ fn quota_usage(pod: &Value) -> ResourceAmounts {
     if matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed")) {
         return ResourceAmounts::new();
     }
-    let mut used = ResourceAmounts::from([("pods".to_owned(), ParsedQuantity::from_count(1))]);
+    let mut used = usage::quota_usage_of_one_object("pods");
     for (name, amount) in effective_pod_resources(&pod["spec"], "requests") {
         used.insert(format!("requests.{name}"), amount);
         if matches!(name.as_str(), "cpu" | "memory" | "ephemeral-storage") {

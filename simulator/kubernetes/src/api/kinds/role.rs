@@ -38,8 +38,8 @@ fn validate(role: &Value) -> Vec<StatusCause> {
         let at = |field: &str| format!("rules[{index}].{field}");
         let has = |field: &str| array_items(&rule[field]).next().is_some();
         if !has("verbs") {
-            causes
-                .push(StatusCause::required(at("verbs"), "verbs must contain at least one value"));
+            let why = "verbs must contain at least one value";
+            causes.push(StatusCause::required(at("verbs"), why));
         }
         if has("nonResourceURLs") {
             let invalid =
@@ -48,9 +48,8 @@ fn validate(role: &Value) -> Vec<StatusCause> {
                 causes.push(invalid("namespaced rules cannot apply to non-resource URLs"));
             }
             if has("apiGroups") || has("resources") || has("resourceNames") {
-                causes.push(invalid(
-                    "rules cannot apply to both regular resources and non-resource URLs",
-                ));
+                let why = "rules cannot apply to both regular resources and non-resource URLs";
+                causes.push(invalid(why));
             }
             continue;
         }
@@ -65,6 +64,5 @@ fn validate(role: &Value) -> Vec<StatusCause> {
 }
 
 pub(super) fn table_cells(_: Timestamp, object: &Value) -> Vec<Value> {
-    let created = object.text("/metadata/creationTimestamp");
-    vec![object.name().into(), created.into()]
+    vec![object.name().into(), object.text("/metadata/creationTimestamp").into()]
 }

@@ -54,7 +54,6 @@ pub static SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
 
 const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 const NODE_PORTS: std::ops::Range<i64> = 30000..32768;
-const PORT_RANGE_MESSAGE: &str = "must be between 1 and 65535, inclusive";
 
 fn set_defaults(service: &mut Value) {
     let spec = ensure_object(&mut service["spec"]);
@@ -257,11 +256,8 @@ fn check_port(port: &Value, field_path: &str, requires_name: bool, causes: &mut 
     for field in ["port", "targetPort"] {
         let number = if port[field].is_null() { Some(0) } else { port[field].as_i64() };
         if let Some(number) = number.filter(|number| !(1..=65535).contains(number)) {
-            causes.push(StatusCause::invalid(
-                format!("{field_path}.{field}"),
-                number,
-                PORT_RANGE_MESSAGE,
-            ));
+            let why = "must be between 1 and 65535, inclusive";
+            causes.push(StatusCause::invalid(format!("{field_path}.{field}"), number, why));
         }
     }
 }
@@ -300,10 +296,8 @@ fn table_cells(now: Timestamp, service: &Value) -> Vec<Value> {
         }
     };
     let ports: Vec<String> = array_items(&spec["ports"]).map(format_port).collect();
-    let given = comma_separated_or_fallback(
-        array_items(&spec["externalIPs"]).filter_map(Value::as_str),
-        "",
-    );
+    let given = array_items(&spec["externalIPs"]).filter_map(Value::as_str);
+    let given = comma_separated_or_fallback(given, "");
     let external = match (kind, given.as_str()) {
         ("ExternalName", _) => non_empty_str_or(&spec["externalName"], "<none>").to_owned(),
         ("LoadBalancer", "") => {

@@ -5,8 +5,8 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, age, array_items, array_objects_mut, check_not_negative, ensure_object,
-    object_field_mut, pod, set_if_empty, warnings, workload,
+    KindDefinition, age, array_items, array_objects_mut, check_not_negative, check_value_is_one_of,
+    ensure_object, object_field_mut, pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause, names},
@@ -88,11 +88,8 @@ fn validate(set: &Value) -> Vec<StatusCause> {
     check_rolling_update(strategy, &mut causes);
     for when in ["whenDeleted", "whenScaled"] {
         let policy = &spec["persistentVolumeClaimRetentionPolicy"][when];
-        let policy = policy.as_str().unwrap_or_default();
-        if !["Retain", "Delete"].contains(&policy) {
-            let at = format!("spec.persistentVolumeClaimRetentionPolicy.{when}");
-            causes.push(StatusCause::unsupported(at, policy, &["Delete", "Retain"]));
-        }
+        let at = format!("spec.persistentVolumeClaimRetentionPolicy.{when}");
+        check_value_is_one_of(policy, &at, &["Delete", "Retain"], &mut causes);
     }
     check_not_negative(&spec["replicas"], "spec.replicas", &mut causes);
     check_not_negative(&spec["minReadySeconds"], "spec.minReadySeconds", &mut causes);
@@ -136,13 +133,8 @@ fn validate_status(status: &Value) -> Vec<StatusCause> {
     for field in counts {
         check_not_negative(&status[field], &format!("status.{field}"), &mut causes);
     }
-    for (field, limit) in [
-        ("readyReplicas", "replicas"),
-        ("currentReplicas", "replicas"),
-        ("updatedReplicas", "replicas"),
-        ("availableReplicas", "replicas"),
-        ("availableReplicas", "readyReplicas"),
-    ] {
+    let limits = counts[1..].iter().map(|part| (*part, "replicas"));
+    for (field, limit) in limits.chain([("availableReplicas", "readyReplicas")]) {
         if number(field) > number(limit) {
             let why = format!("cannot be greater than status.{limit}");
             causes.push(StatusCause::invalid(format!("status.{field}"), number(field), why));
@@ -177,7 +169,7 @@ fn validate_update(set: &Value, live: &Value) -> Vec<StatusCause> {
     if fixed(set) == fixed(live) {
         return Vec::new();
     }
-    let (last, rest) = MUTABLE_SPEC_FIELDS.split_last().expect("there are changeable fields");
+    let [rest @ .., last] = MUTABLE_SPEC_FIELDS;
     let rest: Vec<String> = rest.iter().map(|field| format!("'{field}'")).collect();
     let why = format!(
         "updates to statefulset spec for fields other than {} and '{last}' are forbidden",

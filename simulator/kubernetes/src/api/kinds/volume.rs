@@ -52,12 +52,10 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefi
 
 fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {
     let spec = &volume["spec"];
-    let claim = &spec["claimRef"];
-    let claim =
-        match (non_empty_str_or(&claim["namespace"], ""), non_empty_str_or(&claim["name"], "")) {
-            ("", "") => String::new(),
-            (namespace, name) => format!("{namespace}/{name}"),
-        };
+    let claim = match (spec.text("/claimRef/namespace"), spec.text("/claimRef/name")) {
+        ("", "") => String::new(),
+        (namespace, name) => format!("{namespace}/{name}"),
+    };
     vec![
         volume.name().into(),
         storage_size_table_cell(&spec["capacity"]["storage"]).into(),

@@ -61,19 +61,19 @@ fn fractional_bytes_warning(amount: &Value, field_path: &str) -> Option<String> 
     })
 }
 
-/// Returns the init containers and then the regular containers, each with its field path.
-fn containers_with_paths<'a>(spec: &'a Value, field_path: &str) -> Vec<(String, &'a Value)> {
-    let all = ["initContainers", "containers"].into_iter().flat_map(|list| {
-        let found = array_items(&spec[list]).enumerate();
-        found.map(move |(index, container)| (format!("{field_path}.{list}[{index}]"), container))
-    });
-    all.collect()
+/// Returns the items of the array `parent[list]`, each with its field path.
+fn items_with_paths<'a>(parent: &'a Value, list: &str, path: &str) -> Vec<(String, &'a Value)> {
+    let items = array_items(&parent[list]).enumerate();
+    items.map(|(index, item)| (format!("{path}.{list}[{index}]"), item)).collect()
 }
 
 fn pod_spec_warnings(spec: &Value, field_path: &str) -> Vec<String> {
-    let containers = containers_with_paths(spec, field_path);
+    let lists = ["initContainers", "containers"];
+    let containers = lists.map(|list| items_with_paths(spec, list, field_path));
     let mut warnings = Vec::new();
-    for (field_path, container) in &containers {
+    let mut ports = Vec::new();
+    for (field_path, container) in containers.iter().flatten() {
+        ports.extend(items_with_paths(container, "ports", field_path));
         for resource in ["memory", "ephemeral-storage"] {
             for part in ["limits", "requests"] {
                 let field_path = format!("{field_path}.resources.{part}[{resource}]");
@@ -83,8 +83,8 @@ fn pod_spec_warnings(spec: &Value, field_path: &str) -> Vec<String> {
         }
         warnings.extend(duplicate_env_warnings(container, field_path));
     }
-    warnings.extend(duplicate_port_warnings(&containers));
-    warnings.extend(duplicate_port_name_warnings(&containers));
+    warnings.extend(duplicate_port_warnings(&ports));
+    warnings.extend(duplicate_port_name_warnings(&ports));
     warnings
 }
 
@@ -99,8 +99,7 @@ fn duplicate_env_warnings(container: &Value, field_path: &str) -> Vec<String> {
             known.push(name);
             continue;
         }
-        let (value, before) = (variable["value"].as_str(), format!("$({name})"));
-        let value = value.unwrap_or_default();
+        let (value, before) = (variable.text("/value"), format!("$({name})"));
         let builds_on = value != before && value.contains(&before);
         if !builds_on || variable.get("valueFrom").is_some() {
             warnings.push(format!(
@@ -112,51 +111,44 @@ fn duplicate_env_warnings(container: &Value, field_path: &str) -> Vec<String> {
     warnings
 }
 
-fn duplicate_port_warnings(containers: &[(String, &Value)]) -> Vec<String> {
-    let mut known: BTreeMap<String, Vec<(String, &Value)>> = BTreeMap::new();
+fn duplicate_port_warnings(ports: &[(String, &Value)]) -> Vec<String> {
+    let mut known: BTreeMap<String, Vec<(&String, &Value)>> = BTreeMap::new();
     let mut warnings = Vec::new();
-    for (at, container) in containers {
-        for (index, port) in array_items(&container["ports"]).enumerate() {
-            let at = format!("{at}.ports[{index}]");
-            let protocol = port["protocol"].as_str().unwrap_or("TCP");
-            let same = known.entry(format!("{}/{protocol}", port["containerPort"])).or_default();
-            for (other, before) in same.iter() {
-                let host = |port: &Value| port["hostPort"].as_i64().unwrap_or(0);
-                let ip = |port: &Value| port["hostIP"].as_str().unwrap_or_default().to_owned();
-                let (here, there) = (ip(port), ip(before));
-                let what = if here == there && host(port) == host(before) {
-                    "duplicate"
-                } else if host(port) == 0 || host(before) == 0 {
-                    "overlapping"
-                } else if host(port) == host(before) && here.is_empty() != there.is_empty() {
-                    "dangerously ambiguous"
-                } else {
-                    continue;
-                };
-                warnings.push(format!("{at}: {what} port definition with {other}"));
-            }
-            same.push((at, port));
+    for (at, port) in ports {
+        let protocol = port["protocol"].as_str().unwrap_or("TCP");
+        let same = known.entry(format!("{}/{protocol}", port["containerPort"])).or_default();
+        for (other, before) in same.iter() {
+            let host = |port: &Value| port["hostPort"].as_i64().unwrap_or(0);
+            let (here, there) = (port.text("/hostIP"), before.text("/hostIP"));
+            let what = if here == there && host(port) == host(before) {
+                "duplicate"
+            } else if host(port) == 0 || host(before) == 0 {
+                "overlapping"
+            } else if host(port) == host(before) && here.is_empty() != there.is_empty() {
+                "dangerously ambiguous"
+            } else {
+                continue;
+            };
+            warnings.push(format!("{at}: {what} port definition with {other}"));
         }
+        same.push((at, *port));
     }
     warnings
 }
 
-fn duplicate_port_name_warnings(containers: &[(String, &Value)]) -> Vec<String> {
-    let mut known: BTreeMap<&str, String> = BTreeMap::new();
+fn duplicate_port_name_warnings(ports: &[(String, &Value)]) -> Vec<String> {
+    let mut known: BTreeMap<&str, &String> = BTreeMap::new();
     let mut warnings = Vec::new();
-    for (at, container) in containers {
-        for (index, port) in array_items(&container["ports"]).enumerate() {
-            let name = port["name"].as_str().unwrap_or_default();
-            let at = format!("{at}.ports[{index}]");
-            match known.get(name) {
-                _ if name.is_empty() => {}
-                Some(other) => warnings.push(format!(
-                    "{at}: duplicate port name {name:?} with {other}, services and probes that select ports by name \
-                     will use {other}"
-                )),
-                None => drop(known.insert(name, at)),
-            }
-        }
+    for (at, port) in ports {
+        let name = port["name"].as_str().unwrap_or_default();
+        match known.get(name) {
+_ if name.is_empty() => {}
+Some(other) => warnings.push(format!(
+                "{at}: duplicate port name {name:?} with {other}, services and probes that select ports by name \
+                 will use {other}"
+            )),
+None => _ = known.insert(name, at),
+}
     }
     warnings
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::User;
 use crate::api::{
-    ApiError,
+    ApiError, Resource,
     wire::query::{Query, percent_decode},
 };
 
@@ -61,6 +61,17 @@ impl RequestAttributes {
             group: group.to_owned(),
             resource: segment(0).to_owned(),
             subresource: segment(2).to_owned(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        })
+    }
+
+    pub(crate) fn for_object(verb: &str, resource: &Resource, namespace: &str, name: &str) -> Self {
+        Self::Resource(ResourceAttributes {
+            verb: verb.to_owned(),
+            group: resource.group.to_string(),
+            resource: resource.plural.to_string(),
+            subresource: String::new(),
             namespace: namespace.to_owned(),
             name: name.to_owned(),
         })

@@ -113,26 +113,18 @@ pub(super) fn default_rbac_objects() -> &'static [Value] {
 
 /// Returns the ClusterRole `cluster-admin` and system roles such as `system:discovery`, each with its binding.
 fn system_roles() -> Vec<Value> {
-    let everything =
-        [policy_rules_from_shorthand(&[("*", "*", "*")]), non_resource_url_rules("*", "*")]
-            .concat();
+    let everything = [policy_rules(&[("*", "*", "*")]), non_resource_url_rules("*", "*")].concat();
+    let get = |urls: &str| non_resource_url_rules("get", urls);
+    let everyone = "system:authenticated system:unauthenticated";
     let roles = [
         ("cluster-admin", everything, "system:masters"),
-        ("system:auth-delegator", policy_rules_from_shorthand(AUTH_DELEGATOR_RULES), ""),
-        (
-            "system:basic-user",
-            policy_rules_from_shorthand(BASIC_USER_RULES),
-            "system:authenticated",
-        ),
-        ("system:discovery", non_resource_url_rules("get", DISCOVERY_URLS), "system:authenticated"),
-        (
-            "system:public-info-viewer",
-            non_resource_url_rules("get", PUBLIC_URLS),
-            "system:authenticated system:unauthenticated",
-        ),
+        ("system:auth-delegator", policy_rules(AUTH_DELEGATOR_RULES), ""),
+        ("system:basic-user", policy_rules(BASIC_USER_RULES), "system:authenticated"),
+        ("system:discovery", get(DISCOVERY_URLS), "system:authenticated"),
+        ("system:public-info-viewer", get(PUBLIC_URLS), everyone),
         (
             "system:service-account-issuer-discovery",
-            non_resource_url_rules("get", OIDC_DISCOVERY_URLS),
+            get(OIDC_DISCOVERY_URLS),
             "system:serviceaccounts",
         ),
     ];
@@ -166,7 +158,7 @@ fn user_facing_roles() -> Vec<Value> {
             "aggregationRule": {"clusterRoleSelectors": [{"matchLabels": labels(name)}]},
         });
         let source = json!({
-            "kind": "ClusterRole", "rules": policy_rules_from_shorthand(rows),
+            "kind": "ClusterRole", "rules": policy_rules(rows),
             "metadata": {"name": format!("system:aggregate-to-{name}"), "labels": labels(name)},
         });
         [aggregated, source]
@@ -174,7 +166,7 @@ fn user_facing_roles() -> Vec<Value> {
     objects.collect()
 }
 
-fn policy_rules_from_shorthand(rows: &[RbacRuleTuple]) -> Vec<Value> {
+fn policy_rules(rows: &[RbacRuleTuple]) -> Vec<Value> {
     let rule = |(verbs, group, resources): &RbacRuleTuple| {
         let group = if *group == "core" { "" } else { group };
         json!({"verbs": split_words(verbs), "apiGroups": [group], "resources": split_words(resources)})

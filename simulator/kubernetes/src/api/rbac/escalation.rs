@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    RequestAttributes, ResourceAttributes, User,
+    RequestAttributes, User,
     policy::role_ref_resource_and_namespace,
     rules::{format_as_go_string_slice, missing_permissions},
 };
@@ -31,17 +31,21 @@ impl ApiServer {
         {
             return Ok(());
         }
+        let has_permission = |verb: &str, role: &Resource, name: &str| {
+            let request = RequestAttributes::for_object(verb, role, object.namespace(), name);
+            self.decide_access(user, &request).allowed
+        };
         let why = if matches!(&*resource.kind, "Role" | "ClusterRole") {
             // The URL of a `POST` has no name for `resourceNames` to match.
             let name = if live.is_some() || writer.patches { object.name() } else { "" };
-            if self.has_permission(user, "escalate", resource, object.namespace(), name) {
+            if has_permission("escalate", resource, name) {
                 return Ok(());
             }
             self.describe_role_escalation(user, object, live)
         } else {
             let (role, _) = role_ref_resource_and_namespace(object);
             let name = object.text("/roleRef/name");
-            if self.has_permission(user, "bind", role, object.namespace(), name) {
+            if has_permission("bind", role, name) {
                 return Ok(());
             }
             // A real server names the binding's resource here, not the role's.
@@ -52,25 +56,6 @@ impl ApiServer {
         why.map_or(Ok(()), |why| {
             Err(self.record_denial(ApiError::forbidden(resource, object.name(), why)))
         })
-    }
-
-    fn has_permission(
-        &self,
-        user: &User,
-        verb: &str,
-        resource: &Resource,
-        namespace: &str,
-        name: &str,
-    ) -> bool {
-        let request = RequestAttributes::Resource(ResourceAttributes {
-            verb: verb.to_owned(),
-            group: resource.group.to_string(),
-            resource: resource.plural.to_string(),
-            subresource: String::new(),
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-        });
-        self.decide_access(user, &request).allowed
     }
 
     fn describe_role_escalation(

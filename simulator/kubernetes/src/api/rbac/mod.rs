@@ -76,10 +76,9 @@ impl ApiServer {
     pub(super) fn authorize(&mut self, user: &User, request: &RequestAttributes) -> ApiResult {
         let AuthorizationDecision { allowed, reason } = self.decide_access(user, request);
         if allowed {
-            Ok(())
-        } else {
-            Err(self.record_denial(request.to_forbidden_error(user, &reason)))
+            return Ok(());
         }
+        Err(self.record_denial(request.to_forbidden_error(user, &reason)))
     }
 
     pub(super) fn decide_access(
@@ -92,17 +91,13 @@ impl ApiServer {
         }
         let mut errors = Vec::new();
         for grant in self.bindings_for_user(user, request.namespace()) {
-            match self.rules_of_bound_role(grant.binding) {
-                Some(rules)
-                    if rules.iter().any(|rule| rules::rule_allows_request(rule, request)) =>
-                {
-                    return AuthorizationDecision {
-                        allowed: true,
-                        reason: format!("RBAC: allowed by {grant}"),
-                    };
-                }
-                Some(_) => {}
-                None => errors.push(grant.missing_role_message()),
+            let Some(granted) = self.rules_of_bound_role(grant.binding) else {
+                errors.push(grant.missing_role_message());
+                continue;
+            };
+            if granted.iter().any(|rule| rules::rule_allows_request(rule, request)) {
+                let reason = format!("RBAC: allowed by {grant}");
+                return AuthorizationDecision { allowed: true, reason };
             }
         }
         errors.dedup();

@@ -31,14 +31,12 @@ impl ApiServer {
         namespace: &'a str,
     ) -> impl Iterator<Item = MatchedBinding<'a>> {
         let cluster_wide = self.list_roles_or_bindings(&CLUSTER_ROLE_BINDINGS, "");
-        cluster_wide.chain(self.list_roles_or_bindings(&ROLE_BINDINGS, namespace)).filter_map(
-            |binding| {
-                let mut subjects = binding["subjects"].as_array()?.iter();
-                let subject =
-                    subjects.find(|subject| subject_matches_user(user, subject, binding))?;
-                Some(MatchedBinding { binding, subject })
-            },
-        )
+        let bindings = cluster_wide.chain(self.list_roles_or_bindings(&ROLE_BINDINGS, namespace));
+        bindings.filter_map(|binding| {
+            let mut subjects = binding["subjects"].as_array()?.iter();
+            let subject = subjects.find(|subject| subject_matches_user(user, subject, binding))?;
+            Some(MatchedBinding { binding, subject })
+        })
     }
 
     pub(crate) fn user_rules_and_missing_role_errors<'a>(

@@ -49,10 +49,10 @@ impl ApiServer {
             FieldValidation::Ignore => Ok(Vec::new()),
             FieldValidation::Warn => Ok(warnings),
             FieldValidation::Strict if warnings.is_empty() => Ok(warnings),
-            FieldValidation::Strict => Err(decoding_failed_error(
-                resource,
-                &format!("strict decoding error: {}", warnings.join(", ")),
-            )),
+            FieldValidation::Strict => {
+                let why = format!("strict decoding error: {}", warnings.join(", "));
+                Err(decoding_failed_error(resource, &why))
+            }
         }
     }
 }

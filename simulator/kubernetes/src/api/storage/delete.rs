@@ -56,12 +56,8 @@ impl ApiServer {
         name: &str,
         options: &DeleteOptions,
     ) -> Result<Arc<Value>, ApiError> {
-        match self.delete_object(
-            &WriteContext::new(now, actor),
-            resource,
-            (namespace, name),
-            options,
-        )? {
+        let writer = WriteContext::new(now, actor);
+        match self.delete_object(&writer, resource, (namespace, name), options)? {
             DeleteOutcome::Gone(object) | DeleteOutcome::Marked(object) => Ok(object),
         }
     }
@@ -91,11 +87,8 @@ impl ApiServer {
             self.store_unless_dry_run(writer, resource, object)
         };
         if finished {
-            return Ok(DeleteOutcome::Gone(self.remove_from_store(
-                writer,
-                resource,
-                (*marked).clone(),
-            )));
+            let removed = self.remove_from_store(writer, resource, (*marked).clone());
+            return Ok(DeleteOutcome::Gone(removed));
         }
         Ok(DeleteOutcome::Marked(marked))
     }
@@ -178,10 +171,8 @@ fn mark_for_deletion(
 /// Shortens the grace period of a terminating object to `grace_seconds`. An equal or longer period has no effect. This
 /// mirrors `BeforeDelete` in kube-apiserver's registry package.
 fn shorten_grace_period(now: Timestamp, object: &mut Value, grace_seconds: Option<i64>) {
-    let metadata = &object["metadata"];
-    let given = metadata["deletionGracePeriodSeconds"].as_i64();
-    let end = metadata["deletionTimestamp"].as_str();
-    let end = end.and_then(|end| end.parse::<Timestamp>().ok());
+    let given = object["metadata"]["deletionGracePeriodSeconds"].as_i64();
+    let end = object.deletion_time();
     let (Some(given), Some(grace_seconds), Some(end)) = (given, grace_seconds, end) else { return };
     let mut grace_seconds = if grace_seconds < 0 { 1 } else { grace_seconds };
     if grace_seconds >= given {

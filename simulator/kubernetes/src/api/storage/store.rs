@@ -153,23 +153,12 @@ impl Store {
         object["metadata"]["resourceVersion"] = self.revision.to_string().into();
         let (namespace, name) = object_key(&object);
         let object = Arc::new(object);
-        let resource = self.intern_resource_id(resource);
-        let collection = self.collections.entry(Arc::clone(&resource)).or_default();
-        let names = collection.entry(namespace.clone()).or_default();
-        let previous = names.insert(name.clone(), Arc::clone(&object));
+        let id = self.intern_resource_id(resource);
+        let collection = self.collections.entry(id).or_default();
+        let previous = collection.entry(namespace).or_default().insert(name, Arc::clone(&object));
         let verb = if previous.is_some() { ChangeType::Modified } else { ChangeType::Added };
-        self.record_change(HistoryEntry {
-            revision: self.revision,
-            at: now,
-            resource,
-            namespace,
-            name,
-            verb,
-            object: Arc::clone(&object),
-            previous,
-            encoded: OnceLock::new(),
-        });
-        if self.history.back().is_some_and(|it| &*it.resource == EVENTS_RESOURCE) {
+        self.record_change(now, resource, verb, &object, previous);
+        if resource == EVENTS_RESOURCE {
             self.events.extend(self.history.back().cloned());
             self.expire_events(now);
         }
@@ -202,18 +191,7 @@ impl Store {
         self.revision += 1;
         final_state["metadata"]["resourceVersion"] = self.revision.to_string().into();
         let object = Arc::new(final_state);
-        let resource = self.intern_resource_id(resource);
-        self.record_change(HistoryEntry {
-            revision: self.revision,
-            at: now,
-            resource,
-            namespace,
-            name,
-            verb: ChangeType::Deleted,
-            object: Arc::clone(&object),
-            previous: Some(previous),
-            encoded: OnceLock::new(),
-        });
+        self.record_change(now, resource, ChangeType::Deleted, &object, Some(previous));
         Some(object)
     }
 
@@ -221,7 +199,7 @@ impl Store {
     pub(crate) fn changes_since(
         &self,
         revision: u64,
-    ) -> Option<impl Iterator<Item = &Arc<HistoryEntry>>> {
+    ) -> Option<impl DoubleEndedIterator<Item = &Arc<HistoryEntry>>> {
         let first = self.compacted + 1;
         let skip = (revision + 1).checked_sub(first)?;
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
@@ -241,8 +219,7 @@ impl Store {
     ) -> Option<Vec<Arc<Value>>> {
         let keyed = self.list(resource, namespace).map(|it| (object_key(it), Arc::clone(it)));
         let mut objects: BTreeMap<(String, String), Arc<Value>> = keyed.collect();
-        let undone: Vec<&Arc<HistoryEntry>> = self.changes_since(revision)?.collect();
-        for change in undone.into_iter().rev() {
+        for change in self.changes_since(revision)?.rev() {
             let elsewhere = namespace.is_some_and(|only| only != change.namespace);
             if &*change.resource != resource || elsewhere {
                 continue;
@@ -264,8 +241,25 @@ impl Store {
         self.compacted = self.compacted.max(revision.min(self.revision));
     }
 
-    fn record_change(&mut self, change: HistoryEntry) {
-        let now = change.at;
+    fn record_change(
+        &mut self,
+        now: Timestamp,
+        resource: &str,
+        verb: ChangeType,
+        object: &Arc<Value>,
+        previous: Option<Arc<Value>>,
+    ) {
+        let change = HistoryEntry {
+            revision: self.revision,
+            at: now,
+            resource: self.intern_resource_id(resource),
+            namespace: object.namespace().to_owned(),
+            name: object.name().to_owned(),
+            verb,
+            object: Arc::clone(object),
+            previous,
+            encoded: OnceLock::new(),
+        };
         self.count_object_creation_or_deletion(&change);
         // Events bypass the watch cache (`DefaultWatchCacheSizes` in kube-apiserver).
         if &*change.resource != EVENTS_RESOURCE {
@@ -297,10 +291,8 @@ impl Store {
     }
 
     fn intern_resource_id(&self, resource: &str) -> Arc<str> {
-        match self.collections.get_key_value(resource) {
-            Some((known, _)) => Arc::clone(known),
-            None => Arc::from(resource),
-        }
+        let known = self.collections.get_key_value(resource);
+        known.map_or_else(|| Arc::from(resource), |(id, _)| Arc::clone(id))
     }
 }
 

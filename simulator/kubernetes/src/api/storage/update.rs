@@ -262,13 +262,9 @@ fn reset_metadata_except_managed_fields(object: &mut Value, live: &Value) {
 }
 
 fn check_no_new_finalizers(object: &Value, live: &Value) -> Vec<StatusCause> {
-    if !live.is_terminating() {
-        return Vec::new();
-    }
-    let before = live.finalizers();
-    let mut added: Vec<&str> = object.finalizers();
-    added.retain(|finalizer| !before.contains(finalizer));
-    if added.is_empty() {
+    let mut added = object.finalizers();
+    added.retain(|finalizer| !live.has_finalizer(finalizer));
+    if !live.is_terminating() || added.is_empty() {
         return Vec::new();
     }
     let quoted: Vec<String> = added.iter().map(|finalizer| format!("{finalizer:?}")).collect();

@@ -142,10 +142,9 @@ impl ApiServer {
         namespace: &str,
         name: &str,
     ) -> ApiResult<()> {
-        if !resource.namespaced {
-            return Ok(());
-        }
-        if !self.get_in_storage_version(&NAMESPACES, "", namespace)?.is_terminating() {
+        if !resource.namespaced
+            || !self.get_in_storage_version(&NAMESPACES, "", namespace)?.is_terminating()
+        {
             return Ok(());
         }
         let why = format!(
@@ -163,8 +162,7 @@ impl ApiServer {
 
 /// Sets `apiVersion` and `kind` if they are missing, and rejects values that do not match `resource`.
 pub(crate) fn ensure_type_meta(resource: &Resource, object: &mut Value) -> ApiResult<()> {
-    let built_in = is_built_in(resource);
-    let version = resource.api_version();
+    let (version, expected) = (resource.api_version(), &resource.kind);
     let object = ensure_object(object);
     let mut given = |name: &str, expected: &str| {
         let value = object.entry(name).or_insert(Value::Null);
@@ -180,23 +178,18 @@ pub(crate) fn ensure_type_meta(resource: &Resource, object: &mut Value) -> ApiRe
     let (group, plain) = given_version.split_once('/').unwrap_or(("", &given_version));
     let known =
         BUILT_INS.iter().any(|it| it.group == group && it.version == plain && it.kind == *kind);
-    if built_in {
+    if is_built_in(resource) {
         let why = if known {
             let prefix = resource.group.split('.').next().unwrap_or_default();
             let internal = if resource.group.is_empty() { "core" } else { prefix };
-            format!(
-                "converting ({plain}.{kind}) to ({internal}.{}): unknown conversion",
-                resource.kind
-            )
+            format!("converting ({plain}.{kind}) to ({internal}.{expected}): unknown conversion")
         } else {
             format!(
                 "no kind {kind:?} is registered for version {given_version:?} in scheme \"pkg/runtime/scheme.go:110\""
             )
         };
-        return Err(ApiError::bad_request(format!(
-            "{kind} in version {plain:?} cannot be handled as a {}: {why}",
-            resource.kind
-        )));
+        let why = format!("{kind} in version {plain:?} cannot be handled as a {expected}: {why}");
+        return Err(ApiError::bad_request(why));
     }
     if given_version != version {
         let why = format!(
@@ -205,8 +198,7 @@ pub(crate) fn ensure_type_meta(resource: &Resource, object: &mut Value) -> ApiRe
         return Err(ApiError::bad_request(why));
     }
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let cause =
-        StatusCause::invalid_string_value("kind", &kind, format!("must be {}", resource.kind));
+    let cause = StatusCause::invalid_string_value("kind", &kind, format!("must be {expected}"));
     let given = Resource { kind: kind.into(), ..resource.clone() };
     Err(ApiError::invalid(&given, &name, &[cause]))
 }

@@ -23,12 +23,8 @@ pub(crate) fn normalize_as_go_type(
     value: &mut Value,
     go_type: &GoType,
 ) -> Result<Vec<String>, DecodeError> {
-    let mut decoder = GoTypeDecoder {
-        types: GoTypeTable::built_in(),
-        holder: "",
-        path: Vec::new(),
-        unknown: Vec::new(),
-    };
+    let types = GoTypeTable::built_in();
+    let mut decoder = GoTypeDecoder { types, holder: "", path: Vec::new(), unknown: Vec::new() };
     decoder.decode_value(value, go_type)?;
     Ok(decoder.unknown)
 }
@@ -191,9 +187,7 @@ impl<'a> GoTypeDecoder<'a> {
             match part {
                 PathSegment::Index(index) => text.push_str(&format!("[{index}]")),
                 PathSegment::Key(name) | PathSegment::Field(name) => {
-                    if !text.is_empty() {
-                        text.push('.');
-                    }
+                    text.push_str(if text.is_empty() { "" } else { "." });
                     text.push_str(name);
                 }
             }
@@ -210,13 +204,12 @@ impl<'a> GoTypeDecoder<'a> {
             other => go_json_type_name(other).to_owned(),
         };
         let names: Vec<&str> = self.path.iter().filter_map(PathSegment::field_name).collect();
-        let message = format!(
+        DecodeError(format!(
             "json: cannot unmarshal {found} into Go struct field {}.{} of type {}",
             self.holder,
             names.join("."),
             go_type.go_name(self.types)
-        );
-        DecodeError(message)
+        ))
     }
 }
 
@@ -287,11 +280,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::object::Meta;
 
     fn decode_object(mut object: Value) -> Result<(Value, Vec<String>), String> {
-        let version = object["apiVersion"].as_str().unwrap().to_owned();
-        let kind = object["kind"].as_str().unwrap().to_owned();
-        let of = GoTypeTable::built_in().type_of_kind(&version, &kind).unwrap();
+        let (version, kind) = (object.text("/apiVersion"), object.text("/kind"));
+        let of = GoTypeTable::built_in().type_of_kind(version, kind).unwrap();
         let unknown = normalize_as_go_type(&mut object, of).map_err(|error| error.to_string())?;
         Ok((object, unknown))
     }

@@ -112,11 +112,8 @@ fn go_struct_from_schema(
         let required = required.contains(&name.as_str());
         (name.clone(), GoField { of: go_type_from_schema(schema), required, keeps_zero })
     });
-    GoStructDefinition {
-        name: name.to_owned(),
-        package: package.to_owned(),
-        fields: fields.collect(),
-    }
+    let fields = fields.collect();
+    GoStructDefinition { name: name.to_owned(), package: package.to_owned(), fields }
 }
 
 fn go_type_from_schema(schema: &Value) -> GoType {

@@ -41,10 +41,10 @@ impl ApiServer {
         uid: &str,
     ) -> ApiResult<()> {
         let pod = self.get_in_storage_version(&PODS, namespace, name)?;
-        if !uid.is_empty() && uid != pod.uid() {
+        let stored = pod.uid();
+        if !uid.is_empty() && uid != stored {
             let why = format!(
-                "Precondition failed: UID in precondition: {uid}, UID in object meta: {}",
-                pod.uid()
+                "Precondition failed: UID in precondition: {uid}, UID in object meta: {stored}"
             );
             return Err(ApiError::conflict(&PODS, name, why));
         }
@@ -64,8 +64,7 @@ impl ApiServer {
             let why = "Binding.core \"\" is invalid: target.name: Required value";
             return Err(ApiError::new(422, "Invalid", why));
         }
-        let place = (target.namespace(), target.name());
-        self.bind_pod(writer, place, node, binding.uid())?;
+        self.bind_pod(writer, (target.namespace(), target.name()), node, binding.uid())?;
         Ok(created_response())
     }
 }

@@ -85,12 +85,8 @@ impl ApiServer {
             }
         }
         let objects = deleted.iter().map(AsRef::as_ref);
-        let body = self.negotiate_response_renderer(call, &target.r)?.render_list(
-            call.now,
-            &target.r,
-            &listed.meta,
-            objects,
-        );
+        let renderer = self.negotiate_response_renderer(call, &target.r)?;
+        let body = renderer.render_list(call.now, &target.r, &listed.meta, objects);
         Ok(Reply::from_bytes(200, "application/json", body).into())
     }
 }
@@ -105,14 +101,12 @@ struct ParsedDeleteOptions {
 
 fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOptions> {
     let body = call.request.body();
-    let given = if body.is_empty() {
-        Value::Null
-    } else {
-        json::parse_options_body(body, call.media_type())?
-    };
     // A body overrides the whole query string, including options that the body does not set.
-    let no_query = Query::default();
-    let query = if body.is_empty() { &call.query } else { &no_query };
+    let (given, query) = if body.is_empty() {
+        (Value::Null, &call.query)
+    } else {
+        (json::parse_options_body(body, call.media_type())?, &Query::default())
+    };
     let grace = match given["gracePeriodSeconds"].as_i64() {
         Some(seconds) => Some(seconds),
         None => query.get_integer("gracePeriodSeconds")?,

@@ -55,10 +55,9 @@ impl ApiServer {
         }
         let resume = resume.map(ContinueToken::parse).transpose()?;
         let (revision, objects) = match &resume {
-            Some(resume) => (
-                resume.revision,
-                self.objects_at_resource_version(resource, namespace, resume.revision, true)?,
-            ),
+            Some(ContinueToken { revision, .. }) => {
+                (*revision, self.objects_at_resource_version(resource, namespace, *revision, true)?)
+            }
             None => self.revision_and_objects_for_query(resource, namespace, query)?,
         };
         let passed = |object: &Arc<Value>| {

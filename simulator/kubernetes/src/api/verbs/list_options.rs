@@ -3,7 +3,7 @@
 use crate::api::{ApiError, ApiResult, StatusCause, wire::query::Query};
 
 const VERSION_MATCH_PARAM: &str = "resourceVersionMatch";
-const VERSION_MATCH_WITH_CONTINUE_ERROR: &str =
+const MATCH_WITH_CONTINUE_ERROR: &str =
     "resourceVersionMatch is forbidden when continue is provided";
 
 pub(crate) fn check_list_options(query: &Query) -> ApiResult<()> {
@@ -15,10 +15,7 @@ pub(crate) fn check_list_options(query: &Query) -> ApiResult<()> {
             causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, why));
         }
         if query.get("continue").is_some() {
-            causes.push(StatusCause::forbidden(
-                VERSION_MATCH_PARAM,
-                VERSION_MATCH_WITH_CONTINUE_ERROR,
-            ));
+            causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_WITH_CONTINUE_ERROR));
         }
         if !["Exact", "NotOlderThan"].contains(&matching) {
             let known = ["Exact", "NotOlderThan", ""];
@@ -55,7 +52,7 @@ pub(crate) fn check_watch_options(query: &Query) -> ApiResult<()> {
         }
     }
     if query.get("continue").is_some() {
-        causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, VERSION_MATCH_WITH_CONTINUE_ERROR));
+        causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_WITH_CONTINUE_ERROR));
     }
     reject_invalid_list_options(&causes)
 }

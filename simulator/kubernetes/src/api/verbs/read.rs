@@ -11,7 +11,7 @@ use super::{
     list_options,
     rest::{ApiResponse, HandlerResult, ParsedApiRequest, ResourcePath},
     selector::Selector,
-    watch::{InitialEventsMode, Watch},
+    watch::{InitialEventsMode, Watch, next_bookmark_time},
 };
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -66,6 +66,7 @@ impl ApiServer {
         let requested = call.query.get_integer("timeoutSeconds")?.filter(|seconds| *seconds > 0);
         let timeout =
             requested.unwrap_or_else(|| self.rng.random_range(DEFAULT_WATCH_TIMEOUT_SECS));
+        let deadline = call.now + SignedDuration::from_secs(timeout.min(i64::from(u32::MAX)));
         let watch = Watch {
             resource: Arc::clone(&target.r),
             custom: !is_built_in(&target.r),
@@ -76,12 +77,11 @@ impl ApiServer {
             start,
             cursor,
             client_revision: cursor,
-            deadline: call.now,
-            next_bookmark: None,
+            deadline,
+            next_bookmark: next_bookmark_time(call.now, deadline),
             finished: false,
         };
-        let timeout = SignedDuration::from_secs(timeout.min(i64::from(u32::MAX)));
-        Ok(ApiResponse::Watch(Box::new(Watch::with_timeout(call.now, timeout, watch))))
+        Ok(ApiResponse::Watch(Box::new(watch)))
     }
 
     fn watch_start_mode_and_revision(&self, query: &Query) -> ApiResult<(InitialEventsMode, u64)> {
@@ -152,9 +152,8 @@ impl ApiServer {
             ApiError::not_modelled("this simulated cluster keeps no container logs")
         })?;
         if call.query.is_flag_true("follow") {
-            return Err(ApiError::not_modelled(
-                "the simulator cannot stream logs. Run `kubectl logs` without -f",
-            ));
+            let why = "the simulator cannot stream logs. Run `kubectl logs` without -f";
+            return Err(ApiError::not_modelled(why));
         }
         let mut lines = source(&LogRequest {
             namespace: target.namespace().to_owned(),

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, StatusCause,
-    rbac::{RequestAttributes, ResourceAttributes, User},
+    rbac::{RequestAttributes, User},
     resource::{BUILT_INS, is_built_in},
     storage::write::WriteContext,
     verbs::watch::Watch,
@@ -82,9 +82,7 @@ impl<'a> ParsedApiRequest<'a> {
     fn check_field_manager(&self, options_kind: &str) -> ApiResult<()> {
         let name = self.query.get("fieldManager").unwrap_or_default();
         let cause = if name.len() > MAX_FIELD_MANAGER_LENGTH {
-            let message =
-                format!("Too long: may not be more than {MAX_FIELD_MANAGER_LENGTH} bytes");
-            Some(StatusCause::new("FieldValueTooLong", "fieldManager", message))
+            Some(StatusCause::too_long("fieldManager", MAX_FIELD_MANAGER_LENGTH))
         } else {
             let unreadable = name.chars().enumerate().find(|(_, c)| c.is_control());
             unreadable.map(|(at, c)| {
@@ -181,15 +179,8 @@ impl ApiServer {
         target: &ResourcePath,
     ) -> ApiResult {
         let Some(user) = &call.user else { return Ok(()) };
-        let request = RequestAttributes::Resource(ResourceAttributes {
-            verb: "create".to_owned(),
-            group: target.r.group.to_string(),
-            resource: target.r.plural.to_string(),
-            subresource: String::new(),
-            namespace: target.namespace().to_owned(),
-            name: target.name().to_owned(),
-        });
-        self.authorize(user, &request)
+        let (namespace, name) = (target.namespace(), target.name());
+        self.authorize(user, &RequestAttributes::for_object("create", &target.r, namespace, name))
     }
 
     fn dispatch_verb(

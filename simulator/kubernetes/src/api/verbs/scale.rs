@@ -43,13 +43,13 @@ impl ApiServer {
             _ => return Err(ApiError::method_not_allowed()),
         };
         let mut writer = call.to_write_context()?;
+        let body = call.request.body();
         // An invalid body is reported before a missing object.
         let given = match kind {
             Some(PatchKind::Apply) => {
-                json::parse_json_or_yaml_body(call.request.body(), call.media_type(), "Scale")?
-                    .value
+                json::parse_json_or_yaml_body(body, call.media_type(), "Scale")?.value
             }
-            Some(_) => json::parse_patch(call.request.body())?.value,
+            Some(_) => json::parse_patch(body)?.value,
             None if verb == "update" => {
                 check_object_matches_url(target, self.parse_body_as_object(call, r, &mut writer)?)?
             }

@@ -15,10 +15,7 @@ use super::{list::revision_too_large_error, selector::Selector};
 use crate::api::{
     ApiError, ApiServer, Resource,
     storage::store::{ChangeType, HistoryEntry},
-    wire::{
-        render::ResponseRenderer,
-        response::{ResponseFormat, encode_json},
-    },
+    wire::{render::ResponseRenderer, response::ResponseFormat},
 };
 
 /// Interval between bookmark events. kube-apiserver also sends one shortly before a watch times out.
@@ -65,14 +62,6 @@ pub struct WatchPollResult {
 }
 
 impl Watch {
-    pub(crate) fn with_timeout(now: Timestamp, timeout: SignedDuration, watch: Self) -> Self {
-        Self {
-            deadline: now + timeout,
-            next_bookmark: next_bookmark_time(now, now + timeout),
-            ..watch
-        }
-    }
-
     /// Returns the watch events since the previous call, and the time at which to poll again.
     pub fn poll_events(&mut self, api: &ApiServer, now: Timestamp) -> WatchPollResult {
         let mut lines = Vec::new();
@@ -127,10 +116,8 @@ impl Watch {
         let Some(changes) = api.store.changes_since(self.cursor) else {
             return self.end_with_expired_error(api.store.compacted_revision(), lines);
         };
-        for change in changes {
-            if self.matches_resource_and_namespace(change) {
-                lines.extend(self.encode_change(api, now, change));
-            }
+        for change in changes.filter(|change| self.matches_resource_and_namespace(change)) {
+            lines.extend(self.encode_change(api, now, change));
         }
         self.cursor = self.cursor.max(api.store.revision());
     }
@@ -206,13 +193,11 @@ impl Watch {
     }
 }
 
-fn next_bookmark_time(now: Timestamp, deadline: Timestamp) -> Option<Timestamp> {
+pub(super) fn next_bookmark_time(now: Timestamp, deadline: Timestamp) -> Option<Timestamp> {
     let last = deadline - FINAL_BOOKMARK_LEAD_TIME;
     (now < last).then(|| last.min(now + BOOKMARK_INTERVAL))
 }
 
 fn encode_error_event(error: &ApiError) -> Bytes {
-    let mut line = encode_json(&json!({"type": "ERROR", "object": error.to_status()})).to_vec();
-    line.push(b'\n');
-    line.into()
+    format!("{}\n", json!({"type": "ERROR", "object": error.to_status()})).into()
 }

@@ -108,11 +108,8 @@ impl ApiServer {
 
     /// Rejects a patch whose result does not fit the built-in kind's Go type, such as a string in an integer field.
     fn check_patched_object(&self, resource: &Resource, patched: &Value) -> ApiResult<()> {
-        let Some(of) =
-            GoTypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind)
-        else {
-            return Ok(());
-        };
+        let of = GoTypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind);
+        let Some(of) = of else { return Ok(()) };
         match normalize_as_go_type(&mut patched.clone(), of) {
             Ok(_) => Ok(()),
             Err(error) => Err(ApiError::invalid_patch(&patched.to_string(), &error.to_string())),
@@ -179,13 +176,10 @@ impl ApiServer {
         for (field, name) in [("kind", "Kind"), ("apiVersion", "apiVersion")] {
             let missing = object[field].as_str().is_none_or(str::is_empty);
             if missing && !is_built_in(resource) {
-                let text = String::from_utf8_lossy(call.request.body());
-                let why = format!("Object '{name}' is missing in '{text}'");
-                return Err(json::unrecognized_body_error(
-                    call.request.body(),
-                    &resource.kind,
-                    why,
-                ));
+                let body = call.request.body();
+                let why =
+                    format!("Object '{name}' is missing in '{}'", String::from_utf8_lossy(body));
+                return Err(json::unrecognized_body_error(body, &resource.kind, why));
             }
         }
         Ok((writer, object))
@@ -213,24 +207,24 @@ impl ApiServer {
         resource: &Resource,
         writer: &mut WriteContext,
     ) -> ApiResult<Value> {
-        if call.media_type() == protobuf::K8S_PROTOBUF_MEDIA_TYPE
-            && let Err(error) = protobuf::decode_protobuf_to_json(call.request.body())
+        let (body, media_type) = (call.request.body(), call.media_type());
+        if media_type == protobuf::K8S_PROTOBUF_MEDIA_TYPE
+            && let Err(error) = protobuf::decode_protobuf_to_json(body)
             && !matches!(error, protobuf::ProtobufError::UnknownKind { .. })
         {
-            return Err(json::unrecognized_body_error(call.request.body(), &resource.kind, error));
+            return Err(json::unrecognized_body_error(body, &resource.kind, error));
         }
-        if !matches!(call.media_type(), "application/json" | "application/yaml") {
+        if !matches!(media_type, "application/json" | "application/yaml") {
             return Err(ApiError::unsupported_media_type(SUPPORTED_MEDIA_TYPES));
         }
-        let parsed =
-            json::parse_json_or_yaml_body(call.request.body(), call.media_type(), &resource.kind)?;
+        let parsed = json::parse_json_or_yaml_body(body, media_type, &resource.kind)?;
         writer.duplicates = parsed.duplicates;
         if !parsed.value.is_object() {
             let found = go_json_type_name(&parsed.value);
             let why = format!(
                 "couldn't get version/kind; json parse error: json: cannot unmarshal {found} into Go value of type {GO_TYPE_META_STRUCT}"
             );
-            return Err(json::unrecognized_body_error(call.request.body(), &resource.kind, why));
+            return Err(json::unrecognized_body_error(body, &resource.kind, why));
         }
         Ok(parsed.value)
     }

@@ -29,6 +29,12 @@ impl ApiServer {
         served
     }
 
+    /// Returns the resources of one group and version, of which there is at least one.
+    pub(super) fn resources_in(&self, group: &str, version: &str) -> ApiResult<Vec<Arc<Resource>>> {
+        let key = (group.to_owned(), version.to_owned());
+        self.resources_by_group_version().remove(&key).ok_or_else(ApiError::plain_text_not_found)
+    }
+
     fn versions_by_group(&self) -> BTreeMap<String, Vec<String>> {
         let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (group, version) in self.resources_by_group_version().into_keys() {
@@ -56,14 +62,10 @@ impl ApiServer {
     }
 
     pub(crate) fn api_resource_list(&self, group: &str, version: &str) -> ApiResult<Value> {
-        let served = self.resources_by_group_version();
-        let key = (group.to_owned(), version.to_owned());
-        let resources = served.get(&key).ok_or_else(ApiError::plain_text_not_found)?;
+        let resources = self.resources_in(group, version)?;
         let listed: Vec<Value> = resources.iter().flat_map(api_resource_entries).collect();
-        let group_version =
-            if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
         Ok(json!({
-            "kind": "APIResourceList", "apiVersion": "v1", "groupVersion": group_version,
+            "kind": "APIResourceList", "apiVersion": "v1", "groupVersion": resources[0].api_version(),
             "resources": listed,
         }))
     }

@@ -102,11 +102,8 @@ struct DuplicateTrackingVisitor<'a> {
 
 impl DuplicateTrackingVisitor<'_> {
     fn for_child_path(&self, name: &str) -> Self {
-        let path = match (self.path.is_empty(), name.starts_with('[')) {
-            (true, _) => name.to_owned(),
-            (false, true) => format!("{}{name}", self.path),
-            (false, false) => format!("{}.{name}", self.path),
-        };
+        let dot = if self.path.is_empty() || name.starts_with('[') { "" } else { "." };
+        let path = format!("{}{dot}{name}", self.path);
         Self { path, duplicates: self.duplicates }
     }
 }
@@ -147,10 +144,6 @@ impl<'de> Visitor<'de> for DuplicateTrackingVisitor<'_> {
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_string<E>(self, value: String) -> Result<Value, E> {
         Ok(value.into())
     }
 

@@ -20,30 +20,27 @@ impl ApiServer {
     ) -> ApiResult<Option<Reply>> {
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
         let aggregated = accepts_aggregated_discovery(call.header("accept"));
+        let ok = |body: Value| Reply::json(200, &body);
         let reply = match segments.as_slice() {
-            ["version"] => Reply::json(200, &version_info()),
+            ["version"] => ok(version_info()),
             ["healthz" | "livez" | "readyz", ..] => Reply::text(200, "ok"),
-            [""] => Reply::json(
-                200,
-                &json!({"paths": ["/api", "/apis", "/healthz", "/livez", "/openapi/v2", "/openapi/v3", "/readyz", "/version"]}),
-            ),
+            [""] => ok(json!({"paths": [
+                "/api", "/apis", "/healthz", "/livez", "/openapi/v2", "/openapi/v3", "/readyz", "/version",
+            ]})),
             ["api"] if aggregated => self.aggregated_discovery_reply(true),
             ["apis"] if aggregated => self.aggregated_discovery_reply(false),
-            ["api"] => Reply::json(
-                200,
-                &json!({
-                    "kind": "APIVersions", "versions": ["v1"],
-                    "serverAddressByClientCIDRs": [{"clientCIDR": "0.0.0.0/0", "serverAddress": "kubernetes"}],
-                }),
-            ),
-            ["apis"] => Reply::json(200, &self.api_group_list()),
-            ["apis", group] => {
-                Reply::json(200, &self.api_group(group).ok_or_else(ApiError::plain_text_not_found)?)
+            ["api"] => ok(json!({
+                "kind": "APIVersions", "versions": ["v1"],
+                "serverAddressByClientCIDRs": [{"clientCIDR": "0.0.0.0/0", "serverAddress": "kubernetes"}],
+            })),
+            ["apis"] => ok(self.api_group_list()),
+            ["apis", name] => {
+                ok(self.api_group(name).ok_or_else(ApiError::plain_text_not_found)?)
             }
-            ["api", version] => Reply::json(200, &self.api_resource_list("", version)?),
-            ["apis", group, version] => Reply::json(200, &self.api_resource_list(group, version)?),
+            ["api", version] => ok(self.api_resource_list("", version)?),
+            ["apis", group, version] => ok(self.api_resource_list(group, version)?),
             ["openapi", "v2"] => self.openapi_v2(call.header("accept")),
-            ["openapi", "v3"] => Reply::json(200, &self.openapi_index()),
+            ["openapi", "v3"] => ok(self.openapi_index()),
             ["openapi", "v3", "api", version] => self.openapi_document("", version)?,
             ["openapi", "v3", "apis", group, version] => self.openapi_document(group, version)?,
             ["api" | "apis", ..] => return Ok(None),

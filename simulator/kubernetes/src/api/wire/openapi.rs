@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::response::Reply;
 use crate::{
-    api::{ApiError, ApiResult, ApiServer, Resource, custom::ServedCrdVersion},
+    api::{ApiResult, ApiServer, Resource, custom::ServedCrdVersion},
     schema::{builtin_openapi_schemas, referenced_schema_name},
 };
 
@@ -29,10 +29,8 @@ impl ApiServer {
     }
 
     pub(crate) fn openapi_document(&self, group: &str, version: &str) -> ApiResult<Reply> {
-        let served = self.resources_by_group_version();
-        let key = (group.to_owned(), version.to_owned());
-        let resources = served.get(&key).ok_or_else(ApiError::plain_text_not_found)?;
-        let schemas = self.collect_schemas(resources);
+        let resources = self.resources_in(group, version)?;
+        let schemas = self.collect_schemas(&resources);
         let paths: Map<String, Value> =
             resources.iter().flat_map(openapi_paths_for_resource).collect();
         let document = json!({
@@ -49,17 +47,13 @@ impl ApiServer {
     ) -> Map<String, Value> {
         let mut schemas = Map::new();
         for r in resources {
-            match self.registry.find_crd_version(r) {
-                Some(version) => {
-                    schemas.insert(crd_openapi_schema_name(r), crd_openapi_schema(r, version));
-                    let object_meta = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
-                    add_schema_and_references(object_meta, &mut schemas);
-                }
-                None => {
-                    let name =
-                        builtin_openapi_schemas().kinds.get(&(r.api_version(), r.kind.to_string()));
-                    name.into_iter().for_each(|name| add_schema_and_references(name, &mut schemas));
-                }
+            let kind = (r.api_version(), r.kind.to_string());
+            if let Some(version) = self.registry.find_crd_version(r) {
+                schemas.insert(crd_openapi_schema_name(r), crd_openapi_schema(r, version));
+                let object_meta = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
+                add_schema_and_references(object_meta, &mut schemas);
+            } else if let Some(name) = builtin_openapi_schemas().kinds.get(&kind) {
+                add_schema_and_references(name, &mut schemas);
             }
         }
         schemas

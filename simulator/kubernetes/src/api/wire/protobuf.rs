@@ -108,7 +108,7 @@ enum FieldType {
 
 type MessageDefinition = BTreeMap<u64, FieldDefinition>;
 
-static PROTOBUF_MESSAGE_DEFINITIONS: LazyLock<BTreeMap<&'static str, MessageDefinition>> =
+static PROTOBUF_MESSAGE_DEFINITIONS: LazyLock<BTreeMap<&str, MessageDefinition>> =
     LazyLock::new(|| {
         let parse = |line: &'static str| {
             let mut parts = line.split(' ');
@@ -141,8 +141,7 @@ fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> 
         b'e' => FieldType::Texts,
         _ => FieldType::Message(kind.strip_prefix('=')?),
     };
-    let keeps_zero = kind.ends_with('!');
-    let field = FieldDefinition { name, shape, of, keeps_zero };
+    let field = FieldDefinition { name, shape, of, keeps_zero: kind.ends_with('!') };
     Some((number.parse().ok()?, field))
 }
 
@@ -334,18 +333,13 @@ fn split_fields(mut bytes: &[u8]) -> Result<Vec<(u64, WireValue<'_>)>, ProtobufE
         let tag = read_varint(&mut bytes)?;
         let raw = match tag & 7 {
             0 => WireValue::Number(read_varint(&mut bytes)?),
-            1 => WireValue::Number(u64::from_le_bytes(
-                take_bytes(&mut bytes, 8)?.try_into().unwrap_or([0; 8]),
-            )),
+            1 => WireValue::Number(u64::from_le_bytes(take_array(&mut bytes)?)),
             2 => {
                 let length = usize::try_from(read_varint(&mut bytes)?)
                     .map_err(|_| ProtobufError::TooShort)?;
                 WireValue::Bytes(take_bytes(&mut bytes, length)?)
             }
-            5 => {
-                let short = take_bytes(&mut bytes, 4)?.try_into().unwrap_or([0; 4]);
-                WireValue::Number(u32::from_le_bytes(short).into())
-            }
+            5 => WireValue::Number(u32::from_le_bytes(take_array(&mut bytes)?).into()),
             other => return Err(ProtobufError::WrongWireType(other, (tag >> 3).to_string())),
         };
         found.push((tag >> 3, raw));
@@ -356,14 +350,17 @@ fn split_fields(mut bytes: &[u8]) -> Result<Vec<(u64, WireValue<'_>)>, ProtobufE
 fn read_varint(bytes: &mut &[u8]) -> Result<u64, ProtobufError> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
-        let (byte, rest) = bytes.split_first().ok_or(ProtobufError::TooShort)?;
-        *bytes = rest;
+        let [byte] = take_array::<1>(bytes)?;
         value |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             return Ok(value);
         }
     }
     Err(ProtobufError::TooShort)
+}
+
+fn take_array<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], ProtobufError> {
+    take_bytes(bytes, N)?.try_into().map_err(|_| ProtobufError::TooShort)
 }
 
 fn take_bytes<'a>(bytes: &mut &'a [u8], length: usize) -> Result<&'a [u8], ProtobufError> {

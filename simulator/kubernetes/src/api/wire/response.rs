@@ -83,8 +83,7 @@ impl ResponseFormat {
         if accept.trim().is_empty() {
             return Ok(Self::Whole);
         }
-        let forms = accept.split(',').filter_map(|range| Self::from_media_range(range, included));
-        forms.into_iter().next().ok_or_else(|| {
+        accept.split(',').find_map(|range| Self::from_media_range(range, included)).ok_or_else(|| {
             if accept.starts_with("application/json") {
                 let message = "only the following media types are accepted: application/json, application/yaml, application/vnd.kubernetes.protobuf";
                 return ApiError::new(406, "NotAcceptable", message);

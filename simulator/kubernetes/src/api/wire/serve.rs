@@ -115,16 +115,11 @@ impl HttpServer {
 
     fn trace_request(&self, request: &Request, code: u16) {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
-        let mut line = format!(
-            "{} {path} by {} → {code}",
-            request.method(),
-            client_name_from_user_agent(request)
-        );
+        let client = client_name_from_user_agent(request);
+        let mut line = format!("{} {path} by {client} → {code}", request.method());
         let query = request.uri().query().unwrap_or_default();
         let manager = query.split('&').find_map(|part| part.strip_prefix("fieldManager="));
-        if let Some(manager) =
-            manager.filter(|manager| *manager != client_name_from_user_agent(request))
-        {
+        if let Some(manager) = manager.filter(|manager| *manager != client) {
             let _ = write!(line, " ({manager})");
         }
         self.trace.record("api", line);

@@ -147,20 +147,16 @@ impl<'a> RestartCheck<'a> {
     }
 
     fn compare_runs_with_and_without_restart(&self) -> Result<Vec<ApiRequest>, RestartError> {
-        let expected = self.run_test_on_fresh_cluster(
-            &ControllerWriteLog::that_kills_controller_after_write(None),
-        )?;
+        let expected = self.run_test_on_fresh_cluster(&ControllerWriteLog::killing_after(None))?;
         // A second undisturbed run keeps random values from being blamed on a restart.
-        let repeated = self.run_test_on_fresh_cluster(
-            &ControllerWriteLog::that_kills_controller_after_write(None),
-        )?;
+        let repeated = self.run_test_on_fresh_cluster(&ControllerWriteLog::killing_after(None))?;
         if let Some(diff) = state::describe_first_state_mismatch(&expected.states, &repeated.states)
         {
             return Err(RestartFailure::NotRepeatable { diff }.into());
         }
         let mut restarts = Vec::new();
         for number in 1..=expected.writes.max(repeated.writes) {
-            let log = ControllerWriteLog::that_kills_controller_after_write(Some(number));
+            let log = ControllerWriteLog::killing_after(Some(number));
             let failed = |failure| RestartError { restart: log.last_write_before_kill(), failure };
             let actual = self.run_test_on_fresh_cluster(&log).map_err(failed)?;
             if let Some(diff) =
@@ -240,13 +236,12 @@ impl<'a> RestartCheck<'a> {
             self.wait_until_settled(log).await?;
             let api = cluster.server.api.lock();
             fail_on_unsupported_features(state::unmodelled_features_from_events(&api))?;
-            creation_steps.record_creation_step_of_new_objects(
-                &api,
-                &format!("after {}", state::describe_test_step(number)),
-            );
+            let when = format!("after {}", state::describe_test_step(number));
+            creation_steps.record_creation_step_of_new_objects(&api, &when);
+            let generated = log.generated_object_names();
             states.push(KubernetesObjectsSnapshot::capture(
                 &api,
-                log.generated_object_names(),
+                generated,
                 &creation_steps,
                 &self.ignored,
             ));

@@ -44,11 +44,8 @@ pub(super) struct ControllerWriteLog(watch::Sender<ControllerWriteLogState>);
 impl ControllerWriteLog {
     /// Creates an empty log, and sets the write after which the controller is killed. `Some(1)` means the first write.
     /// With `None`, the controller is never killed.
-    pub(super) fn that_kills_controller_after_write(write_number: Option<usize>) -> Self {
-        Self(watch::Sender::new(ControllerWriteLogState {
-            kill_after: write_number,
-            ..ControllerWriteLogState::default()
-        }))
+    pub(super) fn killing_after(kill_after: Option<usize>) -> Self {
+        Self(watch::Sender::new(ControllerWriteLogState { kill_after, ..Default::default() }))
     }
 
     pub(super) fn new_controller_process(&self) -> ControllerProcess {
@@ -149,10 +146,8 @@ impl ControllerProcess {
                 self.log.0.send_modify(|record| record.attempts.push(attempt()));
             }
         }
-        if !changes
-            .iter()
-            .any(|change| state::is_resource_compared_between_runs(change.resource_id()))
-        {
+        let mut resources = changes.iter().map(ObjectChange::resource_id);
+        if !resources.any(state::is_resource_compared_between_runs) {
             return;
         }
         self.log.0.send_modify(|record| {

@@ -72,9 +72,8 @@ impl CreationStepByObjectUid {
         step_label: &str,
     ) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
-            self.0
-                .entry(object.uid().to_owned())
-                .or_insert_with(|| format!("<created {step_label}>"));
+            let step = self.0.entry(object.uid().to_owned());
+            step.or_insert_with(|| format!("<created {step_label}>"));
         }
     }
 }
@@ -117,31 +116,24 @@ impl KubernetesObjectsSnapshot {
             resources.iter().filter(|resource| is_resource_compared_between_runs(&resource.id));
         let objects: Vec<_> = compared.map(|it| (it, api.list(it, None))).collect();
         let all = objects.iter().flat_map(|(_, objects)| objects);
-        let live = all
-            .filter_map(|object| name_if_generated(object))
-            .map(|it| (it, GENERATED_SUFFIX_PLACEHOLDER));
+        let live = all.filter_map(|object| name_if_generated(object));
         let deleted = generated.into_iter().map(|name| (name, DELETED_OBJECT_SUFFIX_PLACEHOLDER));
         let mut generated: BTreeMap<String, &str> = deleted.collect();
-        generated.extend(live);
+        generated.extend(live.map(|name| (name, GENERATED_SUFFIX_PLACEHOLDER)));
         let mut generated: Vec<(String, &str)> = generated.into_iter().collect();
         // A generated name can be the prefix of another one, as with a Job and its pods.
         generated.sort_by_key(|(name, _)| Reverse(name.len()));
 
         let mut state = BTreeMap::<String, Vec<FlattenedObject>>::new();
         for (resource, objects) in &objects {
+            let kind: &str = &resource.kind;
             for object in objects {
-                let normalizer = ObjectNormalizer {
-                    generated: &generated,
-                    ages: creation_steps,
-                    object,
-                    kind: &resource.kind,
-                };
+                let normalizer =
+                    ObjectNormalizer { generated: &generated, ages: creation_steps, object, kind };
                 let place = format!("{}/{}", object.namespace(), object.name());
-                let key = format!("{} {}", resource.kind, place.trim_start_matches('/'));
-                state
-                    .entry(normalizer.mask_cluster_assigned_values(&key))
-                    .or_default()
-                    .push(normalizer.normalized_fields(ignored));
+                let key = format!("{kind} {}", place.trim_start_matches('/'));
+                let key = normalizer.mask_cluster_assigned_values(&key);
+                state.entry(key).or_default().push(normalizer.normalized_fields(ignored));
             }
         }
         state.values_mut().for_each(|objects| objects.sort());
@@ -166,9 +158,8 @@ impl ObjectNormalizer<'_> {
         }
         let mut fields = FlattenedObject::new();
         flatten_to_json_pointers("", &self.normalize_value(&object), &mut fields);
-        fields.extend(
-            self.ages.0.get(object.uid()).map(|it| ("/metadata/uid".to_owned(), it.clone())),
-        );
+        let created = self.ages.0.get(object.uid());
+        fields.extend(created.map(|it| ("/metadata/uid".to_owned(), it.clone())));
         for (_, pointer) in ignored.iter().filter(|(kind, _)| kind == self.kind) {
             let below = format!("{pointer}/");
             fields.retain(|path, _| path != pointer && !path.starts_with(&below));
@@ -190,12 +181,10 @@ impl ObjectNormalizer<'_> {
             }
             Value::Object(fields) => {
                 let mut normalized = serde_json::Map::new();
-                let mut fields: Vec<_> = fields
-                    .iter()
-                    .map(|(key, it)| {
-                        (self.mask_cluster_assigned_values(key), self.normalize_field(key, it))
-                    })
-                    .collect();
+                let masked = fields.iter().map(|(key, it)| {
+                    (self.mask_cluster_assigned_values(key), self.normalize_field(key, it))
+                });
+                let mut fields: Vec<_> = masked.collect();
                 fields.sort_by(|a, b| {
                     a.0.cmp(&b.0).then_with(|| a.1.to_string().cmp(&b.1.to_string()))
                 });

@@ -38,11 +38,10 @@ fn encode_element(element: &PathElement) -> String {
     match element {
         PathElement::Field(name) => format!("f:{name}"),
         PathElement::Key(fields) => {
-            let pairs: Vec<String> = fields
+            let pairs = fields
                 .iter()
-                .map(|(name, ListItemKey(value))| format!("{}:{value}", Value::from(name.as_str())))
-                .collect();
-            escape_html(format!("k:{{{}}}", pairs.join(",")))
+                .map(|(name, key)| format!("{}:{}", Value::from(name.as_str()), key.0));
+            escape_html(format!("k:{{{}}}", pairs.collect::<Vec<_>>().join(",")))
         }
         PathElement::Value(ListItemKey(value)) => escape_html(format!("v:{value}")),
         PathElement::Index(index) => format!("i:{index}"),

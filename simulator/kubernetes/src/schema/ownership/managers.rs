@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{Manager, field_set::FieldSet, fields_v1};
-use crate::object::timestamp_to_json;
+use crate::object::{Meta, timestamp_to_json};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ManagerOperation {
@@ -60,8 +60,8 @@ pub(super) type ManagedFields = BTreeMap<ManagerId, ManagedFieldsEntry>;
 
 /// Decodes an object's `managedFields`. Returns no managers if the field is missing or malformed.
 pub(super) fn read_managed_fields(object: &Value) -> ManagedFields {
-    let entries = object.pointer("/metadata/managedFields");
-    entries.and_then(decode_managed_fields).unwrap_or_default()
+    let entries = object.items("/metadata/managedFields").iter();
+    entries.map(decode_entry).collect::<Option<ManagedFields>>().unwrap_or_default()
 }
 
 /// Whether the client requests a reset of `managedFields` by sending `[]` or `[{}]`.
@@ -92,10 +92,6 @@ pub(super) fn write_managed_fields_entries(
     if let Some(metadata) = metadata.as_object_mut() {
         metadata.insert("managedFields".to_owned(), encode_managed_fields(entries));
     }
-}
-
-fn decode_managed_fields(entries: &Value) -> Option<ManagedFields> {
-    entries.as_array()?.iter().map(decode_entry).collect()
 }
 
 fn decode_entry(entry: &Value) -> Option<(ManagerId, ManagedFieldsEntry)> {

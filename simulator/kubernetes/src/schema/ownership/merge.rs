@@ -50,13 +50,12 @@ fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -
     if old.is_empty() && new.is_empty() {
         return applied.or(live).cloned();
     }
+    let item_type = node.list_item_type();
     let merged = merged_order(&old, &new).into_iter().filter_map(|slot| match slot {
-        MergedItemSource::Live(i) => merge_value(Some(old[i].1), None, node.list_item_type()),
-        MergedItemSource::Applied(i) => merge_value(
-            find_sole_item_with_key(&old, &new[i].0),
-            Some(new[i].1),
-            node.list_item_type(),
-        ),
+        MergedItemSource::Live(i) => merge_value(Some(old[i].1), None, item_type),
+        MergedItemSource::Applied(i) => {
+            merge_value(find_sole_item_with_key(&old, &new[i].0), Some(new[i].1), item_type)
+        }
     });
     Some(Value::Array(merged.collect()))
 }

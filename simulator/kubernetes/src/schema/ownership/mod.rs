@@ -75,7 +75,9 @@ pub fn apply(
     let me = ManagerId::new(manager, ManagerOperation::Apply);
     let mut managers = live.map(managers::read_managed_fields).unwrap_or_default();
     if let (Some(live), true) = (live, managers.is_empty()) {
-        managers = owners_before_first_apply(&empty, live, manager, schema);
+        // The fields of an object without `managedFields` are assigned to a placeholder manager.
+        let earlier = Manager { name: "before-first-apply".to_owned(), ..manager.clone() };
+        update::record_update_ownership(&mut managers, &empty, live, &earlier, schema);
     }
     let live = live.unwrap_or(&empty);
 
@@ -171,20 +173,6 @@ fn managed_fields_to_start_update_from(
     }
     let sent = managers::read_managed_fields(new);
     if sent.is_empty() { live() } else { sent }
-}
-
-/// Builds the initial `managedFields` for a `live` object that has none. The object's existing fields are assigned to a
-/// placeholder manager named `before-first-apply`.
-fn owners_before_first_apply(
-    zero_object: &Value,
-    live: &Value,
-    manager: &Manager,
-    schema: &TypeSchema,
-) -> ManagedFields {
-    let earlier = Manager { name: "before-first-apply".to_owned(), ..manager.clone() };
-    let mut managers = ManagedFields::new();
-    update::record_update_ownership(&mut managers, zero_object, live, &earlier, schema);
-    managers
 }
 
 fn empty_object_of_kind(schema: &TypeSchema, type_meta_source: &Value) -> Value {

@@ -25,10 +25,8 @@ pub(super) fn remove_field_set(value: &Value, to_remove: &FieldSet, node: &TypeN
 fn remove_map_fields(value: &Value, to_remove: &FieldSet, node: &TypeNode) -> Value {
     let mut kept = Map::new();
     for (name, value) in value.as_object().into_iter().flatten() {
-        let value = match (
-            to_remove.children.get(&PathElement::Field(name.clone())),
-            node.field_type(name),
-        ) {
+        let below = to_remove.children.get(&PathElement::Field(name.clone()));
+        let value = match (below, node.field_type(name)) {
             (Some(below), _) if below.member => continue,
             (Some(below), Some(node)) => remove_field_set(value, below, node),
             _ => value.clone(),

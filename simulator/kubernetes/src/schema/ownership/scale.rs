@@ -70,9 +70,7 @@ impl<'a> ScaleFieldOwnership<'a> {
             let entry = ManagedFieldsEntry { set, api_version: api_version.to_owned(), time: None };
             entries.push((owner.with_api_version(api_version), entry));
         }
-        managers::write_managed_fields_entries(
-            object,
-            entries.iter().map(|(id, it)| (id, it)).collect(),
-        );
+        let entries = entries.iter().map(|(id, it)| (id, it)).collect();
+        managers::write_managed_fields_entries(object, entries);
     }
 }

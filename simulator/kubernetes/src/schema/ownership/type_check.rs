@@ -25,11 +25,8 @@ fn check_value(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: 
     match traversal_kind_for_apply(node, Some(value)) {
         ApplyTraversalKind::Leaf => {
             if let MergeShape::Scalar(scalar) = &node.shape {
-                errors.extend(
-                    scalar
-                        .describe_type_mismatch(value)
-                        .map(|problem| format!("{path}: {problem}")),
-                );
+                let problem = scalar.describe_type_mismatch(value);
+                errors.extend(problem.map(|problem| format!("{path}: {problem}")));
             }
         }
         ApplyTraversalKind::Map => check_field_types(value, node, path, errors),
@@ -75,7 +72,7 @@ fn check_field_types(
     errors: &mut Vec<String>,
 ) {
     let Some(fields) = value.as_object() else {
-        return push_type_error("map", value, path, errors);
+        return errors.extend(type_error("map", value, path));
     };
     for (name, value) in fields {
         let path = path.child(PathElement::Field(name.clone()));
@@ -93,7 +90,7 @@ fn check_list_item_types(
     errors: &mut Vec<String>,
 ) {
     if !value.is_array() {
-        return push_type_error("list", value, path, errors);
+        return errors.extend(type_error("list", value, path));
     }
     let items = match items_with_path_elements(node, Some(value)) {
         Ok(items) => items,
@@ -110,14 +107,7 @@ fn check_list_item_types(
     }
 }
 
-fn push_type_error(
-    expected_type: &str,
-    value: &Value,
-    path: &ManagedFieldPath,
-    errors: &mut Vec<String>,
-) {
-    if !value.is_null() {
-        errors
-            .push(format!("{path}: expected {expected_type}, got &{{{}}}", format_like_go(value)));
-    }
+fn type_error(expected_type: &str, value: &Value, path: &ManagedFieldPath) -> Option<String> {
+    let found = (!value.is_null()).then(|| format_like_go(value))?;
+    Some(format!("{path}: expected {expected_type}, got &{{{found}}}"))
 }

@@ -49,13 +49,8 @@ fn check_list_for_duplicates(
             let odd = items.iter().position(|item| !item.is_object() && !item.is_null());
             if let Some(i) = odd {
                 let detail = "must be an object for an array of list-type map";
-                let value = items[i].clone();
-                return vec![FieldError::new(
-                    &path.child_index(i),
-                    ErrorKind::Invalid,
-                    value,
-                    detail,
-                )];
+                let path = path.child_index(i);
+                return vec![FieldError::new(&path, ErrorKind::Invalid, items[i].clone(), detail)];
             }
             let keys: Vec<Value> = items.iter().map(|item| item_key_fields(item, keys)).collect();
             duplicate_item_errors(&keys, path)

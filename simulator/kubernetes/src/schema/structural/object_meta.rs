@@ -83,10 +83,8 @@ pub(super) fn validate_embedded_resources(
         Value::Object(fields) => {
             if schema.embedded_resource {
                 for name in ["apiVersion", "kind"] {
-                    errors.extend(validate_type_meta_field(
-                        fields.get(name),
-                        &path.child_field(name),
-                    ));
+                    let path = path.child_field(name);
+                    errors.extend(validate_type_meta_field(fields.get(name), &path));
                 }
             }
             for (name, value) in fields {

@@ -30,12 +30,11 @@ enum SchemaPositionInCrd {
 pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     let path = SchemaPath::root();
     let parsed = parse_schema(schema, &path, SchemaPositionInCrd::Root)?;
+    let at = path.child_field("type");
     match parsed.kind {
         Some(JsonType::Object) => Ok(parsed),
-        Some(other) => Err(path
-            .child_field("type")
-            .invalid_value_error(other.name(), "must be object at the root")),
-        None => Err(path.child_field("type").required_field_error("must not be empty at the root")),
+        Some(other) => Err(at.invalid_value_error(other.name(), "must be object at the root")),
+        None => Err(at.required_field_error("must not be empty at the root")),
     }
 }
 
@@ -102,11 +101,8 @@ impl KeywordReader<'_> {
             Some(Value::Bool(false)) => AdditionalProperties::None,
             Some(schema) => {
                 let path = self.path.child_field("additionalProperties");
-                AdditionalProperties::Of(Box::new(parse_schema(
-                    schema,
-                    &path,
-                    child_schema_position(level),
-                )?))
+                let entries = parse_schema(schema, &path, child_schema_position(level))?;
+                AdditionalProperties::Of(Box::new(entries))
             }
         })
     }

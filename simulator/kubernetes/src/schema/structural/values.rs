@@ -81,7 +81,8 @@ fn validate_without_ratcheting(
                     outcome.merge(validate_value(item, old, below, &path.child_index(i)));
                 }
             }
-            schema.limits.check_item_count(items.len() as u64, path, &mut outcome);
+            let bounds = (schema.limits.min_items, schema.limits.max_items);
+            limits::check_count(items.len(), bounds, "items", path, &mut outcome);
         }
         _ => {}
     }
@@ -126,7 +127,8 @@ fn check_fields(
     path: &FieldPath,
     outcome: &mut ValueValidationResults,
 ) {
-    schema.limits.check_property_count(fields.len() as u64, path, outcome);
+    let bounds = (schema.limits.min_properties, schema.limits.max_properties);
+    limits::check_count(fields.len(), bounds, "properties", path, outcome);
     for (name, value) in fields {
         if let Some(below) = schema.field_schema(name) {
             let old = correlation::find_old_field(old, name);

@@ -42,10 +42,8 @@ impl TypeSchema {
             });
             kinds.collect()
         });
-        BUILTIN_TYPE_SCHEMAS
-            .get(&format!("{group} {kind}"))
-            .cloned()
-            .unwrap_or_else(Self::for_unknown_kind)
+        let schema = BUILTIN_TYPE_SCHEMAS.get(&format!("{group} {kind}"));
+        schema.cloned().unwrap_or_else(Self::for_unknown_kind)
     }
 
     #[must_use]
@@ -86,7 +84,8 @@ pub(super) enum MergeShape {
     /// A map or struct whose fields are owned individually.
     Map {
         fields: BTreeMap<String, Arc<TypeNode>>,
-        rest: UndeclaredFieldPolicy,
+        /// The type of fields that the schema does not declare (`additionalProperties`). `None` forbids such fields.
+        rest: Option<Arc<TypeNode>>,
     },
     /// A list whose items are identified by key fields (`x-kubernetes-list-type: map`).
     Keyed {
@@ -105,14 +104,6 @@ pub enum Scalar {
     Boolean,
     Numeric,
     String,
-}
-
-/// The handling of fields that a map's schema does not declare (`additionalProperties`).
-#[derive(Debug)]
-pub(super) enum UndeclaredFieldPolicy {
-    /// Fields that the schema does not declare are allowed, and their values have this type.
-    Entries(Arc<TypeNode>),
-    Closed,
 }
 
 #[derive(Clone, Debug)]
@@ -147,10 +138,7 @@ impl TypeNode {
     pub(super) fn field_type(&self, name: &str) -> Option<&Arc<TypeNode>> {
         use MergeShape::{Keyed, Leaf, Map, Open, Scalar, Set};
         match &self.shape {
-            Map { fields, rest } => fields.get(name).or(match rest {
-                UndeclaredFieldPolicy::Entries(node) => Some(node),
-                UndeclaredFieldPolicy::Closed => None,
-            }),
+            Map { fields, rest } => fields.get(name).or(rest.as_ref()),
             Open => Some(&SCHEMALESS_NODE),
             Leaf | Scalar(_) | Keyed { .. } | Set => None,
         }

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::{Map, Value};
 
 use super::{
-    ListMapKey, MergeShape, PatchStrategy, Scalar, TypeNode, TypeSchema, UndeclaredFieldPolicy,
+    ListMapKey, MergeShape, PatchStrategy, Scalar, TypeNode, TypeSchema,
     builtin_schemas::{builtin_openapi_schemas, referenced_schema_name},
 };
 
@@ -27,7 +27,7 @@ pub(super) fn custom_resource_type_schema(schema: &Value) -> TypeSchema {
     let preserve_unknown = preserves_unknown_fields(schema);
     let mut fields = build_property_types(schema, preserve_unknown);
     add_standard_object_fields(&mut fields);
-    let rest = policy_for_undeclared_fields(schema, preserve_unknown);
+    let rest = undeclared_field_type(schema, preserve_unknown);
     let root = TypeNode::new(MergeShape::Map { fields, rest });
     TypeSchema { root, zero: Value::Object(Map::new()), status_subresource: false }
 }
@@ -74,10 +74,8 @@ fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
 /// `preserve_unknown` is true if an enclosing schema sets `x-kubernetes-preserve-unknown-fields`. It is passed down
 /// because server-side apply, unlike pruning, applies that setting to nested schemas too.
 fn build_type_node(schema: &Value, preserve_unknown: bool) -> Arc<TypeNode> {
-    Arc::new(TypeNode {
-        shape: infer_merge_shape(schema, preserve_unknown),
-        patch: patch_strategy(schema),
-    })
+    let shape = infer_merge_shape(schema, preserve_unknown);
+    Arc::new(TypeNode { shape, patch: patch_strategy(schema) })
 }
 
 fn infer_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
@@ -105,10 +103,10 @@ fn infer_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
 
 fn object_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
     let mut fields = build_property_types(schema, preserve_unknown);
-    let mut rest = policy_for_undeclared_fields(schema, preserve_unknown);
+    let mut rest = undeclared_field_type(schema, preserve_unknown);
     if schema.get("x-kubernetes-embedded-resource") == Some(&Value::Bool(true)) {
         if fields.is_empty() {
-            rest = UndeclaredFieldPolicy::Entries(TypeNode::schemaless());
+            rest = Some(TypeNode::schemaless());
         }
         add_standard_object_fields(&mut fields);
     }
@@ -122,16 +120,15 @@ fn build_property_types(schema: &Value, preserve_unknown: bool) -> BTreeMap<Stri
         .collect()
 }
 
-fn policy_for_undeclared_fields(schema: &Value, preserve_unknown: bool) -> UndeclaredFieldPolicy {
-    use UndeclaredFieldPolicy::{Closed, Entries};
+fn undeclared_field_type(schema: &Value, preserve_unknown: bool) -> Option<Arc<TypeNode>> {
     match schema.get("additionalProperties") {
-        Some(entries @ Value::Object(_)) => Entries(build_type_node(entries, preserve_unknown)),
-        Some(Value::Bool(true)) => Entries(TypeNode::schemaless()),
+        Some(entries @ Value::Object(_)) => Some(build_type_node(entries, preserve_unknown)),
+        Some(Value::Bool(true)) => Some(TypeNode::schemaless()),
         // A schema that declares no properties allows any.
         None if preserve_unknown || schema.get("properties").is_none() => {
-            Entries(TypeNode::schemaless())
+            Some(TypeNode::schemaless())
         }
-        _ => Closed,
+        _ => None,
     }
 }
 

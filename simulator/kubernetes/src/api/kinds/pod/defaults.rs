@@ -115,21 +115,18 @@ fn set_volume_defaults(volume: &mut JsonFields) {
     if let Some(path) = object_field_mut(volume, "hostPath") {
         path.entry("type").or_insert_with(|| "".into());
     }
-    if let Some(downward) = object_field_mut(volume, "downwardAPI") {
-        set_downward_api_defaults(downward);
-    }
+    set_downward_api_defaults(volume);
     let Some(projected) = object_field_mut(volume, "projected") else { return };
     for source in array_objects_mut(projected, "sources") {
         if let Some(token) = object_field_mut(source, "serviceAccountToken") {
             set_if_empty(token, "expirationSeconds", 3600);
         }
-        if let Some(downward) = object_field_mut(source, "downwardAPI") {
-            set_downward_api_defaults(downward);
-        }
+        set_downward_api_defaults(source);
     }
 }
 
-fn set_downward_api_defaults(downward: &mut JsonFields) {
+fn set_downward_api_defaults(source: &mut JsonFields) {
+    let Some(downward) = object_field_mut(source, "downwardAPI") else { return };
     array_objects_mut(downward, "items").for_each(set_field_ref_defaults);
 }
 

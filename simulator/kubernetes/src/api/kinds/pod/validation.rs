@@ -16,10 +16,11 @@ const IMMUTABLE_SPEC_MESSAGE: &str = "pod updates may not change fields other th
 
 /// Validates a pod spec. Errors name their fields under `field_path`, such as `spec.template.spec`.
 pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
+    let at = |field: &str| format!("{field_path}.{field}");
     let mut causes = Vec::new();
     let volumes = check_volumes_and_collect_names(spec, field_path, &mut causes);
     if array_items(&spec["containers"]).next().is_none() {
-        causes.push(StatusCause::required(format!("{field_path}.containers"), ""));
+        causes.push(StatusCause::required(at("containers"), ""));
     }
     let mut seen = BTreeSet::new();
     for list in ["containers", "initContainers"] {
@@ -28,24 +29,13 @@ pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
             check_container(container, &field_path, &volumes, &mut seen, &mut causes);
         }
     }
-    let (policy, policies) = (&spec["restartPolicy"], ["Always", "OnFailure", "Never"]);
-    check_value_is_one_of(policy, &format!("{field_path}.restartPolicy"), &policies, &mut causes);
+    let policies = ["Always", "OnFailure", "Never"];
+    check_value_is_one_of(&spec["restartPolicy"], &at("restartPolicy"), &policies, &mut causes);
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
-    check_value_is_one_of(
-        &spec["dnsPolicy"],
-        &format!("{field_path}.dnsPolicy"),
-        &policies,
-        &mut causes,
-    );
+    check_value_is_one_of(&spec["dnsPolicy"], &at("dnsPolicy"), &policies, &mut causes);
     for field in ["hostname", "subdomain"] {
-        if let Some(name) = spec[field].as_str().filter(|name| !name.is_empty())
-            && let Some(why) = names::check_dns_label(name)
-        {
-            causes.push(StatusCause::invalid_string_value(
-                format!("{field_path}.{field}"),
-                name,
-                why,
-            ));
+        if let Some(name) = spec[field].as_str().filter(|name| !name.is_empty()) {
+            check_dns_label(name, &at(field), &mut causes);
         }
     }
     causes
@@ -61,11 +51,8 @@ fn check_volumes_and_collect_names<'a>(
         let field_path = format!("{field_path}.volumes[{index}]");
         let fields = volume.as_object().into_iter().flatten();
         for (extra, _) in fields.filter(|(field, _)| *field != "name").skip(1) {
-            let field_path = format!("{field_path}.{extra}");
-            causes.push(StatusCause::forbidden(
-                field_path,
-                "may not specify more than 1 volume type",
-            ));
+            let why = "may not specify more than 1 volume type";
+            causes.push(StatusCause::forbidden(format!("{field_path}.{extra}"), why));
         }
         let name = volume["name"].as_str().unwrap_or_default();
         check_dns_label(name, &format!("{field_path}.name"), causes);
@@ -118,12 +105,8 @@ fn check_resources(resources: &Value, field_path: &str, causes: &mut Vec<StatusC
     for kind in ["limits", "requests"] {
         let amounts = resources[kind].as_object().into_iter().flatten();
         for (name, value) in amounts.filter(|(_, value)| amount(value) < Some(0)) {
-            let field_path = format!("{field_path}.resources.{kind}[{name}]");
-            causes.push(StatusCause::invalid(
-                field_path,
-                value,
-                "must be greater than or equal to 0",
-            ));
+            let at = format!("{field_path}.resources.{kind}[{name}]");
+            causes.push(StatusCause::invalid(at, value, "must be greater than or equal to 0"));
         }
     }
     for (name, request) in resources["requests"].as_object().into_iter().flatten() {
@@ -133,11 +116,8 @@ fn check_resources(resources: &Value, field_path: &str, causes: &mut Vec<StatusC
         {
             let limit = limit.as_str().unwrap_or_default();
             let why = format!("must be less than or equal to {name} limit of {limit}");
-            causes.push(StatusCause::invalid(
-                format!("{field_path}.resources.requests"),
-                request,
-                why,
-            ));
+            let at = format!("{field_path}.resources.requests");
+            causes.push(StatusCause::invalid(at, request, why));
         }
     }
 }
@@ -188,35 +168,25 @@ fn check_mounts(
 ) {
     let mut seen = BTreeSet::new();
     for (index, mount) in array_items(&container["volumeMounts"]).enumerate() {
-        let field_path = format!("{field_path}.volumeMounts[{index}]");
+        let at = |field: &str| format!("{field_path}.volumeMounts[{index}].{field}");
         let name = mount["name"].as_str().unwrap_or_default();
         if name.is_empty() {
-            causes.push(StatusCause::required(format!("{field_path}.name"), ""));
+            causes.push(StatusCause::required(at("name"), ""));
         } else if !volumes.contains(name) {
             let message = format!("Not found: {name:?}");
-            causes.push(StatusCause::new(
-                "FieldValueNotFound",
-                format!("{field_path}.name"),
-                message,
-            ));
+            causes.push(StatusCause::new("FieldValueNotFound", at("name"), message));
         }
         let path = mount["mountPath"].as_str().unwrap_or_default();
         if path.is_empty() {
-            causes.push(StatusCause::required(format!("{field_path}.mountPath"), ""));
+            causes.push(StatusCause::required(at("mountPath"), ""));
         } else if !seen.insert(path) {
-            let why = "must be unique";
-            causes.push(StatusCause::invalid_string_value(
-                format!("{field_path}.mountPath"),
-                path,
-                why,
-            ));
+            causes.push(StatusCause::invalid_string_value(at("mountPath"), path, "must be unique"));
         }
     }
 }
 
 fn check_probe(probe: &Value, field_path: &str, probe_field: &str, causes: &mut Vec<StatusCause>) {
-    let handlers = PROBE_HANDLERS.iter().filter(|handler| probe[**handler].is_object()).count();
-    if handlers == 0 {
+    if !PROBE_HANDLERS.iter().any(|handler| probe[*handler].is_object()) {
         causes.push(StatusCause::required(field_path, "must specify a handler type"));
     }
     let timings = [
@@ -231,11 +201,8 @@ fn check_probe(probe: &Value, field_path: &str, probe_field: &str, causes: &mut 
     }
     let successes = probe["successThreshold"].as_i64().unwrap_or(1);
     if probe_field != "readinessProbe" && successes != 1 {
-        causes.push(StatusCause::invalid(
-            format!("{field_path}.successThreshold"),
-            successes,
-            "must be 1",
-        ));
+        let at = format!("{field_path}.successThreshold");
+        causes.push(StatusCause::invalid(at, successes, "must be 1"));
     }
 }
 

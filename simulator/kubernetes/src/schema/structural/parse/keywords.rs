@@ -33,10 +33,8 @@ impl KeywordReader<'_> {
     }
 
     fn parse_bound(&self, keyword: &str, exclusive_keyword: &str) -> Option<NumericBound> {
-        Some(NumericBound {
-            value: self.get_f64(keyword)?,
-            exclusive: self.get_bool(exclusive_keyword),
-        })
+        let exclusive = self.get_bool(exclusive_keyword);
+        Some(NumericBound { value: self.get_f64(keyword)?, exclusive })
     }
 
     pub(super) fn parse_type(&self) -> SchemaResult<Option<JsonType>> {

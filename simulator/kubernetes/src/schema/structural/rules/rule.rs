@@ -95,12 +95,9 @@ impl Rule {
             // `oldSelf` is an optional here, so its selections cannot be checked against the schema.
             return Ok(());
         }
-        fields::type_check_cel_rule(self.program.expression(), schema, is_object).map_err(
-            |detail| {
-                path.child_field("rule")
-                    .invalid_unquoted_value_error(format_rule(&self.source), detail)
-            },
-        )
+        let checked = fields::type_check_cel_rule(self.program.expression(), schema, is_object);
+        let path = path.child_field("rule");
+        checked.map_err(|why| path.invalid_unquoted_value_error(format_rule(&self.source), why))
     }
 
     pub(super) fn evaluate(&self, input: &CelRuleInput<'_>) -> Option<FieldError> {

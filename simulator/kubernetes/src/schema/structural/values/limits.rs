@@ -87,38 +87,23 @@ impl ValueConstraints {
         let detail = format!("supported values: {}", quoted.join(", "));
         Some(FieldError::new(path, ErrorKind::NotSupported, value.clone(), detail))
     }
+}
 
-    pub(super) fn check_item_count(
-        &self,
-        size: u64,
-        path: &FieldPath,
-        outcome: &mut ValueValidationResults,
-    ) {
-        if let Some(min) = self.min_items {
-            let error = || invalid_value_error(path, size, &format!("have at least {min} items"));
-            outcome.record_check_result((size < min).then(error));
-        }
-        if let Some(max) = self.max_items {
-            outcome
-                .record_check_result((size > max).then(|| too_many_items_error(path, size, max)));
-        }
+/// Checks the number of items of a list, or of properties of an object.
+pub(super) fn check_count(
+    size: usize,
+    (min, max): (Option<u64>, Option<u64>),
+    what: &str,
+    path: &FieldPath,
+    outcome: &mut ValueValidationResults,
+) {
+    let size = size as u64;
+    if let Some(min) = min {
+        let error = || invalid_value_error(path, size, &format!("have at least {min} {what}"));
+        outcome.record_check_result((size < min).then(error));
     }
-
-    pub(super) fn check_property_count(
-        &self,
-        size: u64,
-        path: &FieldPath,
-        outcome: &mut ValueValidationResults,
-    ) {
-        if let Some(min) = self.min_properties {
-            let error =
-                || invalid_value_error(path, size, &format!("have at least {min} properties"));
-            outcome.record_check_result((size < min).then(error));
-        }
-        if let Some(max) = self.max_properties {
-            outcome
-                .record_check_result((size > max).then(|| too_many_items_error(path, size, max)));
-        }
+    if let Some(max) = max {
+        outcome.record_check_result((size > max).then(|| too_many_items_error(path, size, max)));
     }
 }
 
