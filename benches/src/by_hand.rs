@@ -103,13 +103,10 @@ fn measure_operator_scaling_times(
             seconds.push(step.took.as_secs_f64());
         }
     })?;
-    match result.outcome.reason {
-        Some(reason) => Err(reason.into()),
-        None => seconds
-            .first_chunk()
-            .copied()
-            .ok_or_else(|| "walk.scenario ended without running all scaling steps".into()),
+    if let Some(reason) = result.outcome.reason {
+        return Err(reason.into());
     }
+    Ok(*seconds.first_chunk().ok_or("walk.scenario ended without running all scaling steps")?)
 }
 
 fn measure_scaling_by_script(

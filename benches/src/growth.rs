@@ -22,8 +22,6 @@ pub enum GrowthBenchmarkVariable {
 }
 
 impl GrowthBenchmarkVariable {
-    const ALL: [Self; 3] = [Self::Clusters, Self::Members, Self::Days];
-
     fn name(self) -> &'static str {
         match self {
             Self::Clusters => "clusters",
@@ -65,7 +63,7 @@ impl GrowthBenchmarkVariable {
 pub fn report(curves: &[GrowthBenchmarkVariable], output_dir: &Path) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(output_dir)
         .map_err(|error| format!("failed to create {}: {error}", output_dir.display()))?;
-    let chosen = GrowthBenchmarkVariable::ALL.into_iter();
+    let chosen = GrowthBenchmarkVariable::value_variants().iter().copied();
     for curve in chosen.filter(|curve| curves.is_empty() || curves.contains(curve)) {
         let mut points = Vec::new();
         println!("{}", table_header(curve));

@@ -134,14 +134,13 @@ async fn measure_fleet(
     // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
-    let (before, idle_core) =
-        (ApiAndEtcdCallCounts::from(operator.call_counter()), process_cpu_time());
+    let count_calls = || ApiAndEtcdCallCounts::from(operator.call_counter());
+    let (before, idle_core) = (count_calls(), process_cpu_time());
     for minute in 0..idle.minutes {
         progress.show(&format!("idle for {minute} of {} minutes", idle.minutes));
         sleep(Duration::from_secs(60)).await;
     }
-    let (after, idled_core) =
-        (ApiAndEtcdCallCounts::from(operator.call_counter()), process_cpu_time());
+    let (after, idled_core) = (count_calls(), process_cpu_time());
     let latencies = fleet.measure_edit_latencies(idle.changes).await;
     let mut latencies = latencies.unwrap_or_else(|failed| panic!("{failed}"));
     latencies.sort_unstable();

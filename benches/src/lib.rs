@@ -15,6 +15,7 @@ pub mod targets;
 
 pub use crate::compat::root::*;
 use operator::{
+    api::version::EtcdVersion,
     cluster::identity::ClusterIdentity,
     etcd::{Member, MemberStatusResponse},
     observe::{Membership, Observed, PodView, StatefulSetView},
@@ -73,48 +74,13 @@ fn healthy_member_status(desired: &Desired, id: u64) -> MemberStatusResponse {
 }
 
 fn desired_state(size: u32) -> Desired {
+    let defaults = model::default_desired_state(EtcdVersion { major: 3, minor: 5, patch: 21 });
+    let uid = "5f3e1c00-1111-4222-8333-444455556666".into();
     Desired {
-        identity: ClusterIdentity {
-            name: "demo".into(),
-            namespace: "default".into(),
-            uid: "5f3e1c00-1111-4222-8333-444455556666".into(),
-            domain: "cluster.local".into(),
-            secure_peers: false,
-            volumes: None,
-        },
+        identity: ClusterIdentity { uid, ..defaults.identity },
         size,
-        version: operator::api::version::EtcdVersion { major: 3, minor: 5, patch: 21 },
-        image: "gcr.io/etcd-development/etcd:v3.5.21".into(),
         storage_size: Default::default(),
-        storage_class: None,
-        retention: operator::api::RetentionPolicy::Retain,
-        version_refused: None,
-        refused: None,
-        downgrade: None,
-        resources: Default::default(),
-        options: Default::default(),
-        defaults: Default::default(),
-        defragmentation: Default::default(),
-        maintenance: None,
-        approved_at: None,
-        paused: false,
-        fenced: Vec::new(),
-        client_service: Default::default(),
-        claims: Default::default(),
-        tls: None,
-        peers: Default::default(),
-        accepted: None,
-        postponed_version: None,
-        has_joined_authentication: false,
-        withholds_lost_ca_restarts: false,
-        has_others: false,
-        trusts_joined_peers: false,
-        network_policy: None,
-        pod_template: Default::default(),
         template_hash: "0123456789abcdef".into(),
-        recovery_token: None,
-        followed: None,
-        generation: Some(1),
-        deleting: false,
+        ..defaults
     }
 }

@@ -106,10 +106,8 @@ mod tests {
                     --kubeconfig config --context kind --namespace test --keep \
                     --operator in-process --image etcd --commands commands.yaml --reach forward";
         let cli = Cli::try_parse_from(line.split_whitespace()).unwrap();
-        assert!(matches!(
-            cli.command,
-            Command::ByHand(OperatorVersusScriptOptions { rounds: 2, .. })
-        ));
+        let Command::ByHand(options) = cli.command else { panic!("not by-hand") };
+        assert_eq!(options.rounds, 2);
     }
 
     #[test]

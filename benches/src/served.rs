@@ -96,9 +96,9 @@ async fn measure_operator(
     let mut command = Command::new(&programs.operator);
     command.args(["run", "--http-address", &metrics]);
     command.env("KUBECONFIG", &kubeconfig).env("RUST_LOG", "warn");
-    let operator = KillOnDrop(
-        command.spawn().map_err(|error| format!("failed to start the operator: {error}"))?,
-    );
+    let child =
+        command.spawn().map_err(|error| format!("failed to start the operator: {error}"))?;
+    let operator = KillOnDrop(child);
     let process = operator.0.id().to_string();
     let fleet = Fleet::new(client, idle.clusters, idle.members).with_backups(idle.backups);
     let start = Instant::now();
@@ -139,9 +139,8 @@ async fn start_simulator(
     let mut world = KillOnDrop(world);
     while !fs::read_to_string(kubeconfig).is_ok_and(|text| text.contains("users:")) {
         if let Some(status) = world.0.try_wait()? {
-            return Err(io::Error::other(format!(
-                "failed to start the simulator, which ended with {status}"
-            )));
+            let why = format!("failed to start the simulator, which ended with {status}");
+            return Err(io::Error::other(why));
         }
         sleep(Duration::from_millis(20)).await;
     }

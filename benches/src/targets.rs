@@ -54,12 +54,9 @@ impl PerformanceTargetResult {
 pub fn report(json_path: Option<&Path>) -> Result<(), Box<dyn Error>> {
     println!("{:<60} {:>10} {:>12}", "", "measured", "target");
     let mut rows = Vec::new();
-    for measure in [
-        measure_idle_simulation_speed,
-        measure_fuzz_speed,
-        measure_model_checker,
-        measure_idle_fleet,
-    ] {
+    for measure in
+        [measure_idle_speed, measure_fuzz_speed, measure_model_checker, measure_idle_fleet]
+    {
         for row in measure()? {
             println!("{}", row.table_row());
             rows.push(row);
@@ -72,7 +69,7 @@ pub fn report(json_path: Option<&Path>) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn measure_idle_simulation_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
+fn measure_idle_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
     let hour =
         IdleBenchmarkOptions { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
     let took = measure_in_subprocess(hour)?;

@@ -11,7 +11,7 @@ use crate::{
     packed::PackedWorld,
     reconcile::{ReconcilePass, run_reconcile_pass},
     safety::OperatorRuleViolation,
-    steps::{ModelStepResult, Step, commit_pending_change, visit_etcd_and_kubernetes_steps},
+    steps::{ModelStepResult, Step, commit_pending_change, visit_environment_steps},
     world::{
         Claim, Data, File, KubeObjectsAtOrdinal, MemberState, Pod, Published, RecordedMember,
         RemainingEditsAndFaults, Role, StatefulSetState, Template, World, all_pod_ordinals,
@@ -79,10 +79,7 @@ impl ConvergenceChecker {
                         continue;
                     }
                     None if has_converged(&world, decisions) => break,
-                    _ => (
-                        None,
-                        OperatorRuleViolation::Stuck(describe_stuck_state(&world, decisions)),
-                    ),
+                    _ => (None, stuck_violation(&world, decisions)),
                 };
                 taken.extend(end.0.map(|step| (step, world)));
                 return Err(ConvergenceFailure { taken, broken: end.1 });
@@ -107,8 +104,7 @@ fn is_sole_voter_pvc_terminating(world: &World) -> bool {
 
 /// Returns `world` with fresh caches, a valid spec, pending changes committed, and no more faults or edits allowed.
 fn with_faults_cleared(world: &World) -> World {
-    let mut start =
-        World { cache: None, left: RemainingEditsAndFaults { edits: 0, faults: 0 }, ..*world };
+    let mut start = World { cache: None, left: RemainingEditsAndFaults::default(), ..*world };
     start.kube.bad = false;
     match start.pending {
         Some(change) => commit_pending_change(&start, change),
@@ -139,7 +135,7 @@ fn next_step(
 fn next_environment_step(world: &World) -> Option<(Step, ModelStepResult)> {
     all_pod_ordinals().find_map(|slot| {
         let mut first = None;
-        visit_etcd_and_kubernetes_steps(world, slot, &mut |step, next| {
+        visit_environment_steps(world, slot, &mut |step, next| {
             first.get_or_insert((step, next));
         });
         first
@@ -181,8 +177,10 @@ fn is_ordinal_unused(member: &MemberState, objects: &KubeObjectsAtOrdinal) -> bo
         && objects.record.member_ref == RecordedMember::Nobody
 }
 
-fn describe_stuck_state(world: &World, decisions: &PlannerDecisionCache<'_>) -> String {
+fn stuck_violation(world: &World, decisions: &PlannerDecisionCache<'_>) -> OperatorRuleViolation {
     let view = OperatorView::from_world(world, TimeSinceClusterChange::Old, None);
     let plan = decisions.describe_plan(&view);
-    format!("{world}\n     after ten minutes in this state, the operator's plan is: {plan}")
+    let state =
+        format!("{world}\n     after ten minutes in this state, the operator's plan is: {plan}");
+    OperatorRuleViolation::Stuck(state)
 }

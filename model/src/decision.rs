@@ -62,7 +62,7 @@ pub struct PlannerDecisionCache<'a> {
     planner: Planner<'a>,
     translator: ModelPlannerConverter,
     learner_limit: usize,
-    by_view: HashMap<u128, u32, BuildHasherDefault<DeterministicHasher>>,
+    by_view: HashMap<u128, usize, BuildHasherDefault<DeterministicHasher>>,
     all: Vec<PlannerDecision>,
 }
 
@@ -89,17 +89,13 @@ impl<'a> PlannerDecisionCache<'a> {
     /// Returns what the planner decides when it observes `view`. Runs the planner only if the result is not cached.
     pub fn decision_for(&mut self, view: &OperatorView) -> &PlannerDecision {
         let key = view.cache_key();
-        let index = match self.by_view.get(&key) {
-            Some(index) => *index,
-            None => {
-                let decision = self.compute_decision(view);
-                let index = u32::try_from(self.all.len()).unwrap_or(u32::MAX);
-                self.all.push(decision);
-                self.by_view.insert(key, index);
-                index
-            }
-        };
-        &self.all[usize::try_from(index).unwrap_or(usize::MAX)]
+        if let Some(&index) = self.by_view.get(&key) {
+            return &self.all[index];
+        }
+        let index = self.all.len();
+        self.all.push(self.compute_decision(view));
+        self.by_view.insert(key, index);
+        &self.all[index]
     }
 
     /// Describes what the operator plans to do when it observes `view`, for example `wait (QuorumLost)`.

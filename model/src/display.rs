@@ -25,6 +25,7 @@ impl fmt::Display for World {
 
 impl World {
     fn write_member_state(&self, f: &mut fmt::Formatter<'_>, slot: usize) -> fmt::Result {
+        use RecordedMember::{Earlier, Nobody, Present};
         let (member, seen) = (&self.members[slot], &self.kube.slots[slot]);
         let labels = [
             match member.role {
@@ -67,14 +68,10 @@ impl World {
                 File::Earlier => "config file left over from a removed member",
             },
             match (seen.record.member_ref, seen.record.volume) {
-                (RecordedMember::Present, Volume::Other) => {
-                    "status.members still refers to an earlier PVC"
-                }
-                (RecordedMember::Present, _) => "listed in status.members",
-                (RecordedMember::Earlier, _) => {
-                    "status.members still has the ID of a removed member"
-                }
-                (RecordedMember::Nobody, _) => "",
+                (Present, Volume::Other) => "status.members still refers to an earlier PVC",
+                (Present, _) => "listed in status.members",
+                (Earlier, _) => "status.members still has the ID of a removed member",
+                (Nobody, _) => "",
             },
         ];
         let labels: Vec<&str> = labels.into_iter().filter(|label| !label.is_empty()).collect();

@@ -75,11 +75,7 @@ impl World {
 
     /// Whether etcd accepts `change`. Every change needs a leader. Adding a member requires all voters to be connected.
     /// Removing a voter requires a majority of the remaining voters to be connected.
-    pub fn accepts_membership_change(
-        &self,
-        change: MembershipChange,
-        learner_limit: usize,
-    ) -> bool {
+    pub fn etcd_accepts(&self, change: MembershipChange, learner_limit: usize) -> bool {
         let voters = self.voters().count();
         self.has_leader()
             && match change {

@@ -40,4 +40,5 @@ pub use crate::compat::root::*;
 pub use decision::Planner;
 pub use safety::OperatorRuleViolation;
 pub use search::{SearchBounds, SearchProgress, SearchReport, ViolationWithTrace, search};
+pub use translate::default_desired_state;
 pub use world::MAX_MEMBERS;

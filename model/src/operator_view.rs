@@ -73,7 +73,7 @@ impl OperatorView {
     /// Returns the planner's entire input, packed into 114 bits.
     #[must_use]
     pub fn cache_key(&self) -> u128 {
-        let (mut low, mut high) = (BitWriter::new(), BitWriter::new());
+        let (mut low, mut high) = (BitWriter::default(), BitWriter::default());
         for slot in all_pod_ordinals() {
             let writer = if slot < 3 { &mut low } else { &mut high };
             packed::pack_objects_of_ordinal(writer, &self.kube.slots[slot]);

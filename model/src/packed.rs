@@ -12,16 +12,13 @@ use crate::world::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PackedWorld([u64; MAX_MEMBERS + 1]);
 
+#[derive(Default)]
 pub(crate) struct BitWriter {
     word: u64,
     used: u32,
 }
 
 impl BitWriter {
-    pub(crate) fn new() -> Self {
-        Self { word: 0, used: 0 }
-    }
-
     pub(crate) fn write_bits(&mut self, number: u64, bits: u32) {
         debug_assert!(number >> bits == 0 && self.used + bits <= 64);
         self.word |= number << self.used;
@@ -58,7 +55,7 @@ impl PackedWorld {
     pub fn new(world: &World) -> Self {
         let mut words = [0; MAX_MEMBERS + 1];
         for slot in all_pod_ordinals() {
-            let mut writer = BitWriter::new();
+            let mut writer = BitWriter::default();
             pack_member(&mut writer, &world.members[slot]);
             pack_objects_of_ordinal(&mut writer, &world.kube.slots[slot]);
             if let Some(cache) = &world.cache {
@@ -188,8 +185,7 @@ pub(crate) fn pack_kube_state(writer: &mut BitWriter, kube: &KubeObjectsState) {
 }
 
 fn unpack_kube_state(reader: &mut BitReader) -> KubeObjectsState {
-    let World { kube: nothing, .. } =
-        World::new(0, RemainingEditsAndFaults { edits: 0, faults: 0 });
+    let nothing = World::new(0, RemainingEditsAndFaults::default()).kube;
     let (size, bad, has_id) = (reader.read_u8(3), reader.read_bool(), reader.read_bool());
     let exists = reader.read_bool();
     let replicas = reader.read_u8(3);
@@ -198,7 +194,7 @@ fn unpack_kube_state(reader: &mut BitReader) -> KubeObjectsState {
 }
 
 fn pack_cluster_state(world: &World) -> u64 {
-    let mut writer = BitWriter::new();
+    let mut writer = BitWriter::default();
     writer.write_bits(world.leader.map_or(PACKED_NO_LEADER, u64::from), 3);
     writer.write_bits(u64::from(world.formed), 1);
     let (kind, about) = match world.pending {

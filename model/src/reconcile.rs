@@ -89,7 +89,7 @@ fn apply_decision(
         return Ok(after);
     }
     write_config_map_and_stateful_set(&mut after, decision);
-    safety::check_scale_down_and_bootstrap_safety(world, &after)?;
+    safety::check_scale_down_and_bootstrap(world, &after)?;
     if outcome == ReconcileOutcome::CrashAfterApply {
         return Ok(after);
     }
@@ -190,7 +190,7 @@ fn membership_change_of(action: Option<ModelAction>) -> Option<MembershipChange>
 
 fn execute_action(world: &mut World, action: ModelAction, learner_limit: usize) {
     if let Some(change) = membership_change_of(Some(action)) {
-        if world.accepts_membership_change(change, learner_limit) {
+        if world.etcd_accepts(change, learner_limit) {
             world.commit_membership_change(change);
         }
         return;

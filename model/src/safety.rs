@@ -74,12 +74,11 @@ pub enum OperatorRuleViolation {
     Stuck(String),
 }
 
+type RuleCheck = Result<(), OperatorRuleViolation>;
+
 /// Checks two safety rules for the reconcile pass that turned `before` into `after`. A scale-down must not remove the
 /// pod of a member that has data, unless the desired size is 0. An existing cluster must not be bootstrapped again.
-pub fn check_scale_down_and_bootstrap_safety(
-    before: &World,
-    after: &World,
-) -> Result<(), OperatorRuleViolation> {
+pub fn check_scale_down_and_bootstrap(before: &World, after: &World) -> RuleCheck {
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);
     if before.kube.size > 0 && replicas < pods(before) {
@@ -103,11 +102,7 @@ pub fn check_scale_down_and_bootstrap_safety(
 }
 
 /// Checks the planner's action against the cluster's actual state, which may differ from what the operator saw.
-pub fn check_action(
-    world: &World,
-    action: ModelAction,
-    learner_limit: usize,
-) -> Result<(), OperatorRuleViolation> {
+pub fn check_action(world: &World, action: ModelAction, learner_limit: usize) -> RuleCheck {
     match action {
         ModelAction::Add(_) => check_member_addition(world, learner_limit),
         ModelAction::Promote(slot) => check_learner_promotion_is_safe(world, slot),
@@ -124,7 +119,7 @@ pub fn check_action(
     }
 }
 
-fn check_member_addition(world: &World, learner_limit: usize) -> Result<(), OperatorRuleViolation> {
+fn check_member_addition(world: &World, learner_limit: usize) -> RuleCheck {
     let learners = world.learner_count();
     let members = learners + world.voters().count();
     if learners >= learner_limit {
@@ -143,7 +138,7 @@ fn check_member_addition(world: &World, learner_limit: usize) -> Result<(), Oper
     Ok(())
 }
 
-fn check_learner_promotion_is_safe(world: &World, slot: u8) -> Result<(), OperatorRuleViolation> {
+fn check_learner_promotion_is_safe(world: &World, slot: u8) -> RuleCheck {
     let runs = world.is_pod_running(usize::from(slot));
     let live = world.running_voter_count() + usize::from(runs);
     check_quorum_kept(world, live, world.voters().count() + 1)?;
@@ -154,11 +149,7 @@ fn check_learner_promotion_is_safe(world: &World, slot: u8) -> Result<(), Operat
     Ok(())
 }
 
-fn check_member_removal(
-    world: &World,
-    slot: u8,
-    reason: RemovalReason,
-) -> Result<(), OperatorRuleViolation> {
+fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> RuleCheck {
     let at = usize::from(slot);
     if world.members[at].role != Role::Voter {
         return Ok(());
@@ -188,11 +179,7 @@ fn runs_on_deleted_pvc(world: &World, slot: usize) -> bool {
     has_data && world.kube.slots[slot].claim == Claim::Going && world.is_pod_running(slot)
 }
 
-fn check_restart_is_safe(
-    world: &World,
-    slot: u8,
-    reason: RestartReason,
-) -> Result<(), OperatorRuleViolation> {
+fn check_restart_is_safe(world: &World, slot: u8, reason: RestartReason) -> RuleCheck {
     let at = usize::from(slot);
     if world.cache.is_none() && runs_on_deleted_pvc(world, at) {
         return Err(OperatorRuleViolation::MembersVolume(slot));
@@ -211,11 +198,7 @@ fn check_restart_is_safe(
     Ok(())
 }
 
-fn check_quorum_kept(
-    world: &World,
-    running_voters: usize,
-    voters: usize,
-) -> Result<(), OperatorRuleViolation> {
+fn check_quorum_kept(world: &World, running_voters: usize, voters: usize) -> RuleCheck {
     if world.has_quorum() && running_voters < quorum(voters) {
         return Err(OperatorRuleViolation::Quorum { live: running_voters, voters });
     }
@@ -226,14 +209,13 @@ fn check_quorum_kept(
 mod tests {
     use operator::plan::DataLossEvidence;
 
-    use super::*;
+    use super::{OperatorRuleViolation::*, *};
     use crate::world::{
         MemberState, Pod, Published, RemainingEditsAndFaults, StatefulSetState, Template,
     };
 
     fn running_cluster(voters: u8) -> World {
-        let left = RemainingEditsAndFaults { edits: 0, faults: 0 };
-        let mut world = World::new(voters, left);
+        let mut world = World::new(voters, RemainingEditsAndFaults::default());
         for slot in 0..usize::from(voters) {
             world.members[slot] =
                 MemberState { role: Role::Voter, published: Published::All, data: Data::Here };
@@ -259,18 +241,15 @@ mod tests {
     fn removal_requires_scale_down_or_data_loss_and_keeps_quorum() {
         let three = running_cluster(3);
         let remove = |world: &World, why| check_action(world, ModelAction::Remove(2, why), 1);
-        let unasked = Err(OperatorRuleViolation::RemovedUnasked(2));
+        let unasked = Err(RemovedUnasked(2));
         assert_eq!(remove(&three, RemovalReason::ScaleDown), unasked);
         let shrinking = modified(three, |world| world.kube.size = 2);
         assert_eq!(remove(&shrinking, RemovalReason::ScaleDown), Ok(()));
-        assert_eq!(
-            remove(&three, data_loss_removal()),
-            Err(OperatorRuleViolation::RemovedWithData(2))
-        );
+        assert_eq!(remove(&three, data_loss_removal()), Err(RemovedWithData(2)));
         let dead = modified(three, |world| world.members[2].data = Data::Lost);
         assert_eq!(remove(&dead, data_loss_removal()), Ok(()));
         let degraded = modified(shrinking, |world| world.mark_container_crashed(1));
-        let no_quorum = Err(OperatorRuleViolation::Quorum { live: 1, voters: 2 });
+        let no_quorum = Err(Quorum { live: 1, voters: 2 });
         assert_eq!(remove(&degraded, RemovalReason::ScaleDown), no_quorum);
     }
 
@@ -280,13 +259,13 @@ mod tests {
             world.kube.size = 3;
             world.members[2].role = Role::Learner;
         });
-        let asleep = Err(OperatorRuleViolation::PromotedAsleep(2));
+        let asleep = Err(PromotedAsleep(2));
         assert_eq!(check_action(&growing, ModelAction::Promote(2), 1), asleep);
         let awake = modified(growing, |world| world.kube.slots[2].pod = Pod::Running);
         assert_eq!(check_action(&awake, ModelAction::Promote(2), 1), Ok(()));
-        let many = Err(OperatorRuleViolation::TooManyLearners(1));
+        let many = Err(TooManyLearners(1));
         assert_eq!(check_action(&growing, ModelAction::Add(3), 1), many);
-        let beyond = Err(OperatorRuleViolation::AddedBeyond(3));
+        let beyond = Err(AddedBeyond(3));
         assert_eq!(check_action(&running_cluster(3), ModelAction::Add(3), 1), beyond);
         let moving = modified(running_cluster(2), |world| world.kube.size = 3);
         assert_eq!(check_action(&moving, ModelAction::Add(2), 1), Ok(()));
@@ -298,29 +277,26 @@ mod tests {
         let restart = |world: &World| check_action(world, act, 1);
         assert_eq!(restart(&running_cluster(3)), Ok(()));
         let one_down = modified(running_cluster(3), |world| world.mark_container_crashed(2));
-        assert_eq!(restart(&one_down), Err(OperatorRuleViolation::RestartBesideSick(1)));
+        assert_eq!(restart(&one_down), Err(RestartBesideSick(1)));
         let growing = modified(running_cluster(3), |world| world.members[3].role = Role::Learner);
-        assert_eq!(restart(&growing), Err(OperatorRuleViolation::RestartBesideLearner(1)));
+        assert_eq!(restart(&growing), Err(RestartBesideLearner(1)));
     }
 
     #[test]
     fn member_keeps_its_volume_pod_and_config() {
         let three = running_cluster(3);
         let delete = |world: &World| check_action(world, ModelAction::DeleteClaim(1), 1);
-        assert_eq!(delete(&three), Err(OperatorRuleViolation::MembersVolume(1)));
+        assert_eq!(delete(&three), Err(MembersVolume(1)));
         let left = modified(three, |world| world.members[1] = MemberState::NONE);
         assert_eq!(delete(&left), Ok(()));
 
         let two_pods = StatefulSetState { replicas: 2, template: Template::Good };
         let fewer = modified(three, |world| world.kube.set = Some(two_pods));
-        let too_few = Err(OperatorRuleViolation::PodsBelowMembers { replicas: 2, slot: 2 });
-        assert_eq!(check_scale_down_and_bootstrap_safety(&three, &fewer), too_few);
+        let too_few = Err(PodsBelowMembers { replicas: 2, slot: 2 });
+        assert_eq!(check_scale_down_and_bootstrap(&three, &fewer), too_few);
         let again = modified(three, |world| world.kube.slots[0].file = File::New);
-        assert_eq!(
-            check_scale_down_and_bootstrap_safety(&three, &again),
-            Err(OperatorRuleViolation::SecondBirth(0))
-        );
-        assert_eq!(check_scale_down_and_bootstrap_safety(&three, &three), Ok(()));
+        assert_eq!(check_scale_down_and_bootstrap(&three, &again), Err(SecondBirth(0)));
+        assert_eq!(check_scale_down_and_bootstrap(&three, &three), Ok(()));
     }
 
     #[test]
@@ -331,6 +307,6 @@ mod tests {
             world.members[2].published = Published::Nothing;
             world.members[2].lose_data();
         });
-        assert_eq!(forgetful.start_container(2), Some(Err(OperatorRuleViolation::Forgotten(2))));
+        assert_eq!(forgetful.start_container(2), Some(Err(Forgotten(2))));
     }
 }

@@ -190,18 +190,13 @@ impl StateSpaceSearch<'_> {
     /// Checks that `world` converges to the spec once faults stop, and queues its unvisited successors in `next_layer`.
     fn visit_state(
         &mut self,
-        state_id: u32,
+        state: u32,
         world: &World,
         next_layer: &mut Vec<(u32, PackedWorld)>,
     ) -> Option<ViolationWithPartialTrace> {
         if let Err(failure) = self.convergence.check_convergence(world, &mut self.decisions) {
             let ConvergenceFailure { taken, broken } = failure;
-            return Some(ViolationWithPartialTrace {
-                state: state_id,
-                taken,
-                is_fault_free: true,
-                broken,
-            });
+            return Some(ViolationWithPartialTrace { state, taken, is_fault_free: true, broken });
         }
         let (known, steps) = (&mut self.known, &mut self.progress.steps);
         let mut found = None;
@@ -213,14 +208,14 @@ impl StateSpaceSearch<'_> {
             Ok(next) => {
                 *steps += 1;
                 let packed = PackedWorld::new(&next);
-                if let Some(state_id) = known.insert_if_new(packed.fingerprint(), state_id) {
-                    next_layer.push((state_id, packed));
+                if let Some(successor) = known.insert_if_new(packed.fingerprint(), state) {
+                    next_layer.push((successor, packed));
                 }
             }
         });
         let (step, broken) = found?;
         let taken = vec![(step, *world)];
-        Some(ViolationWithPartialTrace { state: state_id, taken, is_fault_free: false, broken })
+        Some(ViolationWithPartialTrace { state, taken, is_fault_free: false, broken })
     }
 
     fn build_trace(&mut self, violation: ViolationWithPartialTrace) -> ViolationWithTrace {
@@ -228,7 +223,7 @@ impl StateSpaceSearch<'_> {
         let mut world = self
             .initial_states()
             .find(|world| PackedWorld::new(world).fingerprint() == path[0])
-            .unwrap_or_else(|| World::new(0, RemainingEditsAndFaults { edits: 0, faults: 0 }));
+            .unwrap_or_else(|| World::new(0, RemainingEditsAndFaults::default()));
         let mut trace = vec![("the user creates the cluster".to_owned(), world.to_string())];
         for print in &path[1..] {
             let mut taken = None;
@@ -245,10 +240,8 @@ impl StateSpaceSearch<'_> {
             world = next;
         }
         if violation.is_fault_free {
-            trace.push((
-                "no more faults or spec edits occur from here on".to_owned(),
-                String::new(),
-            ));
+            let note = "no more faults or spec edits occur from here on";
+            trace.push((note.to_owned(), String::new()));
         }
         for (at, (step, before)) in violation.taken.iter().enumerate() {
             let description = step.describe(before, &self.decisions);

@@ -37,11 +37,14 @@ pub enum Step {
 
 pub type ModelStepResult = Result<World, OperatorRuleViolation>;
 
+/// A function that receives each possible step with its result.
+type StepVisitor<'a> = &'a mut dyn FnMut(Step, ModelStepResult);
+
 pub fn for_each_step(
     world: &World,
     max_cluster_size: u8,
     decisions: &mut PlannerDecisionCache<'_>,
-    visit: &mut dyn FnMut(Step, ModelStepResult),
+    visit: StepVisitor<'_>,
 ) {
     for age in TimeSinceClusterChange::ALL {
         let pass = ReconcilePass::without_faults(age);
@@ -50,7 +53,7 @@ pub fn for_each_step(
         }
     }
     for slot in all_pod_ordinals() {
-        visit_etcd_and_kubernetes_steps(world, slot, visit);
+        visit_environment_steps(world, slot, visit);
     }
     if let Some(change) = world.pending {
         visit(Step::Arrive, Ok(commit_pending_change(world, change)));
@@ -69,11 +72,7 @@ pub fn for_each_step(
 
 /// Calls `visit` for each normal action that etcd or Kubernetes can take for pod ordinal `slot`, such as creating the
 /// pod or electing its member as leader.
-pub fn visit_etcd_and_kubernetes_steps(
-    world: &World,
-    slot: usize,
-    visit: &mut dyn FnMut(Step, ModelStepResult),
-) {
+pub fn visit_environment_steps(world: &World, slot: usize, visit: StepVisitor<'_>) {
     let infallible = [
         (Step::Gone(slot), world.finish_pod_deletion(slot)),
         (Step::ClaimGone(slot), world.finish_claim_deletion(slot)),
@@ -98,11 +97,7 @@ pub fn commit_pending_change(world: &World, change: MembershipChange) -> World {
     next
 }
 
-fn visit_spec_edit_steps(
-    world: &World,
-    max_cluster_size: u8,
-    visit: &mut dyn FnMut(Step, ModelStepResult),
-) {
+fn visit_spec_edit_steps(world: &World, max_cluster_size: u8, visit: StepVisitor<'_>) {
     let left = RemainingEditsAndFaults { edits: world.left.edits - 1, ..world.left };
     let mut edit = |step, next: Option<World>| {
         if let Some(next) = next {
@@ -121,7 +116,7 @@ fn budget_minus_one_fault(world: &World) -> RemainingEditsAndFaults {
     RemainingEditsAndFaults { faults: world.left.faults - 1, ..world.left }
 }
 
-fn for_each_fault_step(world: &World, visit: &mut dyn FnMut(Step, ModelStepResult)) {
+fn for_each_fault_step(world: &World, visit: StepVisitor<'_>) {
     let left = budget_minus_one_fault(world);
     let mut fault = |step, next: Option<World>| {
         if let Some(next) = next {
@@ -142,9 +137,9 @@ fn for_each_fault_step(world: &World, visit: &mut dyn FnMut(Step, ModelStepResul
 fn for_each_faulty_reconcile_pass(
     world: &World,
     decisions: &mut PlannerDecisionCache<'_>,
-    visit: &mut dyn FnMut(Step, ModelStepResult),
+    visit: StepVisitor<'_>,
 ) {
-    use ReconcileOutcome::{CrashAfterApply, CrashBeforeStatus, Late, WritesRejected};
+    use ReconcileOutcome::{CrashAfterApply, CrashBeforeStatus, Late, Whole, WritesRejected};
     let left = budget_minus_one_fault(world);
     let mut try_pass = |one: ReconcilePass| {
         if let Some(next) = run_reconcile_pass(world, one, decisions) {
@@ -153,15 +148,12 @@ fn for_each_faulty_reconcile_pass(
     };
     for age in TimeSinceClusterChange::ALL {
         for end in [WritesRejected, CrashAfterApply, CrashBeforeStatus, Late] {
-            try_pass(ReconcilePass { end, ..ReconcilePass::without_faults(age) });
+            try_pass(ReconcilePass { age, unreachable: None, end });
         }
     }
     for age in [TimeSinceClusterChange::Settled, TimeSinceClusterChange::Old] {
         for slot in all_pod_ordinals().filter(|slot| world.is_pod_running(*slot)) {
-            try_pass(ReconcilePass {
-                unreachable: Some(slot),
-                ..ReconcilePass::without_faults(age)
-            });
+            try_pass(ReconcilePass { age, unreachable: Some(slot), end: Whole });
         }
     }
 }

@@ -97,17 +97,11 @@ impl ModelPlannerConverter {
         let mut observed = Observed {
             stateful_set: view.kube.set.map(|set| StatefulSetView {
                 uid: "set".into(),
-                revision: String::new(),
                 replicas: u32::from(set.replicas),
-                terminating: false,
                 template: Some(template_hash(set.template)),
                 up_to_date: true,
                 owned: true,
-                rendering: 0,
-                asks_for_restarts: false,
-                has_serving_label: false,
-                claim_template: None,
-                image: None,
+                ..StatefulSetView::default()
             }),
             config: self.config_files(view),
             membership: self.membership(view),
@@ -155,9 +149,8 @@ impl ModelPlannerConverter {
     /// Returns etcd's member list as the operator sees it. Reading the list needs a leader and a reachable voter.
     fn membership(&self, view: &OperatorView) -> Membership {
         let votes = |slot: usize| view.members[slot].role == Role::Voter;
-        if view.leader.is_none()
-            || !all_pod_ordinals().any(|slot| view.answers[slot] && votes(slot))
-        {
+        let reaches_voter = all_pod_ordinals().any(|slot| view.answers[slot] && votes(slot));
+        if view.leader.is_none() || !reaches_voter {
             return Membership::Unknown { why: "no reachable member has a leader".into() };
         }
         let members = all_pod_ordinals().zip(&view.members);
@@ -168,17 +161,13 @@ impl ModelPlannerConverter {
 
     fn build_etcd_member(&self, slot: usize, member: &MemberState) -> etcd::Member {
         let slot = &self.slots[slot];
+        let has_name = member.published != Published::Nothing;
+        let has_urls = member.published == Published::All;
         etcd::Member {
             id: slot.id,
-            name: match member.published {
-                Published::Nothing => String::new(),
-                Published::Name | Published::All => slot.name.clone(),
-            },
+            name: if has_name { slot.name.clone() } else { String::new() },
             peer_urls: vec![slot.peer_url.clone()],
-            client_urls: match member.published {
-                Published::Nothing | Published::Name => Vec::new(),
-                Published::All => vec![slot.client_url.clone()],
-            },
+            client_urls: if has_urls { vec![slot.client_url.clone()] } else { Vec::new() },
             learner: member.role == Role::Learner,
         }
     }
@@ -263,7 +252,9 @@ impl ModelPlannerConverter {
     }
 }
 
-fn default_desired_state(version: EtcdVersion) -> Desired {
+/// Returns the desired state of a cluster with no members and no optional feature. The benchmarks use it too.
+#[must_use]
+pub fn default_desired_state(version: EtcdVersion) -> Desired {
     Desired {
         identity: ClusterIdentity {
             name: "demo".into(),
@@ -320,8 +311,7 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
         code: 1,
         reason: "Error".into(),
         message: message.into(),
-        finished: None,
-        ran: None,
+        ..ContainerExit::default()
     };
     let running = seen.pod == Pod::Running;
     let last_exit = match seen.pod {
@@ -340,24 +330,13 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
         running,
         trouble: last_exit.as_ref().map(|_| "CrashLoopBackOff: back-off".into()),
         ready: running && view.leader.is_some(),
-        withdrawn: None,
-        resynced: false,
         refreshed: true,
         started: running.then(|| last_change_time(view)),
         joined: running,
-        node: None,
         restarts: u32::from(last_exit.is_some()),
         last_exit,
         template: Some(template_hash(seen.template)),
-        rendering: 0,
-        tls: None,
-        peers: Default::default(),
-        accepted: None,
-        image: None,
-        misconfigured: false,
-        restart_asked: false,
-        is_served: false,
-        serving_label: None,
+        ..PodView::default()
     })
 }
 
@@ -365,7 +344,6 @@ fn pvc_view_for_ordinal(view: &OperatorView, slot: usize) -> Option<ClaimView> {
     let seen = &view.kube.slots[slot];
     (seen.claim != Claim::None).then(|| ClaimView {
         uid: pvc_uid_for_member_slot(slot),
-        revision: String::new(),
         terminating: seen.claim == Claim::Going,
         bound: true,
         requested: Some(Quantity(VOLUME_SIZE.into())),

@@ -160,10 +160,7 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn cas_and_certificates_for_signer(
-        &self,
-        signer: SigningCa,
-    ) -> &(ClusterCas, ActiveCertificates) {
+    fn fixture_of_signer(&self, signer: SigningCa) -> &(ClusterCas, ActiveCertificates) {
         let (SigningCa::Cluster(index) | SigningCa::Next(index) | SigningCa::Company(index)) =
             signer;
         &self.clusters[usize::from(index)]
@@ -172,12 +169,12 @@ impl<'a> CertificateFixtures<'a> {
     fn server_certificate(&self, signer: SigningCa) -> CertKeyPair {
         match signer {
             SigningCa::Company(number) => self.companies[usize::from(number)].server.clone(),
-            _ => self.cas_and_certificates_for_signer(signer).1.server.clone(),
+            _ => self.fixture_of_signer(signer).1.server.clone(),
         }
     }
 
     fn ca_certificate(&self, signer: SigningCa, is_peer_ca: bool) -> String {
-        let ClusterCas { clients, peers } = &self.cas_and_certificates_for_signer(signer).0;
+        let ClusterCas { clients, peers } = &self.fixture_of_signer(signer).0;
         let both = if is_peer_ca { peers } else { clients };
         match signer {
             SigningCa::Cluster(_) => both.current.certificate.clone(),
@@ -205,17 +202,13 @@ impl<'a> CertificateFixtures<'a> {
             server: self.server_certificate(set.server),
             authorities: list(&set.authorities, false),
             changed: self.time - ago,
-            operator: self.cas_and_certificates_for_signer(set.operator).1.operator.clone(),
-            user: self.cas_and_certificates_for_signer(set.user).1.user.clone(),
+            operator: self.fixture_of_signer(set.operator).1.operator.clone(),
+            user: self.fixture_of_signer(set.user).1.user.clone(),
             // The gateway certificate always has the same signer as the user's.
-            gateway: self.cas_and_certificates_for_signer(set.user).1.gateway.clone(),
+            gateway: self.fixture_of_signer(set.user).1.gateway.clone(),
             accepted: list(&set.accepted, false),
-            peer: self.cas_and_certificates_for_signer(set.peer).1.peer.clone(),
-            peer_client: self
-                .cas_and_certificates_for_signer(set.peer_client)
-                .1
-                .peer_client
-                .clone(),
+            peer: self.fixture_of_signer(set.peer).1.peer.clone(),
+            peer_client: self.fixture_of_signer(set.peer_client).1.peer_client.clone(),
             peers_accepted: list(&set.peers_accepted, true),
         }
     }
@@ -231,16 +224,11 @@ impl<'a> CertificateFixtures<'a> {
         found
     }
 
-    fn identify_certificate_signers(
-        &mut self,
-        active: &ActiveCertificates,
-    ) -> SignersAndTrustBundles {
+    fn identify_signers(&mut self, active: &ActiveCertificates) -> SignersAndTrustBundles {
         let mut signer = |pair, is_peer_ca| self.find_signing_ca(pair, is_peer_ca);
-        let (server, operator, user) = (
-            signer(&active.server, false),
-            signer(&active.operator, false),
-            signer(&active.user, false),
-        );
+        let server = signer(&active.server, false);
+        let operator = signer(&active.operator, false);
+        let user = signer(&active.user, false);
         let (peer, peer_client) = (signer(&active.peer, true), signer(&active.peer_client, true));
         let list = |certificates: &[String], is_peer_ca| {
             let signers = certificates.iter().map(|certificate| {
@@ -285,7 +273,7 @@ impl<'a> CertificateFixtures<'a> {
         };
         let now = self.build_certificates(&self.sets[input.now], input.is_propagated);
         let next = (self.rule)(&now, &desired);
-        let next = self.identify_certificate_signers(&next);
+        let next = self.identify_signers(&next);
         let next = self.intern_signer_set(next);
         self.decisions.insert(input, next);
         next
@@ -310,7 +298,7 @@ impl<'a> CertificateFixtures<'a> {
 impl CertRotationState {
     fn new(certs: &mut CertificateFixtures<'_>) -> Self {
         let first = certs.clusters[0].1.clone();
-        let first = certs.identify_certificate_signers(&first);
+        let first = certs.identify_signers(&first);
         let now = certs.intern_signer_set(first);
         Self {
             signers: 0,
@@ -335,10 +323,8 @@ impl CertRotationState {
         let mut next = certs.signers_after_rotation_step(input);
         let files = &self.files[..MEMBER_COUNT];
         if !files.iter().all(|it| certs.is_trusted_by(*it, next)) {
-            next = certs.signers_after_rotation_step(CertRotationDecisionInput {
-                members_show: false,
-                ..input
-            });
+            let input = CertRotationDecisionInput { members_show: false, ..input };
+            next = certs.signers_after_rotation_step(input);
         }
         if next != self.now {
             (self.now, self.age) = (next, SecretPropagationStage::New);

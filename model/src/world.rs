@@ -48,11 +48,7 @@ states! {
 
 states! {
     /// Whether a member's data directory has never been created, exists, or has been lost.
-    Data {
-        Never,
-        Here,
-        Lost,
-    }
+    Data { Never, Here, Lost }
 }
 
 states! {
@@ -177,7 +173,7 @@ pub enum MembershipChange {
     Remove(u8),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RemainingEditsAndFaults {
     pub edits: u8,
     pub faults: u8,

@@ -61,10 +61,8 @@ impl ApiRequest {
         let pairs = head.uri.query().unwrap_or_default().split('&');
         let pairs = pairs.filter_map(|pair| pair.split_once('='));
         let header_has = |name: header::HeaderName, part: &str| {
-            head.headers
-                .get(name)
-                .and_then(|it| it.to_str().ok())
-                .is_some_and(|it| it.contains(part))
+            let value = head.headers.get(name).and_then(|it| it.to_str().ok());
+            value.is_some_and(|it| it.contains(part))
         };
         Self {
             method: head.method.clone(),
@@ -193,11 +191,8 @@ fn create(
         metadata["namespace"] = json!(request.namespace);
     }
     if metadata["name"].is_null() {
-        metadata["name"] = json!(format!(
-            "{}{}",
-            str_or_empty(&metadata["generateName"]),
-            store.latest_resource_version()
-        ));
+        let prefix = str_or_empty(&metadata["generateName"]).to_owned();
+        metadata["name"] = json!(format!("{prefix}{}", store.latest_resource_version()));
     }
     if store.get(&request.resource, &object_key(&object)).is_some() {
         return Err(ApiErrorStatus(StatusCode::CONFLICT, "AlreadyExists"));
@@ -296,10 +291,8 @@ impl Watch {
             }
             self.version = object.version;
             if object.key.starts_with(&prefix) && object.matches(selector) {
-                events.push(format!(
-                    "{{\"type\":\"{kind}\",\"object\":{}}}\n",
-                    request.response_json(object)
-                ));
+                let json = request.response_json(object);
+                events.push(format!("{{\"type\":\"{kind}\",\"object\":{json}}}\n"));
             }
         }
         events.concat()

@@ -131,10 +131,8 @@ impl SharedTlsAndAuthState {
                 return Err((Code::InvalidArgument, message));
             }
             "Authenticate" => {
-                return Err((
-                    Code::FailedPrecondition,
-                    "etcdserver: authentication is not enabled",
-                ));
+                let message = "etcdserver: authentication is not enabled";
+                return Err((Code::FailedPrecondition, message));
             }
             "UserList" | "RoleList" => return Ok(grants.keys().cloned().collect()),
             "UserGet" | "RoleGet" => return Ok(grants.get(&name).cloned().unwrap_or_default()),
@@ -142,10 +140,9 @@ impl SharedTlsAndAuthState {
             "UserGrantRole" | "RoleGrantPermission" => grants.entry(name).or_default().push(grant),
             "AuthEnable" => self.is_auth_enabled = true,
             _ => {
-                return Err((
-                    Code::Unimplemented,
-                    "the benchmark's mock etcd server does not implement this gRPC method",
-                ));
+                let message =
+                    "the benchmark's mock etcd server does not implement this gRPC method";
+                return Err((Code::Unimplemented, message));
             }
         }
         Ok(Vec::new())

@@ -195,17 +195,14 @@ impl BenchmarkRun {
         eprintln!(
             "editing {SPEC_EDIT_COUNT} specs while etcd is unresponsive in 10% of the clusters"
         );
-        let healthy: Vec<_> = (0..self.clusters)
-            .map(ClusterIndex)
-            .filter(|it| !it.is_target_of_simulated_outage())
-            .collect();
+        let healthy: Vec<_> =
+            (0..self.clusters).map(ClusterIndex).filter(|it| !it.is_outage_target()).collect();
         workloads::start_outage_in_some_clusters(&mut self.world.lock(), self.clusters);
         let mut ticks = interval(SPEC_EDIT_INTERVAL);
         for edit in 0..SPEC_EDIT_COUNT {
             ticks.tick().await;
-            self.world
-                .lock()
-                .edit_spec(healthy[edit * STRIDE_BETWEEN_EDITED_CLUSTERS % healthy.len()]);
+            let cluster = healthy[edit * STRIDE_BETWEEN_EDITED_CLUSTERS % healthy.len()];
+            self.world.lock().edit_spec(cluster);
         }
         let deadline = Instant::now() + OPERATOR_PROGRESS_TIMEOUT;
         loop {
@@ -242,9 +239,8 @@ impl BenchmarkRun {
     fn print_diagnostics(&self) {
         let world = self.world.lock();
         for resource in ["etcdclusters", "etcdusers"] {
-            if let Some(object) =
-                world.store.objects_after_key(resource, "").find(|it| !it.is_ready)
-            {
+            let mut objects = world.store.objects_after_key(resource, "");
+            if let Some(object) = objects.find(|it| !it.is_ready) {
                 eprintln!("status of {resource} {}: {:#}", object.key, object.parse()["status"]);
             }
         }

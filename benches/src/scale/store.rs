@@ -25,12 +25,11 @@ impl StoredObject {
     fn new(object: &Value, version: u64) -> Self {
         let metadata = &object["metadata"];
         let labels = metadata["labels"].as_object().into_iter().flatten();
+        let labels = labels.map(|(key, value)| (key.clone(), str_or_empty(value).to_owned()));
         Self {
             key: object_key(object),
             version,
-            labels: labels
-                .map(|(key, value)| (key.clone(), str_or_empty(value).to_owned()))
-                .collect(),
+            labels: labels.collect(),
             json: object.to_string(),
             metadata_json: format!(
                 r#"{{"apiVersion":"meta.k8s.io/v1","kind":"PartialObjectMetadata","metadata":{metadata}}}"#

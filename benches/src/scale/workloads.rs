@@ -136,10 +136,8 @@ fn pod_from_template(set: &Value, cluster: ClusterIndex, ordinal: u32) -> Value 
     json_patch::merge(&mut pod, &additions);
     if let Some(volumes) = pod["spec"]["volumes"].as_array_mut() {
         let claim = json!({"claimName": identity.pvc_name(ordinal)});
-        volumes.insert(
-            0,
-            json!({"name": identity.data_volume_name(), "persistentVolumeClaim": claim}),
-        );
+        let volume = json!({"name": identity.data_volume_name(), "persistentVolumeClaim": claim});
+        volumes.insert(0, volume);
     }
     pod
 }
@@ -158,11 +156,8 @@ fn set_readiness(pod: &mut Value, is_ready: bool) {
 /// Starts an outage in 10% of the clusters: their etcd members stop responding, and their pods become unready.
 pub(super) fn start_outage_in_some_clusters(world: &mut ScaleBenchmarkState, clusters: u32) {
     world.has_outage = true;
-    for key in (0..clusters)
-        .map(ClusterIndex)
-        .filter(|it| it.is_target_of_simulated_outage())
-        .map(ClusterIndex::store_key)
-    {
+    let targets = (0..clusters).map(ClusterIndex).filter(|it| it.is_outage_target());
+    for key in targets.map(ClusterIndex::store_key) {
         for ordinal in 0..MEMBERS_PER_CLUSTER {
             let Some(stored) = world.store.get("pods", &format!("{key}-{ordinal}")) else {
                 continue;

@@ -50,7 +50,7 @@ impl ClusterIndex {
     }
 
     /// Whether this is one of the 10% of clusters (two per namespace) that the benchmark makes unresponsive.
-    pub(super) fn is_target_of_simulated_outage(self) -> bool {
+    pub(super) fn is_outage_target(self) -> bool {
         self.0.is_multiple_of(10)
     }
 }
@@ -73,7 +73,7 @@ pub(super) struct ScaleBenchmarkState {
 
 impl ScaleBenchmarkState {
     pub(super) fn is_etcd_unresponsive(&self, cluster: ClusterIndex) -> bool {
-        self.has_outage && cluster.is_target_of_simulated_outage()
+        self.has_outage && cluster.is_outage_target()
     }
 
     pub(super) fn record_request(&mut self, verb: &str, resource: &str, name: &str) {
