@@ -64,13 +64,10 @@ async fn hash_kv_in_passes(
     let compacted = DatabaseMetadata::read(database).await?.compacted;
     let mut kept = RowsSurvivingCompaction::default();
     if compacted > 0 {
-        kept = RowsSurvivingCompaction::find_in_database(database, compacted, i64::MAX, max_keys)
-            .await?;
+        kept = RowsSurvivingCompaction::find(database, compacted, i64::MAX, max_keys).await?;
         if kept.is_empty {
             // If no live key remains, etcd hashes every row that the compaction left.
-            kept =
-                RowsSurvivingCompaction::find_in_database(database, compacted, compacted, max_keys)
-                    .await?;
+            kept = RowsSurvivingCompaction::find(database, compacted, compacted, max_keys).await?;
         }
     }
     let (mut hasher, mut revision) = (KeyHasher::default(), 1.max(compacted));
@@ -98,7 +95,7 @@ struct RowsSurvivingCompaction {
 ///
 /// A row is an entry in etcd's `key` bucket, and its number is its position in that bucket. The hash uses the numbers
 /// to skip the rows that compaction removes. Compaction never removes newer rows, so they need no real number.
-const DUMMY_ROW_NUMBER_AFTER_COMPACTION: u64 = u64::MAX;
+const UNNUMBERED_ROW: u64 = u64::MAX;
 
 impl RowsSurvivingCompaction {
     fn contains(&self, row_number: u64) -> bool {
@@ -118,7 +115,7 @@ impl RowsSurvivingCompaction {
     /// Finds the rows at or below `compact_revision` that are still their key's latest version at `revision`.
     ///
     /// To limit memory use, reads the file in several passes of at most `max_keys` keys each.
-    async fn find_in_database(
+    async fn find(
         database: &Database,
         compact_revision: i64,
         revision: i64,
@@ -137,19 +134,13 @@ impl RowsSurvivingCompaction {
                 }
                 let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
-                    let this = if at.main > compact_revision {
-                        DUMMY_ROW_NUMBER_AFTER_COMPACTION
-                    } else {
-                        number
-                    };
+                    let this = if at.main > compact_revision { UNNUMBERED_ROW } else { number };
                     let before =
                         if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
-                    if let Some(before) =
-                        before.filter(|it| *it != DUMMY_ROW_NUMBER_AFTER_COMPACTION)
-                    {
+                    if let Some(before) = before.filter(|it| *it != UNNUMBERED_ROW) {
                         kept.set_row_retained(before, false);
                     }
-                    if !at.is_deletion && this != DUMMY_ROW_NUMBER_AFTER_COMPACTION {
+                    if !at.is_deletion && this != UNNUMBERED_ROW {
                         kept.set_row_retained(this, true);
                     }
                 }

@@ -94,18 +94,14 @@ impl Page {
             let value = self.checked_slice(from.checked_add(key.len())?, field(3)?)?;
             Some((Row { key, value }, field(0)? & BUCKET_LEAF_FLAG != 0))
         };
-        row().ok_or(ReadError::Page(
-            self.number,
-            "has an entry that extends past the end of the page",
-        ))
+        let what = "has an entry that extends past the end of the page";
+        row().ok_or(ReadError::Page(self.number, what))
     }
 
     pub(super) fn child_page_number(&self, index: usize) -> Result<u64, ReadError> {
         let link = u64_at(&self.bytes, PAGE_HEADER_SIZE + index * PAGE_ELEMENT_SIZE + 8);
-        link.ok_or(ReadError::Page(
-            self.number,
-            "has a child pointer that lies past the end of the page",
-        ))
+        let what = "has a child pointer that lies past the end of the page";
+        link.ok_or(ReadError::Page(self.number, what))
     }
 }
 

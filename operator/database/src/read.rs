@@ -121,20 +121,16 @@ impl Database {
     }
 
     /// Parses a page whose start has already been read into `first_page`. Fetches the rest if it has overflow pages.
-    async fn read_with_overflow(
-        &self,
-        page_number: u64,
-        first_page: Bytes,
-    ) -> Result<Page, ReadError> {
+    async fn read_with_overflow(&self, page: u64, first_page: Bytes) -> Result<Page, ReadError> {
         let more = Page::overflow_page_count(&first_page);
         if more == 0 {
-            return Page::new(page_number, first_page);
+            return Page::new(page, first_page);
         }
-        let range = self.byte_range(page_number, more + 1)?;
+        let range = self.byte_range(page, more + 1)?;
         if range.end - range.start > MAX_PAGE_BYTES {
-            return Err(ReadError::Page(page_number, "is larger than any valid etcd page"));
+            return Err(ReadError::Page(page, "is larger than any valid etcd page"));
         }
-        Page::new(page_number, self.folder.get_range(&self.file, range).await?)
+        Page::new(page, self.folder.get_range(&self.file, range).await?)
     }
 }
 

@@ -87,6 +87,8 @@ pub enum DatabaseRewriteError {
     Write(#[source] object_store::Error),
 }
 
+type RewriteResult<T> = Result<T, DatabaseRewriteError>;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DatabaseRewriteOutcome {
     /// The revision at which a cluster restored from the file starts.
@@ -99,7 +101,7 @@ pub async fn rewrite(
     options: RewriteOptions,
     store: &Arc<dyn ObjectStore>,
     file: &Path,
-) -> Result<DatabaseRewriteOutcome, DatabaseRewriteError> {
+) -> RewriteResult<DatabaseRewriteOutcome> {
     rewrite_and_replay_later_writes(source, None, options, store, file).await
 }
 
@@ -110,15 +112,9 @@ pub async fn rewrite_and_replay_later_writes<'a>(
     options: RewriteOptions,
     store: &Arc<dyn ObjectStore>,
     file: &Path,
-) -> Result<DatabaseRewriteOutcome, DatabaseRewriteError> {
+) -> RewriteResult<DatabaseRewriteOutcome> {
     let compacted = DatabaseMetadata::read(source).await?.compacted;
-    let mut copy = DatabaseRewriter {
-        from: source,
-        later: replay_source,
-        edit: options,
-        compacted,
-        live: None,
-    };
+    let mut copy = DatabaseRewriter { source, replay_source, options, compacted, live: None };
     // Most versions in hours of replayed writes are superseded. Keeping them all could exceed the backend quota.
     let compact = options.begin_at.map(|_| i64::MAX).or(options.compact);
     if let Some(to) = compact.filter(|_| replay_source.is_some()) {
@@ -126,10 +122,8 @@ pub async fn rewrite_and_replay_later_writes<'a>(
     }
     let (head, written) = copy.copy_buckets(None).await?;
     let writer = BufWriter::with_capacity(Arc::clone(store), file.clone(), OUTPUT_BUFFER_BYTES);
-    let mut output = ChecksummedSnapshotWriter {
-        writer: writer.with_max_concurrency(2),
-        checksum: Sha256::new(),
-    };
+    let writer = writer.with_max_concurrency(2);
+    let mut output = ChecksummedSnapshotWriter { writer, checksum: Sha256::new() };
     let copied = async {
         output.write_bytes(head).await?;
         copy.copy_buckets(Some(&mut output)).await?;
@@ -143,10 +137,8 @@ pub async fn rewrite_and_replay_later_writes<'a>(
     }
     let closed = output.writer.shutdown().await;
     closed.map_err(|error| {
-        DatabaseRewriteError::Write(object_store::Error::Generic {
-            store: "folder",
-            source: Box::new(error),
-        })
+        let source = Box::new(error);
+        DatabaseRewriteError::Write(object_store::Error::Generic { store: "folder", source })
     })?;
     Ok(written)
 }
@@ -157,7 +149,7 @@ struct ChecksummedSnapshotWriter {
 }
 
 impl ChecksummedSnapshotWriter {
-    async fn write_bytes(&mut self, bytes: Bytes) -> Result<(), DatabaseRewriteError> {
+    async fn write_bytes(&mut self, bytes: Bytes) -> RewriteResult<()> {
         self.checksum.update(&bytes);
         self.writer.put(bytes).await.map_err(DatabaseRewriteError::Write)
     }
@@ -171,7 +163,7 @@ struct RowWriter<'a> {
 }
 
 impl RowWriter<'_> {
-    async fn write_row(&mut self, row: Row) -> Result<(), DatabaseRewriteError> {
+    async fn write_row(&mut self, row: Row) -> RewriteResult<()> {
         self.writer.put(row.key, row.value);
         if self.writer.buffered_len() < FLUSH_THRESHOLD_BYTES {
             return Ok(());
@@ -179,7 +171,7 @@ impl RowWriter<'_> {
         self.flush().await
     }
 
-    async fn flush(&mut self) -> Result<(), DatabaseRewriteError> {
+    async fn flush(&mut self) -> RewriteResult<()> {
         let ready = self.writer.take_pages();
         match &mut self.output {
             Some(output) => output.write_bytes(ready).await,
@@ -193,7 +185,7 @@ impl RowWriter<'_> {
         &mut self,
         mut rows: RowCursor<'_>,
         extra_rows: impl Iterator<Item = (Row, bool)>,
-    ) -> Result<(), DatabaseRewriteError> {
+    ) -> RewriteResult<()> {
         let mut extra_rows = extra_rows.peekable();
         while let Some(row) = rows.next().await? {
             while let Some((before, _)) = extra_rows.next_if(|(it, _)| it.key < row.key) {
@@ -210,9 +202,9 @@ impl RowWriter<'_> {
 }
 
 struct DatabaseRewriter<'a> {
-    from: &'a Database,
-    later: Option<&'a ReplayStreamFactory<'a>>,
-    edit: RewriteOptions,
+    source: &'a Database,
+    replay_source: Option<&'a ReplayStreamFactory<'a>>,
+    options: RewriteOptions,
     compacted: i64,
     /// The revision to compact at, and the key versions that survive the compaction. `None` keeps all versions.
     live: Option<(i64, VersionsSurvivingCompaction)>,
@@ -235,8 +227,8 @@ impl DatabaseRewriter<'_> {
     async fn find_versions_surviving_compaction(
         &self,
         compact_revision: i64,
-    ) -> Result<VersionsSurvivingCompaction, DatabaseRewriteError> {
-        let to = self.edit.to.unwrap_or(i64::MAX).min(compact_revision);
+    ) -> RewriteResult<VersionsSurvivingCompaction> {
+        let to = self.options.to.unwrap_or(i64::MAX).min(compact_revision);
         let mut live = VersionsSurvivingCompaction::new();
         let mut visit = |row: &Row| {
             let (at, key) =
@@ -252,14 +244,14 @@ impl DatabaseRewriter<'_> {
             }
             Ok::<_, ReadError>(at.main)
         };
-        let (mut rows, mut last) = (self.from.rows_in_bucket(KEY_BUCKET).await?, 0);
+        let (mut rows, mut last) = (self.source.rows_in_bucket(KEY_BUCKET).await?, 0);
         while let Some(row) = rows.next().await? {
             last = visit(&row)?;
             if last > to {
                 return Ok(live);
             }
         }
-        let mut all = self.later.map(|later| later());
+        let mut all = self.replay_source.map(|later| later());
         while let Some(all) = &mut all
             && let Some(next) = all.try_next().await.map_err(DatabaseRewriteError::Later)?
         {
@@ -286,16 +278,16 @@ impl DatabaseRewriter<'_> {
     async fn copy_buckets(
         &self,
         output: Option<&mut ChecksummedSnapshotWriter>,
-    ) -> Result<(Bytes, DatabaseRewriteOutcome), DatabaseRewriteError> {
-        let mut pages = RowWriter { writer: DatabaseWriter::new(self.from.page_size()), output };
+    ) -> RewriteResult<(Bytes, DatabaseRewriteOutcome)> {
+        let mut pages = RowWriter { writer: DatabaseWriter::new(self.source.page_size()), output };
         let (revision, mut leases) = self.copy_key_bucket(&mut pages).await?;
         pages.writer.end_bucket(KEY_BUCKET);
-        let compacted = self.edit.begin_at.map(|_| Row {
+        let compacted = self.options.begin_at.map(|_| Row {
             key: SCHEDULED_COMPACTION_KEY.into(),
             value: revision_from_main_number(revision).to_bytes(),
         });
-        for bucket in self.from.buckets().await? {
-            let rows = self.from.rows(&bucket).await?;
+        for bucket in self.source.buckets().await? {
+            let rows = self.source.rows(&bucket).await?;
             if bucket.name == KEY_BUCKET {
                 continue;
             } else if bucket.name == META_BUCKET {
@@ -322,20 +314,17 @@ impl DatabaseRewriter<'_> {
     }
 
     /// Copies the `key` bucket. Returns the last revision and the leases that the copied keys need.
-    async fn copy_key_bucket(
-        &self,
-        writer: &mut RowWriter<'_>,
-    ) -> Result<(i64, LeaseTtls), DatabaseRewriteError> {
+    async fn copy_key_bucket(&self, writer: &mut RowWriter<'_>) -> RewriteResult<(i64, LeaseTtls)> {
         let (mut last, mut leases) = (self.compacted.max(1), LeaseTtls::new());
-        let mut rows = self.from.rows_in_bucket(KEY_BUCKET).await?;
+        let mut rows = self.source.rows_in_bucket(KEY_BUCKET).await?;
         while let Some(row) = rows.next().await? {
             let at = Revision::from_bytes(&row.key)?.main;
-            if let Some(to) = self.edit.to {
+            if let Some(to) = self.options.to {
                 if at > to {
                     last = last.max(to);
                     break;
                 }
-                if self.later.is_none() {
+                if self.replay_source.is_none() {
                     track_lease(&mut leases, KeyAndLease::from_row(&row)?.lease, to)?;
                 }
             }
@@ -344,22 +333,17 @@ impl DatabaseRewriter<'_> {
                 writer.write_row(row).await?;
             }
         }
-        if let Some(later) = self.later {
+        if let Some(later) = self.replay_source {
             last = self.replay_writes(later, last, writer, &mut leases).await?;
         }
-        if let Some(wanted) = self.edit.to.filter(|to| *to < self.compacted || *to > last) {
-            let last = if self.later.is_some() {
-                last
-            } else {
-                self.last_revision_in_source_database().await?
-            };
-            return Err(DatabaseRewriteError::NotThere {
-                wanted,
-                first: self.compacted.max(1),
-                last,
-            });
+        if let Some(wanted) = self.options.to.filter(|to| *to < self.compacted || *to > last) {
+            if self.replay_source.is_none() {
+                last = self.last_source_revision().await?;
+            }
+            let first = self.compacted.max(1);
+            return Err(DatabaseRewriteError::NotThere { wanted, first, last });
         }
-        if let Some(begin_at) = self.edit.begin_at {
+        if let Some(begin_at) = self.options.begin_at {
             let fallback = last.saturating_add(FALLBACK_REVISION_BUMP);
             last = if begin_at > last { begin_at } else { fallback };
             let (key, value) = (revision_from_main_number(last).to_bytes(), Bytes::new());
@@ -376,8 +360,8 @@ impl DatabaseRewriter<'_> {
         snapshot_revision: i64,
         writer: &mut RowWriter<'_>,
         leases: &mut LeaseTtls,
-    ) -> Result<i64, DatabaseRewriteError> {
-        let (to, mut last) = (self.edit.to.unwrap_or(i64::MAX), snapshot_revision);
+    ) -> RewriteResult<i64> {
+        let (to, mut last) = (self.options.to.unwrap_or(i64::MAX), snapshot_revision);
         let (mut all, mut granted) = (replay_source(), BTreeMap::new());
         while let Some(next) = all.try_next().await.map_err(DatabaseRewriteError::Later)? {
             match next {
@@ -407,9 +391,9 @@ impl DatabaseRewriter<'_> {
         Ok(last)
     }
 
-    async fn last_revision_in_source_database(&self) -> Result<i64, ReadError> {
+    async fn last_source_revision(&self) -> Result<i64, ReadError> {
         let (mut rows, mut last) =
-            (self.from.rows_in_bucket(KEY_BUCKET).await?, self.compacted.max(1));
+            (self.source.rows_in_bucket(KEY_BUCKET).await?, self.compacted.max(1));
         while let Some(row) = rows.next().await? {
             last = last.max(Revision::from_bytes(&row.key)?.main);
         }
@@ -424,11 +408,7 @@ type LeaseTtls = BTreeMap<u64, Option<i64>>;
 /// Adds lease `id` to the leases that the rewritten database must contain. Ignores 0, which means no lease.
 ///
 /// Fails if there are already [`MAX_TRACKED_LEASES`] leases. `target_revision` is used only for that error.
-fn track_lease(
-    leases: &mut LeaseTtls,
-    id: i64,
-    target_revision: i64,
-) -> Result<(), DatabaseRewriteError> {
+fn track_lease(leases: &mut LeaseTtls, id: i64, target_revision: i64) -> RewriteResult<()> {
     if leases.len() == MAX_TRACKED_LEASES {
         return Err(DatabaseRewriteError::Leases(target_revision));
     }

@@ -203,16 +203,10 @@ impl DatabaseWriter {
 
     /// Appends a page header and `content` to the output. Returns the number of pages used, which is more than one if
     /// `content` needs overflow pages.
-    fn write_page(
-        &mut self,
-        page_number: u64,
-        flags: u16,
-        element_count: usize,
-        content: &[u8],
-    ) -> u64 {
+    fn write_page(&mut self, page: u64, flags: u16, element_count: usize, content: &[u8]) -> u64 {
         let pages = (PAGE_HEADER_SIZE + content.len()).div_ceil(self.page_size);
         let begin = self.ready.len();
-        self.ready.extend_from_slice(&page_number.to_le_bytes());
+        self.ready.extend_from_slice(&page.to_le_bytes());
         self.ready.extend_from_slice(&flags.to_le_bytes());
         // The count fits in 16 bits: elements have at least 16 bytes, and only pages with few of them exceed 64 KiB.
         self.ready.extend_from_slice(&(element_count as u16).to_le_bytes());

@@ -12,10 +12,8 @@ use operator::{
 
 pub use crate::compat::approve::*;
 use crate::{
-    PluginError, Session, fail_with_message,
-    restore::{
-        DEFAULT_TIMEOUT, request::request_restore_and_await_acceptance, verdict::is_restoring,
-    },
+    PluginResult, Session, fail_with_message,
+    restore::{DEFAULT_TIMEOUT, request::request_restore_and_wait, verdict::is_restoring},
 };
 
 /// The approval annotations whose actions cannot lose any etcd writes. `kubectl etcd approve` therefore sets them
@@ -88,11 +86,7 @@ fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalReques
 ///
 /// # Errors
 /// See [`approve_with_confirmation`].
-pub async fn approve(
-    session: &Session,
-    name: &str,
-    action: Option<&str>,
-) -> Result<String, PluginError> {
+pub async fn approve(session: &Session, name: &str, action: Option<&str>) -> PluginResult<String> {
     approve_with_confirmation(session, name, action, |_| true, |_| {}).await
 }
 
@@ -108,7 +102,7 @@ pub async fn approve_with_confirmation(
     action: Option<&str>,
     confirm: impl FnOnce(&str) -> bool,
     mut progress: impl FnMut(&str),
-) -> Result<String, PluginError> {
+) -> PluginResult<String> {
     let cluster = session.get_cluster(name).await?;
     let offers = pending_approvals(&cluster.status.clone().unwrap_or_default());
     let Some(action) = action else { return Ok(format_approvals(session, name, &offers)) };
@@ -138,14 +132,8 @@ pub async fn approve_with_confirmation(
     // A running restore offers only its own retry. Submitting that as a new request would cancel the restore first.
     let is_retry = cluster.status.as_ref().is_some_and(is_restoring);
     if offer.annotation == RESTORE_ANNOTATION && !is_retry {
-        request_restore_and_await_acceptance(
-            session,
-            &cluster,
-            value,
-            Some(DEFAULT_TIMEOUT),
-            &mut progress,
-        )
-        .await?;
+        let timeout = Some(DEFAULT_TIMEOUT);
+        request_restore_and_wait(session, &cluster, value, timeout, &mut progress).await?;
     } else {
         session.annotate(name, &offer.annotation, Some(value)).await?;
     }

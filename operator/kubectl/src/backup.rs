@@ -17,17 +17,13 @@ use operator::{
 };
 use serde_json::json;
 
-use crate::{PluginError, Session, fail_with_message, map_io_error, map_kube_error};
+use crate::{PluginError, PluginResult, Session, fail_with_message, map_io_error, map_kube_error};
 
 /// Creates an EtcdBackup in the cluster's configured backup store and waits for it to finish.
 ///
 /// # Errors
 /// Fails if the EtcdBackup cannot be created or the backup fails.
-pub async fn backup(
-    session: &Session,
-    name: &str,
-    out: &mut impl Write,
-) -> Result<(), PluginError> {
+pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> PluginResult<()> {
     let cluster = session.get_cluster(name).await?;
     if cluster.spec.backup.is_none() {
         return fail_with_message(format!(
@@ -65,8 +61,8 @@ pub async fn backup(
 async fn wait_for_backup(
     backups: Api<EtcdBackup>,
     name: &str,
-    progress: &mut impl FnMut(&str) -> Result<(), PluginError>,
-) -> Result<EtcdBackupStatus, PluginError> {
+    progress: &mut impl FnMut(&str) -> PluginResult<()>,
+) -> PluginResult<EtcdBackupStatus> {
     // The watch reconnects after a dropped connection. The backup is unaffected.
     let mut changes = pin!(watch_object(backups, name).default_backoff());
     let mut last_message = None;

@@ -28,7 +28,7 @@ use tokio::time::timeout;
 use tower::{BoxError, util::MapFutureLayer};
 
 pub use crate::compat::connect::*;
-use crate::{PluginError, Session, fail_with_message, port_forward::PortForwarder};
+use crate::{PluginError, PluginResult, Session, fail_with_message, port_forward::PortForwarder};
 
 /// Connection options from the command line.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,7 @@ struct RequestTimedOut(Duration);
 ///
 /// # Errors
 /// Fails if neither is available or readable.
-pub async fn connect(mut options: ConnectOptions) -> Result<Session, PluginError> {
+pub async fn connect(mut options: ConnectOptions) -> PluginResult<Session> {
     // kubectl treats an empty value as unset.
     for value in [&mut options.namespace, &mut options.context, &mut options.impersonate] {
         value.take_if(|it| it.is_empty());
@@ -103,7 +103,7 @@ async fn with_timeout<T>(
 }
 
 /// Applies `--as` and `--as-group`, which override the kubeconfig's `as` and `as-groups`.
-fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<(), PluginError> {
+fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> PluginResult<()> {
     let user = &mut config.auth_info;
     if options.impersonate.is_some() {
         user.impersonate.clone_from(&options.impersonate);
@@ -120,7 +120,7 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<
     Ok(())
 }
 
-async fn load_client_config(options: &ConnectOptions) -> Result<Config, PluginError> {
+async fn load_client_config(options: &ConnectOptions) -> PluginResult<Config> {
     use KubeconfigError::{ParseNoProxy, ParseProxyUrl};
     let kubeconfig = load_kubeconfig(options.kubeconfig.as_ref());
     let Some(read) = kubeconfig.map_err(|it| client_config_error(&it))? else {

@@ -61,6 +61,8 @@ pub enum PluginError {
     Refused(String),
 }
 
+type PluginResult<T> = Result<T, PluginError>;
+
 pub(crate) fn map_kube_error(
     operation: impl Into<String>,
 ) -> impl FnOnce(kube::Error) -> PluginError {
@@ -71,7 +73,7 @@ pub(crate) fn map_io_error(operation: impl Into<String>) -> impl FnOnce(io::Erro
     move |source| PluginError::Here { what: operation.into(), source }
 }
 
-pub(crate) fn fail_with_message<T>(message: impl Into<String>) -> Result<T, PluginError> {
+pub(crate) fn fail_with_message<T>(message: impl Into<String>) -> PluginResult<T> {
     Err(PluginError::Refused(message.into()))
 }
 
@@ -93,7 +95,7 @@ pub struct Session {
 }
 
 impl Session {
-    pub async fn get_cluster(&self, name: &str) -> Result<EtcdCluster, PluginError> {
+    pub async fn get_cluster(&self, name: &str) -> PluginResult<EtcdCluster> {
         let found = find_by_name(&self.namespaced_api::<EtcdCluster>(), name).await;
         let found = found.map_err(map_kube_error(format!("read EtcdCluster {name}")))?;
         let Some(cluster) = found else { return Err(self.missing_cluster_error(name).await) };
@@ -124,11 +126,10 @@ impl Session {
         name: &str,
         annotation: &str,
         value: Option<&str>,
-    ) -> Result<EtcdCluster, PluginError> {
+    ) -> PluginResult<EtcdCluster> {
         let patch = json!({"metadata": {"annotations": {annotation: value}}});
         let api = self.namespaced_api::<EtcdCluster>();
-        let written =
-            api.patch(name, &patch_params_with_plugin_field_manager(), &Patch::Merge(patch)).await;
+        let written = api.patch(name, &plugin_patch_params(), &Patch::Merge(patch)).await;
         written.map_err(map_kube_error(format!("annotate EtcdCluster {name}")))
     }
 
@@ -146,7 +147,7 @@ impl Session {
         Api::namespaced(self.backend.kube.clone(), &self.namespace)
     }
 
-    pub(crate) async fn member_pods(&self, cluster: &EtcdCluster) -> Result<Vec<Pod>, PluginError> {
+    pub(crate) async fn member_pods(&self, cluster: &EtcdCluster) -> PluginResult<Vec<Pod>> {
         let uid = cluster.uid().unwrap_or_default();
         let members = ListParams::default()
             .labels(&format!("{CLUSTER_UID_LABEL}={uid},{MEMBER_LABEL_SELECTOR}"));
@@ -170,10 +171,7 @@ pub(crate) async fn annotate_if_unchanged(
         "resourceVersion": cluster.resource_version(),
         "annotations": {annotation: value},
     }});
-    match api
-        .patch(&cluster.name_any(), &patch_params_with_plugin_field_manager(), &Patch::Merge(patch))
-        .await
-    {
+    match api.patch(&cluster.name_any(), &plugin_patch_params(), &Patch::Merge(patch)).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
         Err(error) => Err(error),
@@ -182,6 +180,6 @@ pub(crate) async fn annotate_if_unchanged(
 
 /// Returns patch parameters that name the plugin as the field manager. That name must not start with `kubectl`, because
 /// the GitOps tool Flux removes every field that is owned by a manager with this prefix.
-pub(crate) fn patch_params_with_plugin_field_manager() -> PatchParams {
+pub(crate) fn plugin_patch_params() -> PatchParams {
     PatchParams { field_manager: Some("etcd-plugin".to_owned()), ..PatchParams::default() }
 }

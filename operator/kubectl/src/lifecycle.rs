@@ -10,8 +10,8 @@ use operator::{
 use serde_json::json;
 
 use crate::{
-    PluginError, Session, annotate_if_unchanged, fail_with_message, map_kube_error,
-    patch_params_with_plugin_field_manager,
+    PluginError, PluginResult, Session, annotate_if_unchanged, fail_with_message, map_kube_error,
+    plugin_patch_params,
 };
 
 /// The maximum number of attempts to write the fence annotation. An attempt fails if it races with a status update.
@@ -21,7 +21,7 @@ const MAX_FENCE_ATTEMPTS: usize = 10;
 ///
 /// # Errors
 /// Fails if the annotation cannot be written.
-pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError> {
+pub async fn pause(session: &Session, name: &str) -> PluginResult<String> {
     session.annotate(name, PAUSED_ANNOTATION, Some("true")).await?;
     let resume = session.format_plugin_command("resume", name);
     Ok(format!(
@@ -34,7 +34,7 @@ pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError>
 ///
 /// # Errors
 /// Fails if the annotation cannot be removed.
-pub async fn resume(session: &Session, name: &str) -> Result<String, PluginError> {
+pub async fn resume(session: &Session, name: &str) -> PluginResult<String> {
     session.annotate(name, PAUSED_ANNOTATION, None).await?;
     Ok(format!(
         "EtcdCluster {name} is no longer paused: the operator applies any pending changes\n"
@@ -50,7 +50,7 @@ pub async fn fence(
     name: &str,
     member: &str,
     should_fence: bool,
-) -> Result<String, PluginError> {
+) -> PluginResult<String> {
     for _ in 0..MAX_FENCE_ATTEMPTS {
         let cluster = session.get_cluster(name).await?;
         let (member, fenced) =
@@ -82,7 +82,7 @@ fn member_name_and_new_fence_annotation(
     cluster: &EtcdCluster,
     member: &str,
     should_fence: bool,
-) -> Result<(String, String), PluginError> {
+) -> PluginResult<(String, String)> {
     let name = &cluster.name_any();
     let known: Vec<_> = cluster.status.iter().flat_map(|status| &status.members).collect();
     let names: Vec<&str> = known.iter().map(|it| it.name.as_str()).collect();
@@ -117,7 +117,7 @@ pub(crate) fn find_member<'a>(
     cluster: &str,
     member: &str,
     members: &[&'a str],
-) -> Result<&'a str, PluginError> {
+) -> PluginResult<&'a str> {
     if members.is_empty() {
         return fail_with_message(format!(
             "member {member} of EtcdCluster {cluster} was not found, nor was any other member. \
@@ -138,11 +138,7 @@ pub(crate) fn find_member<'a>(
 ///
 /// # Errors
 /// Fails if the member does not exist or a pod cannot be annotated.
-pub async fn restart(
-    session: &Session,
-    name: &str,
-    member: Option<&str>,
-) -> Result<String, PluginError> {
+pub async fn restart(session: &Session, name: &str, member: Option<&str>) -> PluginResult<String> {
     let cluster = session.get_cluster(name).await?;
     let pods = session.namespaced_api::<Pod>();
     let found = session.member_pods(&cluster).await?;
@@ -154,7 +150,7 @@ pub async fn restart(
     };
     let patch = Patch::Merge(json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}}));
     for pod in &asked {
-        let written = pods.patch(pod, &patch_params_with_plugin_field_manager(), &patch).await;
+        let written = pods.patch(pod, &plugin_patch_params(), &patch).await;
         written.map_err(map_kube_error(format!("annotate pod {pod}")))?;
     }
     let later = message_suffix_if_paused(&cluster);

@@ -9,7 +9,7 @@ use serde_json::json;
 
 pub use crate::compat::list::*;
 use crate::{
-    MEMBER_LABEL_SELECTOR, PluginError, Session, fail_with_message, map_kube_error,
+    MEMBER_LABEL_SELECTOR, PluginResult, Session, fail_with_message, map_kube_error,
     status::problem_conditions, table::format_table,
 };
 
@@ -17,17 +17,14 @@ use crate::{
 ///
 /// # Errors
 /// Fails if the EtcdClusters cannot be listed.
-pub async fn list_as_table(session: &Session, all_namespaces: bool) -> Result<String, PluginError> {
+pub async fn list_as_table(session: &Session, all_namespaces: bool) -> PluginResult<String> {
     let found = list_clusters(session, all_namespaces).await?;
     if found.is_empty() {
-        let place = if all_namespaces {
-            String::new()
-        } else {
-            format!(" in namespace {}", session.namespace)
-        };
+        let place = format!(" in namespace {}", session.namespace);
+        let place = if all_namespaces { "" } else { &place };
         return Ok(format!("there is no EtcdCluster{place}\n"));
     }
-    let ready = count_ready_pods_by_cluster_uid(session, all_namespaces).await;
+    let ready = ready_pods_by_cluster_uid(session, all_namespaces).await;
     let mut rows: Vec<_> =
         found.iter().map(|it| is_healthy_and_table_row(it, ready.as_ref())).collect();
     rows.sort();
@@ -39,7 +36,7 @@ pub async fn list_as_table(session: &Session, all_namespaces: bool) -> Result<St
 ///
 /// # Errors
 /// See [`list_as_table`].
-pub async fn list_as_json(session: &Session, all_namespaces: bool) -> Result<String, PluginError> {
+pub async fn list_as_json(session: &Session, all_namespaces: bool) -> PluginResult<String> {
     let found = list_clusters(session, all_namespaces).await?;
     let items: Vec<_> = found
         .iter()
@@ -48,10 +45,7 @@ pub async fn list_as_json(session: &Session, all_namespaces: bool) -> Result<Str
     Ok(format!("{:#}\n", json!({"items": items})))
 }
 
-async fn list_clusters(
-    session: &Session,
-    all_namespaces: bool,
-) -> Result<Vec<EtcdCluster>, PluginError> {
+async fn list_clusters(session: &Session, all_namespaces: bool) -> PluginResult<Vec<EtcdCluster>> {
     let client = session.backend.kube.clone();
     let clusters =
         if all_namespaces { Api::<EtcdCluster>::all(client) } else { session.namespaced_api() };
@@ -66,7 +60,7 @@ async fn list_clusters(
 }
 
 /// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.
-async fn count_ready_pods_by_cluster_uid(
+async fn ready_pods_by_cluster_uid(
     session: &Session,
     all_namespaces: bool,
 ) -> Option<BTreeMap<String, u32>> {

@@ -76,12 +76,10 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
             backup::backup(session, &name, &mut io::stdout()).await?;
             String::new()
         }
-        Report { name, output } => write_report(
-            report::build_diagnostic_report(session, &name).await?,
-            session,
-            &name,
-            output,
-        )?,
+        Report { name, output } => {
+            let text = report::build_diagnostic_report(session, &name).await?;
+            write_report(text, session, &name, output)?
+        }
         Shell { name, user, member, command } => {
             let options = ShellOptions { user, member };
             let exit = run_shell(session, &name, &options, &command).await?;

@@ -1,7 +1,7 @@
 //! Looks up runbook sections by condition reason or alert name.
 
-use crate::PluginError;
 pub use crate::compat::manual::*;
+use crate::{PluginError, PluginResult};
 
 /// The file name and text of each runbook, embedded so that they work offline.
 const RUNBOOKS: [(&str, &str); 5] = [
@@ -20,7 +20,7 @@ const PLUGIN_VERSION: &str = env!("CARGO_PKG_VERSION");
 ///
 /// # Errors
 /// Fails if no section matches. The error lists the known names.
-pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
+pub fn find_section(name: &str) -> PluginResult<&'static str> {
     let found = runbook_sections()
         .find(|text| parse_reason_and_alert_names(text).any(|it| it.eq_ignore_ascii_case(name)));
     found.ok_or_else(|| {

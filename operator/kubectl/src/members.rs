@@ -6,13 +6,13 @@ use kube::ResourceExt;
 use operator::{EtcdCluster, api::MemberStatus};
 
 pub use crate::compat::members::*;
-use crate::{PluginError, Session, table::format_table};
+use crate::{PluginResult, Session, table::format_table};
 
 /// Returns a table of the named cluster's members with their roles, health and nodes.
 ///
 /// # Errors
 /// Fails if the cluster cannot be read.
-pub async fn list_members(session: &Session, name: &str) -> Result<String, PluginError> {
+pub async fn list_members(session: &Session, name: &str) -> PluginResult<String> {
     let cluster = session.get_cluster(name).await?;
     Ok(format_member_table(session, &cluster).await)
 }

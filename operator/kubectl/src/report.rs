@@ -12,13 +12,13 @@ use kube::ResourceExt;
 use operator::error::error_chain_to_string;
 
 pub use crate::compat::report::*;
-use crate::{PluginError, Session, status};
+use crate::{PluginResult, Session, status};
 
 /// Builds the diagnostic report for the named cluster.
 ///
 /// # Errors
 /// Fails if the cluster cannot be read. Other read errors are included in the report.
-pub async fn build_diagnostic_report(session: &Session, name: &str) -> Result<String, PluginError> {
+pub async fn build_diagnostic_report(session: &Session, name: &str) -> PluginResult<String> {
     let cluster = session.get_cluster(name).await?;
     let server = session.backend.kube.apiserver_version().await;
     let server = server.map_or_else(|failure| failure.to_string(), |it| it.git_version);
@@ -32,10 +32,8 @@ pub async fn build_diagnostic_report(session: &Session, name: &str) -> Result<St
     write_heading(&mut text, "status");
     text += &status::cluster_status(session, name).await?;
     let mut parts = objects::collect_cluster_objects_as_yaml(session, &cluster).await;
-    parts.extend(
-        logs::collect_cluster_and_operator_logs(session, &cluster.uid().unwrap_or_default(), name)
-            .await,
-    );
+    let uid = cluster.uid().unwrap_or_default();
+    parts.extend(logs::collect_cluster_and_operator_logs(session, &uid, name).await);
     for (title, part) in parts {
         write_heading(&mut text, &title);
         text += &part;

@@ -18,7 +18,7 @@ use operator::{
     k8s::lookup::find_by_name,
 };
 
-use crate::{PluginError, Session, fail_with_message, map_kube_error};
+use crate::{PluginError, PluginResult, Session, fail_with_message, map_kube_error};
 
 /// Default time to wait for the operator to accept or reject a restore. It is long because the operator first backs up
 /// the current data.
@@ -36,7 +36,7 @@ pub async fn restore(
     name: &str,
     backup: &str,
     confirm: impl FnOnce(&str) -> bool,
-) -> Result<String, PluginError> {
+) -> PluginResult<String> {
     restore_with_timeout(session, name, backup, confirm, Some(DEFAULT_TIMEOUT), |_| {}).await
 }
 
@@ -52,14 +52,12 @@ pub async fn restore_with_timeout(
     confirm: impl FnOnce(&str) -> bool,
     timeout: Option<Duration>,
     mut progress: impl FnMut(&str),
-) -> Result<String, PluginError> {
+) -> PluginResult<String> {
     let cluster = session.get_cluster(name).await?;
     let to = match backup.strip_prefix('@') {
-        Some(_) if backup == LATEST_RESTORE_TARGET => {
-            confirmation_text_for_latest_revision(&cluster)?
-        }
-        Some(target) => confirmation_text_for_point_in_time(&cluster, target)?,
-        None => confirmation_text_for_backup(session, &cluster, backup).await?,
+        Some(_) if backup == LATEST_RESTORE_TARGET => prompt_for_latest_revision(&cluster)?,
+        Some(target) => prompt_for_point_in_time(&cluster, target)?,
+        None => prompt_for_backup(session, &cluster, backup).await?,
     };
     if cluster.is_paused() {
         let resume = session.format_plugin_command("resume", name);
@@ -86,14 +84,7 @@ pub async fn restore_with_timeout(
         );
     }
     let value = format!("{id}/{backup}");
-    request::request_restore_and_await_acceptance(
-        session,
-        &cluster,
-        &value,
-        timeout,
-        &mut progress,
-    )
-    .await?;
+    request::request_restore_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
     let status = session.format_plugin_command("status", name);
     Ok(format!(
         "the operator accepted the restore of EtcdCluster {name}. Run {status} to follow the \
@@ -101,7 +92,7 @@ pub async fn restore_with_timeout(
     ))
 }
 
-fn confirmation_text_for_latest_revision(cluster: &EtcdCluster) -> Result<String, PluginError> {
+fn prompt_for_latest_revision(cluster: &EtcdCluster) -> PluginResult<String> {
     if cluster.spec.backup.is_none() {
         let why =
             "restoring @latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
@@ -111,7 +102,7 @@ fn confirmation_text_for_latest_revision(cluster: &EtcdCluster) -> Result<String
     Ok(" will be restored to the highest revision in the backup store".to_owned())
 }
 
-fn check_decryption_key_configured(cluster: &EtcdCluster) -> Result<(), PluginError> {
+fn check_decryption_key_configured(cluster: &EtcdCluster) -> PluginResult<()> {
     let options = cluster.spec.backup.as_ref();
     if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
         let why = format!(
@@ -122,13 +113,9 @@ fn check_decryption_key_configured(cluster: &EtcdCluster) -> Result<(), PluginEr
     Ok(())
 }
 
-fn confirmation_text_for_point_in_time(
-    cluster: &EtcdCluster,
-    revision_or_time: &str,
-) -> Result<String, PluginError> {
-    let target = revision_or_time
-        .parse::<RestoreTarget>()
-        .map_err(|it| PluginError::Refused(it.to_string()))?;
+fn prompt_for_point_in_time(cluster: &EtcdCluster, revision_or_time: &str) -> PluginResult<String> {
+    let target = revision_or_time.parse::<RestoreTarget>();
+    let target = target.map_err(|it| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = if cluster.spec.backup.as_ref().is_some_and(|it| it.continuous.is_some()) {
@@ -151,11 +138,11 @@ fn confirmation_text_for_point_in_time(
     })
 }
 
-async fn confirmation_text_for_backup(
+async fn prompt_for_backup(
     session: &Session,
     cluster: &EtcdCluster,
     backup: &str,
-) -> Result<String, PluginError> {
+) -> PluginResult<String> {
     let backups = session.namespaced_api::<EtcdBackup>();
     let found = find_by_name(&backups, backup).await;
     let found = found.map_err(map_kube_error(format!("read EtcdBackup {backup}")))?;

@@ -20,7 +20,8 @@ use tokio::{
 
 pub use crate::compat::shell::*;
 use crate::{
-    PluginError, Session, fail_with_message, map_io_error, map_kube_error, print_to_stderr,
+    PluginError, PluginResult, Session, fail_with_message, map_io_error, map_kube_error,
+    print_to_stderr,
 };
 
 /// The etcd user and member that the shell connects with.
@@ -41,7 +42,7 @@ pub async fn run_shell(
     name: &str,
     options: &ShellOptions,
     command: &[String],
-) -> Result<ExitStatus, PluginError> {
+) -> PluginResult<ExitStatus> {
     let cluster = session.get_cluster(name).await?;
     let uses_tls = cluster.status.as_ref().is_some_and(|it| it.tls.is_some());
     let scheme = if uses_tls { "https" } else { "http" };
@@ -67,7 +68,7 @@ pub async fn run_shell(
             .await?;
     }
     if command.is_empty() {
-        check_endpoints_env_not_overridden(&own_shell, &endpoints).await?;
+        check_shell_keeps_endpoints(&own_shell, &endpoints).await?;
         print_to_stderr(&format!(
             "started a shell in which etcdctl connects to EtcdCluster {name} in namespace {}. \
              Try: etcdctl endpoint status -w table",
@@ -85,10 +86,7 @@ pub async fn run_shell(
 
 /// Runs `process` until it exits. Meanwhile the plugin ignores signals such as Ctrl-C, because it must stay alive to
 /// delete the TLS key file afterwards.
-async fn run_ignoring_signals(
-    mut process: Command,
-    operation: String,
-) -> Result<ExitStatus, PluginError> {
+async fn run_ignoring_signals(mut process: Command, operation: String) -> PluginResult<ExitStatus> {
     let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
     let mut signals: Vec<_> = kinds.into_iter().filter_map(|kind| signal(kind).ok()).collect();
     let mut process = process.spawn().map_err(map_io_error(operation))?;
@@ -102,10 +100,7 @@ async fn run_ignoring_signals(
 }
 
 /// Fails if `shell`'s startup files change `ETCDCTL_ENDPOINTS`, because `etcdctl` would then act on the wrong cluster.
-async fn check_endpoints_env_not_overridden(
-    shell: &str,
-    endpoints: &str,
-) -> Result<(), PluginError> {
+async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> PluginResult<()> {
     let mut probe = Command::new(shell);
     probe.args(["-ic", "printf '\\n%s' \"$ETCDCTL_ENDPOINTS\""]);
     probe.env("ETCDCTL_ENDPOINTS", endpoints);
@@ -130,7 +125,7 @@ async fn write_tls_files(
     user: Option<&str>,
     folder: &Path,
     process: &mut Command,
-) -> Result<(), PluginError> {
+) -> PluginResult<()> {
     let (secret, certificate, key) = match user {
         None => (format!("{name}-client-tls"), "tls.crt", "tls.key"),
         Some("root") => (format!("{name}-tls"), "operator.crt", "operator.key"),

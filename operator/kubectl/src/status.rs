@@ -16,7 +16,7 @@ use operator::{
 use serde_json::json;
 
 pub use crate::compat::status::*;
-use crate::{PluginError, Session, manual, members};
+use crate::{PluginResult, Session, manual, members};
 
 /// Maximum number of warning events to show. Older events usually repeat the recent ones.
 const MAX_WARNING_EVENTS: usize = 5;
@@ -53,7 +53,7 @@ fn needs_attention(condition: &Condition) -> bool {
 ///
 /// # Errors
 /// See [`cluster_status`].
-pub async fn cluster_status_as_json(session: &Session, name: &str) -> Result<String, PluginError> {
+pub async fn cluster_status_as_json(session: &Session, name: &str) -> PluginResult<String> {
     let cluster = session.get_cluster(name).await?;
     let explained = explain(&session.backend, &session.domain, &session.namespace, name).await;
     let (explanation, failed) = match explained {
@@ -69,7 +69,7 @@ pub async fn cluster_status_as_json(session: &Session, name: &str) -> Result<Str
 ///
 /// # Errors
 /// Fails if the cluster does not exist or cannot be read.
-pub async fn cluster_status(session: &Session, name: &str) -> Result<String, PluginError> {
+pub async fn cluster_status(session: &Session, name: &str) -> PluginResult<String> {
     let cluster = session.get_cluster(name).await?;
     let status = cluster.status.clone().unwrap_or_default();
     let problems = problem_conditions(&status);
@@ -124,14 +124,11 @@ fn format_conditions(
     }
     for it in problems {
         let since = format_age(now.duration_since(it.last_transition_time.0));
-        let _ = writeln!(
-            text,
-            "{} (condition {} has been {} for {since})",
-            it.reason, it.type_, it.status
-        );
-        let _ = writeln!(text, "  {}", it.message);
-        if manual::has_section(&it.reason) {
-            let _ = writeln!(text, "  For details, run: kubectl etcd manual {}", it.reason);
+        let Condition { reason, type_, status, message, .. } = it;
+        let _ = writeln!(text, "{reason} (condition {type_} has been {status} for {since})");
+        let _ = writeln!(text, "  {message}");
+        if manual::has_section(reason) {
+            let _ = writeln!(text, "  For details, run: kubectl etcd manual {reason}");
         }
         text.push('\n');
     }
@@ -234,11 +231,8 @@ mod tests {
             });
             format_outdated_status_note(&serde_json::from_value(cluster).unwrap())
         };
-        assert!(
-            note(Some(2))
-                .unwrap()
-                .contains("(generation 2). The operator has not yet reported on generation 3.")
-        );
+        let expected = "(generation 2). The operator has not yet reported on generation 3.";
+        assert!(note(Some(2)).unwrap().contains(expected));
         assert_eq!(note(Some(3)), None);
         assert_eq!(note(None), None);
     }

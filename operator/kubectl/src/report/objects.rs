@@ -19,7 +19,7 @@ use serde_json::Value;
 use super::format_read_error;
 use crate::{Session, status::names_cluster_or_its_pod_or_pvc};
 
-enum ObjectToClusterRelation {
+enum ClusterRelation {
     Label,
     Reference,
     Event,
@@ -30,15 +30,15 @@ pub(super) async fn collect_cluster_objects_as_yaml(
     cluster: &EtcdCluster,
 ) -> Vec<(String, String)> {
     let kinds = [
-        (api_resource::<EtcdBackup>(), ObjectToClusterRelation::Reference),
-        (api_resource::<EtcdUser>(), ObjectToClusterRelation::Reference),
-        (api_resource::<StatefulSet>(), ObjectToClusterRelation::Label),
-        (api_resource::<Pod>(), ObjectToClusterRelation::Label),
-        (api_resource::<PersistentVolumeClaim>(), ObjectToClusterRelation::Label),
-        (api_resource::<Service>(), ObjectToClusterRelation::Label),
-        (api_resource::<ConfigMap>(), ObjectToClusterRelation::Label),
-        (api_resource::<PodDisruptionBudget>(), ObjectToClusterRelation::Label),
-        (api_resource::<Event>(), ObjectToClusterRelation::Event),
+        (api_resource::<EtcdBackup>(), ClusterRelation::Reference),
+        (api_resource::<EtcdUser>(), ClusterRelation::Reference),
+        (api_resource::<StatefulSet>(), ClusterRelation::Label),
+        (api_resource::<Pod>(), ClusterRelation::Label),
+        (api_resource::<PersistentVolumeClaim>(), ClusterRelation::Label),
+        (api_resource::<Service>(), ClusterRelation::Label),
+        (api_resource::<ConfigMap>(), ClusterRelation::Label),
+        (api_resource::<PodDisruptionBudget>(), ClusterRelation::Label),
+        (api_resource::<Event>(), ClusterRelation::Event),
     ];
     let own = serde_json::to_value(cluster).unwrap_or_default();
     let mut parts = vec![("EtcdCluster".to_owned(), to_redacted_yaml(own))];
@@ -57,16 +57,14 @@ async fn list_cluster_objects_as_yaml(
     session: &Session,
     cluster: &EtcdCluster,
     kind: &ApiResource,
-    match_rule: &ObjectToClusterRelation,
+    match_rule: &ClusterRelation,
 ) -> String {
     let api: Api<DynamicObject> =
         Api::namespaced_with(session.backend.kube.clone(), &session.namespace, kind);
     let label = format!("{CLUSTER_UID_LABEL}={}", cluster.uid().unwrap_or_default());
     let params = match match_rule {
-        ObjectToClusterRelation::Label => ListParams::default().labels(&label),
-        ObjectToClusterRelation::Reference | ObjectToClusterRelation::Event => {
-            ListParams::default()
-        }
+        ClusterRelation::Label => ListParams::default().labels(&label),
+        ClusterRelation::Reference | ClusterRelation::Event => ListParams::default(),
     };
     let list = match api.list(&params).await {
         Ok(list) => list.items,
@@ -74,11 +72,9 @@ async fn list_cluster_objects_as_yaml(
     };
     let name = cluster.name_any();
     let belongs = |it: &DynamicObject| match match_rule {
-        ObjectToClusterRelation::Label => true,
-        ObjectToClusterRelation::Reference => {
-            it.data["spec"]["clusterRef"]["name"] == name.as_str()
-        }
-        ObjectToClusterRelation::Event => it.data["involvedObject"]["name"]
+        ClusterRelation::Label => true,
+        ClusterRelation::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
+        ClusterRelation::Event => it.data["involvedObject"]["name"]
             .as_str()
             .is_some_and(|it| names_cluster_or_its_pod_or_pvc(it, &name)),
     };

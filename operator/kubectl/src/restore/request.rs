@@ -17,7 +17,9 @@ use operator::{EtcdCluster, cluster::identity::RESTORE_ANNOTATION, error::error_
 use tokio::time::{Instant, timeout_at};
 
 use super::verdict::{RestoreRequestState, is_restoring, verdict_on_restore_request};
-use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_watch_error};
+use crate::{
+    PluginError, PluginResult, Session, annotate_if_unchanged, backup::is_permanent_watch_error,
+};
 use ClusterAccessError::{Annotate, TimedOut, Watch};
 
 /// Why a restore request failed. The messages also tell the user whether the restore may still start.
@@ -90,13 +92,13 @@ enum ClusterAccessError {
 ///
 /// `cluster` is the EtcdCluster that the user confirmed. Makes no request if it has since been recreated (new UID) or
 /// restored (new etcd cluster ID).
-pub(crate) async fn request_restore_and_await_acceptance(
+pub(crate) async fn request_restore_and_wait(
     session: &Session,
     cluster: &EtcdCluster,
     value: &str,
     timeout: Option<Duration>,
     progress: &mut impl FnMut(&str),
-) -> Result<(), PluginError> {
+) -> PluginResult<()> {
     let (api, name) = (session.namespaced_api::<EtcdCluster>(), cluster.name_any());
     let context = session.context.as_ref().map(|it| format!(" --context {it}")).unwrap_or_default();
     let namespace = &session.namespace;
@@ -137,7 +139,7 @@ impl RestoreRequest<'_> {
     async fn submit(&mut self) -> Result<(), RestoreRequestError> {
         let mut awaits_cleanup = false;
         loop {
-            let cluster = match self.wait_for_next_cluster_state().await {
+            let cluster = match self.next_cluster_state().await {
                 Err(TimedOut) if awaits_cleanup => Err(RestoreRequestError::StaleVerdict),
                 state => state.map_err(RestoreRequestError::NotSubmitted),
             };
@@ -151,9 +153,8 @@ impl RestoreRequest<'_> {
                 return Err(RestoreRequestError::ClusterReplaced { status_command });
             }
             let has_request = cluster.annotations().contains_key(RESTORE_ANNOTATION);
-            awaits_cleanup = !has_request
-                && verdict_on_restore_request(&status, &self.cluster_id)
-                    != RestoreRequestState::Absent;
+            let verdict = verdict_on_restore_request(&status, &self.cluster_id);
+            awaits_cleanup = !has_request && verdict != RestoreRequestState::Absent;
             if has_request {
                 let withdrawn = self.try_set_restore_annotation(&cluster, None).await;
                 withdrawn.map_err(RestoreRequestError::NotSubmitted)?;
@@ -172,7 +173,7 @@ impl RestoreRequest<'_> {
     ) -> Result<(), RestoreRequestError> {
         let mut last_message = String::new();
         loop {
-            let update = self.wait_for_next_cluster_state().await;
+            let update = self.next_cluster_state().await;
             let cluster = update.map_err(|cause| self.request_not_withdrawn_error(cause))?;
             let cluster = cluster.ok_or(RestoreRequestError::Deleted)?;
             let status = cluster.status.clone().unwrap_or_default();
@@ -204,9 +205,7 @@ impl RestoreRequest<'_> {
     }
 
     /// Returns the next state of the cluster, or `None` if it was deleted.
-    async fn wait_for_next_cluster_state(
-        &mut self,
-    ) -> Result<Option<EtcdCluster>, ClusterAccessError> {
+    async fn next_cluster_state(&mut self) -> Result<Option<EtcdCluster>, ClusterAccessError> {
         loop {
             let next = self.changes.next();
             let change = match self.deadline {
@@ -215,9 +214,7 @@ impl RestoreRequest<'_> {
             };
             match change.transpose() {
                 Ok(state) => return Ok(state.flatten().filter(|it| it.uid() == self.uid)),
-                Err(error) if is_permanent_watch_error(&error) => {
-                    return Err(Watch(error.into()));
-                }
+                Err(error) if is_permanent_watch_error(&error) => return Err(Watch(error.into())),
                 Err(_) => {}
             }
         }

@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use crate::{
-    PluginError, Session, fail_with_message, lifecycle, map_io_error, port_forward::PortForwarder,
+    PluginResult, Session, fail_with_message, lifecycle, map_io_error, port_forward::PortForwarder,
 };
 
 /// How long to wait for a healthy member's pod to leave the Pending phase. The kubelet can report the phase late.
@@ -24,7 +24,7 @@ pub(super) async fn forward_local_ports_to_members(
     session: &Session,
     cluster: &EtcdCluster,
     member: Option<&str>,
-) -> Result<Vec<u16>, PluginError> {
+) -> PluginResult<Vec<u16>> {
     let name = cluster.name_any();
     let pods = session.namespaced_api::<Pod>();
     let mut found = wait_for_member_pods(session, cluster).await?;
@@ -54,23 +54,19 @@ pub(super) async fn forward_local_ports_to_members(
 ///
 /// The operator gets a member's health directly from etcd. It can therefore report the member as healthy before the
 /// kubelet reports the pod as Running.
-async fn wait_for_member_pods(
-    session: &Session,
-    cluster: &EtcdCluster,
-) -> Result<Vec<Pod>, PluginError> {
+async fn wait_for_member_pods(session: &Session, cluster: &EtcdCluster) -> PluginResult<Vec<Pod>> {
     let deadline = Instant::now() + POD_PENDING_TIMEOUT;
     loop {
         let pods = session.member_pods(cluster).await?;
-        if !pods.iter().any(|pod| is_pod_pending_but_member_healthy(cluster, pod))
-            || Instant::now() >= deadline
-        {
+        let is_lagging = pods.iter().any(|pod| is_pending_but_healthy(cluster, pod));
+        if !is_lagging || Instant::now() >= deadline {
             return Ok(pods);
         }
         sleep(POD_STATUS_POLL_INTERVAL).await;
     }
 }
 
-fn is_pod_pending_but_member_healthy(cluster: &EtcdCluster, pod: &Pod) -> bool {
+fn is_pending_but_healthy(cluster: &EtcdCluster, pod: &Pod) -> bool {
     let mut members = cluster.status.iter().flat_map(|it| &it.members);
     phase(pod) == Some("Pending") && members.any(|it| it.healthy && it.name == pod.name_any())
 }
@@ -104,10 +100,7 @@ mod tests {
             let member = json!({"name": "demo-0", "id": "1", "role": "Leader", "healthy": healthy});
             let cluster = json!({"metadata": {}, "spec": {}, "status": {"members": [member]}});
             let pod = json!({"metadata": {"name": "demo-0"}, "status": {"phase": phase}});
-            is_pod_pending_but_member_healthy(
-                &from_value(cluster).unwrap(),
-                &from_value(pod).unwrap(),
-            )
+            is_pending_but_healthy(&from_value(cluster).unwrap(), &from_value(pod).unwrap())
         };
         assert!(is_awaited(true, "Pending"));
         assert!(!is_awaited(true, "Running") && !is_awaited(false, "Pending"));
