@@ -223,10 +223,8 @@ impl ControlPlane {
         node: &str,
         power: NodePowerState,
     ) {
-        self.notes.push(ControlPlaneTraceEntry {
-            who: node.to_owned(),
-            what: format!("power {power:?}"),
-        });
+        let what = format!("power {power:?}");
+        self.notes.push(ControlPlaneTraceEntry { who: node.to_owned(), what });
         self.kubelets.set_power(api, runtime, &mut self.notes, now, node, power);
         *self.silent.lock() = self.kubelets.last_heartbeats_of_down_nodes();
         let node = ObjectKey::new("", node);
@@ -255,18 +253,13 @@ impl ControlPlane {
         for change in api.changes_since(self.seen.unwrap_or(0)) {
             self.kubelets.observe_change(&change, now);
             self.firewall.lock().apply_object_change(&change);
-            self.enqueue_reconciles_for_change(&change, api, now);
+            self.enqueue_reconciles(&change, api, now);
             self.update_dns_and_proxy(&change, now);
         }
         self.seen = Some(revision);
     }
 
-    fn enqueue_reconciles_for_change(
-        &mut self,
-        change: &ObjectChange,
-        api: &ApiServer,
-        now: Timestamp,
-    ) {
+    fn enqueue_reconciles(&mut self, change: &ObjectChange, api: &ApiServer, now: Timestamp) {
         for entry in &mut self.loops {
             for key in entry.controller.affected(change, api) {
                 let at = now + self.draw.sample_delay(entry.delay);
@@ -334,6 +327,7 @@ fn build_control_loops(
         manager,
         delay,
     };
+    let node_lifecycle = NodeLifecycleController::new(timings, down_node_heartbeats);
     let mut loops = vec![
         entry(Box::new(ServiceAccountController), timings.controller),
         entry(Box::new(StatefulSetController), timings.controller),
@@ -341,10 +335,7 @@ fn build_control_loops(
         entry(Box::new(VolumeProtectionController), timings.controller),
         entry(Box::new(EndpointsController), timings.endpoints),
         entry(Box::new(DisruptionController), timings.controller),
-        entry(
-            Box::new(NodeLifecycleController::new(timings, down_node_heartbeats)),
-            timings.controller,
-        ),
+        entry(Box::new(node_lifecycle), timings.controller),
         entry(Box::<GarbageCollector>::default(), timings.garbage),
         entry(Box::new(NamespaceController), timings.controller),
         entry(Box::new(ResourceQuotaController), timings.controller),
@@ -358,14 +349,11 @@ fn build_control_loops(
         entry(Box::new(CertManager(options.sign)), timings.signing),
     ];
     let instance = "default-scheduler-simulated";
+    let format = EventTimeAndCountFormat::Series;
     loops.push(ControlLoop {
         controller: Box::new(Scheduler::default()),
         queue: WorkQueue::default(),
-        recorder: EventRecorder::new(
-            "default-scheduler",
-            instance,
-            EventTimeAndCountFormat::Series,
-        ),
+        recorder: EventRecorder::new("default-scheduler", instance, format),
         manager: "kube-scheduler",
         delay: timings.scheduler,
     });
@@ -373,12 +361,8 @@ fn build_control_loops(
 }
 
 fn livelock_message(trace_entries: &[ControlPlaneTraceEntry], now: Timestamp) -> String {
-    let last: Vec<String> = trace_entries
-        .iter()
-        .rev()
-        .take(6)
-        .map(|note| format!("{}: {}", note.who, note.what))
-        .collect();
+    let last = trace_entries.iter().rev().take(6);
+    let last: Vec<String> = last.map(|note| format!("{}: {}", note.who, note.what)).collect();
     format!(
         "the simulated Kubernetes controllers are stuck in a loop at {now}. Their last actions, \
          newest first, were:\n  {}",

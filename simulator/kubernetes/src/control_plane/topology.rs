@@ -30,7 +30,8 @@ pub enum VolumeTopology {
 }
 
 impl VolumeTopology {
-    const PROVISIONERS_AND_AFFINITY_LABELS: [(Self, &'static str, &'static str); 3] = [
+    /// Each topology with its provisioner and its node affinity label.
+    const PROVISIONERS: [(Self, &'static str, &'static str); 3] = [
         (Self::Everywhere, "simulated.kubernetes.io/volumes", ""),
         (Self::Node, "simulated.kubernetes.io/disks", HOSTNAME_LABEL),
         (Self::Zone, "simulated.kubernetes.io/zonal-volumes", ZONE_LABEL),
@@ -38,8 +39,7 @@ impl VolumeTopology {
 
     #[must_use]
     pub fn provisioner(self) -> &'static str {
-        let found =
-            Self::PROVISIONERS_AND_AFFINITY_LABELS.iter().find(|(topology, ..)| *topology == self);
+        let found = Self::PROVISIONERS.iter().find(|(topology, ..)| *topology == self);
         found.map_or("", |(_, provisioner, _)| provisioner)
     }
 }
@@ -48,9 +48,7 @@ impl VolumeTopology {
 /// attach it.
 #[must_use]
 pub fn volume_node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
-    let found = VolumeTopology::PROVISIONERS_AND_AFFINITY_LABELS
-        .iter()
-        .find(|(_, name, _)| *name == provisioner);
+    let found = VolumeTopology::PROVISIONERS.iter().find(|(_, name, _)| *name == provisioner);
     let (.., key) = found.filter(|(.., key)| !key.is_empty())?;
     let domain = node.label(key)?;
     let requirement = json!({"key": key, "operator": "In", "values": [domain]});

@@ -48,26 +48,22 @@ impl Controller for ServiceAccountController {
         if cluster.get(&NAMESPACES, "", namespace).is_some_and(|found| !found.is_terminating()) {
             let account =
                 json!({"metadata": {"name": DEFAULT_SERVICE_ACCOUNT, "namespace": namespace}});
-            create_if_missing(cluster, &SERVICE_ACCOUNTS, account)?;
+            ensure_exists(cluster, &SERVICE_ACCOUNTS, account)?;
             let certificate = json!({
                 "metadata": {"name": ROOT_CA_CONFIG_MAP, "namespace": namespace, "annotations": {
                     "kubernetes.io/description": "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of Kubernetes clusters.",
                 }},
                 "data": {"ca.crt": ""},
             });
-            create_if_missing(cluster, &CONFIG_MAPS, certificate)?;
+            ensure_exists(cluster, &CONFIG_MAPS, certificate)?;
         }
         Ok(Requeue::No)
     }
 }
 
-fn create_if_missing(
-    cluster: &mut ControllerClient,
-    resource: &Resource,
-    object: Value,
-) -> ApiResult {
+fn ensure_exists(cluster: &mut ControllerClient, resource: &Resource, object: Value) -> ApiResult {
     let key = ObjectKey::from_object(&object);
-    if cluster.get(resource, &key.namespace, &key.name).is_none() {
+    if cluster.get_by_key(resource, &key).is_none() {
         cluster.create(resource, object)?;
     }
     Ok(())

@@ -80,9 +80,7 @@ impl Controller for CertManager {
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let kind = cluster.api().resource_of_kind(CERT_MANAGER_API_VERSION, "Certificate");
         let Some(kind) = kind else { return Ok(Requeue::No) };
-        let Some(certificate) = cluster.get(&kind, &key.namespace, &key.name) else {
-            return Ok(Requeue::No);
-        };
+        let Some(certificate) = cluster.get_by_key(&kind, key) else { return Ok(Requeue::No) };
         let secret = cluster.get(&SECRETS, &key.namespace, certificate.text("/spec/secretName"));
         let observed = &certificate["status"]["observedGeneration"];
         let is_current = *observed == certificate["metadata"]["generation"];

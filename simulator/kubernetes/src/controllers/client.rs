@@ -13,7 +13,7 @@ use super::{
     object::{Meta, ObjectKey, controller_reference},
 };
 pub(crate) use crate::api::ApiResult;
-use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource};
+use crate::api::{ApiServer, DeleteOptions, Propagation, Resource, resource::PODS};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControlPlaneTraceEntry {
@@ -65,6 +65,10 @@ impl<'a> ControllerClient<'a> {
         self.api.get(resource, namespace, name)
     }
 
+    pub(crate) fn get_by_key(&self, resource: &Resource, key: &ObjectKey) -> Option<Arc<Value>> {
+        self.get(resource, &key.namespace, &key.name)
+    }
+
     #[must_use]
     pub fn list(&self, resource: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
         self.api.list(resource, namespace)
@@ -110,6 +114,16 @@ impl<'a> ControllerClient<'a> {
             ..DeleteOptions::default()
         };
         self.delete_with_options(resource, object.namespace(), object.name(), &options)
+    }
+
+    /// Deletes a pod with a UID precondition and no grace period.
+    pub(crate) fn force_delete_pod(&mut self, pod: &Value) -> ApiResult {
+        let options = DeleteOptions {
+            grace_period_seconds: Some(0),
+            uid: Some(pod.uid().to_owned()),
+            ..DeleteOptions::default()
+        };
+        self.delete_with_options(&PODS, pod.namespace(), pod.name(), &options).map(drop)
     }
 
     /// Deletes an object by name, without preconditions.
@@ -178,18 +192,11 @@ impl<'a> ControllerClient<'a> {
         &mut self,
         pod: &Value,
         container: &str,
-        (event_type, reason): (&str, &str),
+        type_and_reason: (&str, &str),
         message: &str,
     ) {
         let field = format!("spec.containers{{{container}}}");
-        self.recorder.record_for_field(
-            self.api,
-            self.now,
-            pod,
-            &field,
-            (event_type, reason),
-            message,
-        );
+        self.recorder.record_for_field(self.api, self.now, pod, &field, type_and_reason, message);
     }
 
     pub fn trace(&mut self, message: impl Display) {
@@ -197,11 +204,7 @@ impl<'a> ControllerClient<'a> {
             .push(ControlPlaneTraceEntry { who: self.who.clone(), what: message.to_string() });
     }
 
-    fn trace_result<T>(
-        &mut self,
-        description: &str,
-        result: Result<T, ApiError>,
-    ) -> Result<T, ApiError> {
+    fn trace_result<T>(&mut self, description: &str, result: ApiResult<T>) -> ApiResult<T> {
         match &result {
             Ok(_) => self.trace(description),
             Err(error) => self.trace(format_args!("{description}: {error}")),

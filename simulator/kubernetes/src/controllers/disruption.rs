@@ -48,7 +48,7 @@ impl Controller for DisruptionController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let Some(budget) = cluster.get(&POD_DISRUPTION_BUDGETS, &key.namespace, &key.name) else {
+        let Some(budget) = cluster.get_by_key(&POD_DISRUPTION_BUDGETS, key) else {
             return Ok(Requeue::No);
         };
         let mut pods = cluster.list(&PODS, Some(&key.namespace));

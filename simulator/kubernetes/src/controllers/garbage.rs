@@ -42,7 +42,7 @@ impl Controller for GarbageCollector {
             let mut keys: Vec<ObjectKey> =
                 self.dependents.remove(object.uid()).into_iter().flatten().collect();
             // An owner in foreground deletion may have been waiting for this dependent.
-            let waiting_key = |owner: &Owner| owner_key_if_foreground_deleting(api, object, owner);
+            let waiting_key = |owner: &Owner| key_of_waiting_owner(api, object, owner);
             keys.extend(owners.iter().filter_map(waiting_key));
             return keys;
         }
@@ -106,11 +106,10 @@ impl GarbageCollector {
     ) -> ApiResult {
         let owners = object.owners();
         let (mut has_live_owner, mut lost, mut waiting) = (false, Vec::new(), Vec::new());
-        let is_waiting = |it: &Value| it.is_terminating() && it.has_finalizer(FOREGROUND_FINALIZER);
         for owner in &owners {
             match resolve_owner(cluster.api(), object, owner)? {
                 None => lost.push(owner.uid.as_str()),
-                Some(found) if is_waiting(&found) => waiting.push(owner.uid.as_str()),
+                Some(found) if is_foreground_deleting(&found) => waiting.push(owner.uid.as_str()),
                 Some(_) => has_live_owner = true,
             }
         }
@@ -225,13 +224,12 @@ fn resolve_owner(
     Ok(found.filter(|found| found.uid() == owner.uid))
 }
 
-fn owner_key_if_foreground_deleting(
-    api: &ApiServer,
-    dependent: &Value,
-    owner: &Owner,
-) -> Option<ObjectKey> {
+fn is_foreground_deleting(object: &Value) -> bool {
+    object.is_terminating() && object.has_finalizer(FOREGROUND_FINALIZER)
+}
+
+fn key_of_waiting_owner(api: &ApiServer, dependent: &Value, owner: &Owner) -> Option<ObjectKey> {
     let found = resolve_owner(api, dependent, owner).ok()??;
-    let waits = found.is_terminating() && found.has_finalizer(FOREGROUND_FINALIZER);
     let resource = api.resource_of_kind(&owner.api_version, &owner.kind)?;
-    waits.then(|| queue_key_for_object(&resource.id, &found))
+    is_foreground_deleting(&found).then(|| queue_key_for_object(&resource.id, &found))
 }

@@ -20,7 +20,7 @@ use super::{
     timings::Timings,
 };
 use crate::api::{
-    ApiServer, DeleteOptions, ObjectChange,
+    ApiServer, ObjectChange,
     resource::{NODES, PODS},
 };
 pub use crate::compat::controllers_node_lifecycle::*;
@@ -126,7 +126,7 @@ impl NodeLifecycleController {
         if until > cluster.now() {
             return Ok(Requeue::At(until));
         }
-        left.iter().try_for_each(|pod| force_delete_pod(cluster, pod))?;
+        left.iter().try_for_each(|pod| cluster.force_delete_pod(pod))?;
         Ok(Requeue::No)
     }
 }
@@ -134,15 +134,6 @@ impl NodeLifecycleController {
 fn pods_on_node(cluster: &ControllerClient, node: &str) -> Vec<Arc<Value>> {
     let all = cluster.list(&PODS, None);
     all.into_iter().filter(|pod| pods::node_name(pod) == Some(node)).collect()
-}
-
-fn force_delete_pod(cluster: &mut ControllerClient, pod: &Value) -> ApiResult {
-    let options = DeleteOptions {
-        grace_period_seconds: Some(0),
-        uid: Some(pod.uid().to_owned()),
-        ..DeleteOptions::default()
-    };
-    cluster.delete_with_options(&PODS, pod.namespace(), pod.name(), &options).map(drop)
 }
 
 /// Sets the node's conditions to `Unknown` and marks its pods as not ready.
@@ -237,7 +228,7 @@ fn evict_pods_for_taints(cluster: &mut ControllerClient, node_name: &str) -> Api
     for pod in pods_on_node(cluster, node_name) {
         if pod.is_terminating() {
             if out_of_service && !node.condition_is_true("Ready") {
-                force_delete_pod(cluster, &pod)?;
+                cluster.force_delete_pod(&pod)?;
             }
             continue;
         }

@@ -8,8 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{client::ControllerClient, object::ObjectKey};
-use crate::api::{ApiError, ApiServer, ObjectChange};
+use super::{
+    client::{ApiResult, ControllerClient},
+    object::ObjectKey,
+};
+use crate::api::{ApiServer, ObjectChange};
 pub use crate::compat::controllers_queue::*;
 
 /// A simulated Kubernetes controller. It decides which objects a change affects, and reconciles those objects.
@@ -25,11 +28,7 @@ pub trait Controller: Send {
     /// # Errors
     ///
     /// Returns the API server's error. The object is then retried with backoff.
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &ObjectKey,
-    ) -> Result<Requeue, ApiError>;
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue>;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,12 +121,7 @@ impl WorkQueue {
     }
 
     /// Records the outcome of a reconcile, and queues a requeue or a retry with backoff if needed.
-    pub fn record_outcome(
-        &mut self,
-        key: ObjectKey,
-        outcome: &Result<Requeue, ApiError>,
-        now: Timestamp,
-    ) {
+    pub fn record_outcome(&mut self, key: ObjectKey, outcome: &ApiResult<Requeue>, now: Timestamp) {
         match outcome {
             Ok(again) => {
                 self.failures.remove(&key);
@@ -153,6 +147,7 @@ fn retry_delay(failures: u32) -> SignedDuration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::ApiError;
 
     fn at(milli: i64) -> Timestamp {
         Timestamp::from_millisecond(milli).unwrap()

@@ -45,9 +45,7 @@ impl Controller for ResourceQuotaController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let Some(quota) = cluster.get(&RESOURCE_QUOTAS, &key.namespace, &key.name) else {
-            return Ok(Requeue::No);
-        };
+        let Some(quota) = cluster.get_by_key(&RESOURCE_QUOTAS, key) else { return Ok(Requeue::No) };
         let hard = &quota["spec"]["hard"];
         let total = namespace_quota_usage(cluster.api(), &key.namespace);
         let used = hard.as_object().into_iter().flatten().map(|(name, _)| {

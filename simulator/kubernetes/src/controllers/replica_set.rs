@@ -20,7 +20,7 @@ use crate::api::{
     resource::{PODS, REPLICA_SETS},
 };
 
-pub(super) const REPLICA_FAILURE_CONDITION: &str = "ReplicaFailure";
+pub(super) const REPLICA_FAILURE: &str = "ReplicaFailure";
 const DELETION_COST_ANNOTATION: &str = "controller.kubernetes.io/pod-deletion-cost";
 
 #[derive(Debug, Default)]
@@ -42,9 +42,7 @@ impl Controller for ReplicaSetController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let Some(set) = cluster.get(&REPLICA_SETS, &key.namespace, &key.name) else {
-            return Ok(Requeue::No);
-        };
+        let Some(set) = cluster.get_by_key(&REPLICA_SETS, key) else { return Ok(Requeue::No) };
         let mut active = cluster.list(&PODS, Some(&key.namespace));
         active.retain(|pod| workload::is_active(pod));
         let active = workload::adopt_and_release_dependents(cluster, &set, &PODS, active, |_| {})?;
@@ -129,14 +127,14 @@ fn with_recomputed_status(
     workload::set_status_counts(&mut updated, &counts);
     updated["status"]["replicas"] = active.len().into();
     // The condition keeps the first error of a series.
-    if failure.is_some() != set.condition(REPLICA_FAILURE_CONDITION).is_some() {
+    if failure.is_some() != set.condition(REPLICA_FAILURE).is_some() {
         let condition = failure.map(|(reason, error)| {
             json!({
-                "type": REPLICA_FAILURE_CONDITION, "status": "True", "reason": reason,
+                "type": REPLICA_FAILURE, "status": "True", "reason": reason,
                 "message": error.message, "lastTransitionTime": timestamp_to_json(now),
             })
         });
-        workload::replace_condition(&mut updated, REPLICA_FAILURE_CONDITION, condition);
+        workload::replace_condition(&mut updated, REPLICA_FAILURE, condition);
     }
     updated
 }

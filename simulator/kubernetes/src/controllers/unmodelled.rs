@@ -31,15 +31,12 @@ impl Controller for UnmodelledJobReporter {
 
     fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<ObjectKey> {
         let is_new_job = change.previous.is_none() && change.is_for_resource(&JOBS);
-        if is_new_job && unmodelled_job_feature(&change.object).is_some() {
-            vec![ObjectKey::from_object(&change.object)]
-        } else {
-            Vec::new()
-        }
+        let is_unmodelled = is_new_job && unmodelled_job_feature(&change.object).is_some();
+        Vec::from_iter(is_unmodelled.then(|| ObjectKey::from_object(&change.object)))
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        if let Some(job) = cluster.get(&JOBS, &key.namespace, &key.name)
+        if let Some(job) = cluster.get_by_key(&JOBS, key)
             && let Some(feature) = unmodelled_job_feature(&job)
         {
             let message = format!(

@@ -138,11 +138,8 @@ pub(super) fn delete_pod(cluster: &mut ControllerClient, owner: &Value, pod: &Va
     let result = cluster.delete_named(&PODS, pod.namespace(), pod.name());
     match &result {
         Ok(_) => {
-            cluster.record_event(
-                owner,
-                "SuccessfulDelete",
-                &format!("Deleted pod: {}", pod.name()),
-            );
+            let message = format!("Deleted pod: {}", pod.name());
+            cluster.record_event(owner, "SuccessfulDelete", &message);
         }
         Err(error) => {
             cluster.record_warning(owner, "FailedDelete", &format!("Error deleting: {error}"));
@@ -189,14 +186,9 @@ pub(super) fn set_status_counts(object: &mut Value, counts: &[(&str, i64)]) {
     }
 }
 
-/// Replaces the status condition of type `condition_type` with `condition`. Passing `None` removes the condition.
-pub(super) fn replace_condition(
-    object: &mut Value,
-    condition_type: &str,
-    condition: Option<Value>,
-) {
-    let others =
-        object.items("/status/conditions").iter().filter(|it| it["type"] != condition_type);
+/// Replaces the status condition of type `kind` with `condition`. Passing `None` removes the condition.
+pub(super) fn replace_condition(object: &mut Value, kind: &str, condition: Option<Value>) {
+    let others = object.items("/status/conditions").iter().filter(|it| it["type"] != kind);
     let conditions: Vec<Value> = others.cloned().chain(condition).collect();
     let status = ensure_object_at(object, &["status"]);
     if conditions.is_empty() {

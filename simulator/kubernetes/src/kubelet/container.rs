@@ -205,10 +205,7 @@ impl ContainerWorker {
 
     /// Returns the state of the container to probe, or `None` if the container is not running or the kubelet has not
     /// yet seen it start. `terminating` says whether the pod is terminating, and is copied into the result.
-    pub(super) fn container_state_for_probe(
-        &self,
-        terminating: bool,
-    ) -> Option<ProbedContainerState> {
+    pub(super) fn state_for_probe(&self, terminating: bool) -> Option<ProbedContainerState> {
         let ReportedContainerState::Running { id, since } = self.reported.state else {
             return None;
         };

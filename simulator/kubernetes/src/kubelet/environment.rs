@@ -152,10 +152,8 @@ fn resolve_env_var(
     }
     let sources = from.as_object().into_iter().flatten();
     let named: Vec<&str> = sources.map(|(name, _)| name.as_str()).collect();
-    Err(ContainerConfigError::NotModelled(format!(
-        "an environment variable with valueFrom.{}",
-        named.join(", ")
-    )))
+    let what = format!("an environment variable with valueFrom.{}", named.join(", "));
+    Err(ContainerConfigError::NotModelled(what))
 }
 
 /// Returns the downward API value of a pod field.
@@ -184,9 +182,8 @@ pub fn resolve_field_ref(
         "status.podIP" | "status.podIPs" => &addresses.pod_ip,
         "status.hostIP" | "status.hostIPs" => &addresses.host_ip,
         _ => {
-            return Err(ContainerConfigError::NotModelled(format!(
-                "the downward API fieldPath {path}"
-            )));
+            let what = format!("the downward API fieldPath {path}");
+            return Err(ContainerConfigError::NotModelled(what));
         }
     };
     Ok(text.to_owned())

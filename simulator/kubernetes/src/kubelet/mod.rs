@@ -256,20 +256,14 @@ impl Kubelets {
             let location = PodWorkerKey { node: node.to_owned(), pod_uid };
             self.syncs.cancel(&location);
             if power.is_kubelet_running() {
-                self.with_pod_worker(
-                    api,
-                    runtime,
-                    trace_entries,
-                    now,
-                    &location,
-                    |worker, context| {
-                        worker.abandon_probe_attempts();
-                        if rebooted {
-                            worker.handle_reboot(context);
-                        }
-                        worker.relist_at = Some(now);
-                    },
-                );
+                let resume = |worker: &mut PodWorker, context: &mut PodSyncContext| {
+                    worker.abandon_probe_attempts();
+                    if rebooted {
+                        worker.handle_reboot(context);
+                    }
+                    worker.relist_at = Some(now);
+                };
+                self.with_pod_worker(api, runtime, trace_entries, now, &location, resume);
             }
         }
         if power.is_kubelet_running() {
@@ -387,12 +381,8 @@ fn worker_has_seen_change(worker: &PodWorker, change: &ObjectChange) -> bool {
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }
 
-fn last_heartbeat_time(
-    now: Timestamp,
-    timer_offset: SignedDuration,
-    period: SignedDuration,
-) -> Timestamp {
+fn last_heartbeat_time(now: Timestamp, phase: SignedDuration, period: SignedDuration) -> Timestamp {
     let period = period.as_nanos().max(1);
-    let since = (now.as_nanosecond() - timer_offset.as_nanos()).rem_euclid(period);
+    let since = (now.as_nanosecond() - phase.as_nanos()).rem_euclid(period);
     now - SignedDuration::from_nanos(i64::try_from(since).unwrap_or(0))
 }

@@ -7,20 +7,20 @@ use std::{collections::BTreeMap, fmt::Display, net::IpAddr, ops::Range, sync::Ar
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
+use self::PodLifecycleStage::{Finished, Gone, Leaving, Mounting, Networking, Running, Stopping};
 use super::{
     container::ContainerWorker,
     container_status::{ReportedContainerStatus, TerminationCause},
     environment::PodAddresses,
     pod_context::PodSyncContext,
     probe::UnsupportedPodSpecError,
-    programless::simplify_pod_for_stub_runtime,
+    programless::simplify_for_stub_runtime,
     status::{self, PodView},
     volumes,
 };
 use crate::{
     api::resource::PODS,
-    controllers::NOT_MODELLED_REASON,
-    controllers::{object::Meta, pods, timings::DelayRange},
+    controllers::{NOT_MODELLED_REASON, object::Meta, pods, timings::DelayRange},
     runtime::{ContainerId, Sandbox, Volume},
 };
 
@@ -71,13 +71,11 @@ impl PodWorker {
     pub(super) fn new(pod: Arc<Value>, context: &mut PodSyncContext) -> Self {
         let now = context.now();
         let stage_at = context.time_after_random_delay(context.timings.mount);
+        let runnable_pod = simplify_for_stub_runtime(&pod, context.runtime);
         let mut worker = Self {
-            stage: PodLifecycleStage::Mounting { failures: 0 },
+            stage: Mounting { failures: 0 },
             stage_at: Some(stage_at),
-            containers: new_container_workers(
-                &simplify_pod_for_stub_runtime(&pod, context.runtime),
-                now,
-            ),
+            containers: new_container_workers(&runnable_pod, now),
             inits: pod.items("/spec/initContainers").len(),
             volumes: BTreeMap::new(),
             removed: false,
@@ -95,7 +93,7 @@ impl PodWorker {
             worker.relist_at = Some(context.next_relist_time());
         }
         if pods::is_finished(&worker.pod) {
-            worker.stage = PodLifecycleStage::Finished;
+            worker.stage = Finished;
             worker.stage_at = None;
         }
         worker
@@ -104,7 +102,7 @@ impl PodWorker {
     /// Runs all of the pod's work that is due, and returns the time at which more work is due.
     pub(super) fn run_due_work(&mut self, context: &mut PodSyncContext) -> Option<Timestamp> {
         let now = context.now();
-        while self.stage != PodLifecycleStage::Gone {
+        while self.stage != Gone {
             let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
             if due(self.stage_at) {
                 self.stage_at = None;
@@ -128,7 +126,7 @@ impl PodWorker {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
-        if self.stage == PodLifecycleStage::Gone {
+        if self.stage == Gone {
             return None;
         }
         let containers = self.containers.iter().filter_map(ContainerWorker::next_deadline);
@@ -160,41 +158,34 @@ impl PodWorker {
 
     fn advance_pod_stage(&mut self, context: &mut PodSyncContext) {
         match self.stage {
-            PodLifecycleStage::Mounting { failures } => self.mount_volumes(context, failures),
-            PodLifecycleStage::Networking => self.create_sandbox(context),
-            PodLifecycleStage::Leaving => self.remove_sandbox_and_delete_pod(context),
-            PodLifecycleStage::Running
-            | PodLifecycleStage::Stopping
-            | PodLifecycleStage::Finished
-            | PodLifecycleStage::Gone => {}
+            Mounting { failures } => self.mount_volumes(context, failures),
+            Networking => self.create_sandbox(context),
+            Leaving => self.remove_sandbox_and_delete_pod(context),
+            Running | Stopping | Finished | Gone => {}
         }
     }
 
     fn mount_volumes(&mut self, context: &mut PodSyncContext, previous_failures: u32) {
-        let pod = simplify_pod_for_stub_runtime(&self.pod, context.runtime);
-        match volumes::resolve_volumes(context.cluster.api(), &pod, &self.pod_and_host_ips(context))
-        {
+        let pod = simplify_for_stub_runtime(&self.pod, context.runtime);
+        let addresses = self.pod_and_host_ips(context);
+        match volumes::resolve_volumes(context.cluster.api(), &pod, &addresses) {
             Ok(volumes) => {
                 self.volumes = volumes;
-                self.stage = PodLifecycleStage::Networking;
+                self.stage = Networking;
                 self.stage_at = Some(context.time_after_random_delay(context.timings.sandbox));
             }
             Err(why) => {
                 context.cluster.record_warning(&self.pod, "FailedMount", &why.to_string());
                 if why.is_not_modelled() {
-                    self.record_not_modelled_warning(&why, context);
+                    self.warn_not_modelled(&why, context);
                 }
-                self.stage = PodLifecycleStage::Mounting { failures: previous_failures + 1 };
+                self.stage = Mounting { failures: previous_failures + 1 };
                 self.stage_at = Some(context.now() + mount_retry_delay(previous_failures));
             }
         }
     }
 
-    pub(super) fn record_not_modelled_warning(
-        &self,
-        message: &dyn Display,
-        context: &mut PodSyncContext,
-    ) {
+    pub(super) fn warn_not_modelled(&self, message: &dyn Display, context: &mut PodSyncContext) {
         context.cluster.record_warning(&self.pod, NOT_MODELLED_REASON, &message.to_string());
     }
 
@@ -211,7 +202,7 @@ impl PodWorker {
             Ok(ip) => {
                 self.ip = Some(ip);
                 self.sandbox = true;
-                self.stage = PodLifecycleStage::Running;
+                self.stage = Running;
                 let Sandbox { namespace, name, .. } = &sandbox;
                 context.cluster.trace(format_args!(
                     "created the sandbox of pod {namespace}/{name} with IP {ip}"
@@ -242,19 +233,19 @@ impl PodWorker {
         if self.is_terminating() {
             self.stop_containers(context);
         }
-        if self.stage == PodLifecycleStage::Running {
+        if self.stage == Running {
             if !context.old_files {
                 self.refresh_mounted_files(context);
             }
             self.reconcile_containers(context);
         }
-        if self.stage == PodLifecycleStage::Gone {
+        if self.stage == Gone {
             return;
         }
         self.write_status(context);
         let is_blocked = self.has_container_unable_to_start();
         let again = if is_blocked { SYNC_RETRY_DELAY } else { context.timings.sync };
-        if self.stage != PodLifecycleStage::Finished {
+        if self.stage != Finished {
             self.sync_at = Some(context.time_after_random_delay(again));
         }
     }
@@ -295,7 +286,7 @@ impl PodWorker {
     fn refresh_mounted_files(&mut self, context: &mut PodSyncContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
         let (api, addresses) = (context.cluster.api(), self.pod_and_host_ips(context));
-        let pod = simplify_pod_for_stub_runtime(&self.pod, context.runtime);
+        let pod = simplify_for_stub_runtime(&self.pod, context.runtime);
         let Ok(fresh) = volumes::resolve_volumes(api, &pod, &addresses) else { return };
         if fresh == self.volumes {
             return;
@@ -327,10 +318,7 @@ impl PodWorker {
             sandbox: self.sandbox,
             host_ip: context.node.ip.clone(),
             start: self.since,
-            terminal: matches!(
-                self.stage,
-                PodLifecycleStage::Leaving | PodLifecycleStage::Finished | PodLifecycleStage::Gone
-            ),
+            terminal: matches!(self.stage, Leaving | Finished | Gone),
         };
         let offset = context.node.clock_offset;
         view.shift_times(offset);
@@ -361,11 +349,11 @@ impl PodWorker {
         self.sync_at = Some(now);
         if self.remove_sandbox_if_present(context)
             && !self.is_terminating()
-            && self.stage == PodLifecycleStage::Running
+            && self.stage == Running
         {
             let message = "Pod sandbox changed, it will be killed and re-created.";
             context.cluster.record_event(&self.pod, "SandboxChanged", message);
-            self.stage = PodLifecycleStage::Networking;
+            self.stage = Networking;
             self.stage_at = Some(context.time_after_random_delay(context.timings.sandbox));
         }
         self.schedule_teardown_if_stopped(context);

@@ -17,7 +17,7 @@ const VOLUME_TYPES_STUBBED_AS_EMPTY_DIR: [&str; 3] = ["emptyDir", "hostPath", "c
 
 /// Returns `pod` unchanged, unless `runtime` is a stub that executes no programs. For a stub, returns a copy in which
 /// the features that the simulated kubelet lacks are replaced or removed.
-pub(super) fn simplify_pod_for_stub_runtime(
+pub(super) fn simplify_for_stub_runtime(
     pod: &Arc<Value>,
     runtime: &dyn ContainerRuntime,
 ) -> Arc<Value> {

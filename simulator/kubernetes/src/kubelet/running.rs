@@ -27,8 +27,7 @@ impl PodWorker {
         let now = context.now();
         for index in 0..self.containers.len() {
             let container = &mut self.containers[index];
-            if container.start_at.is_some_and(|at| at <= now) {
-                container.start_at = None;
+            if container.start_at.take_if(|at| *at <= now).is_some() {
                 self.start_container(index, context);
                 return true;
             }
@@ -38,8 +37,7 @@ impl PodWorker {
                 }
                 return true;
             }
-            if container.kill_at.is_some_and(|at| at <= now) {
-                container.kill_at = None;
+            if container.kill_at.take_if(|at| *at <= now).is_some() {
                 if let Some(id) = container.running_container_id() {
                     context.runtime.signal(id, Signal::Kill);
                 }
@@ -130,8 +128,6 @@ impl PodWorker {
         };
         if *failed_image != image {
             container.pull = Backoff::default();
-            container.start_at = Some(now);
-            return;
         }
         if container.pull.full_delay_if_backing_off(*failed, now).is_none() {
             container.start_at = Some(now);
@@ -188,7 +184,7 @@ impl PodWorker {
         let api = context.cluster.api();
         let env = environment::resolve_env(api, &self.pod, spec, &self.pod_and_host_ips(context));
         if let Err(why @ environment::ContainerConfigError::NotModelled(_)) = &env {
-            self.record_not_modelled_warning(why, context);
+            self.warn_not_modelled(why, context);
         }
         let env = env.map_err(|why| why.to_string())?;
         Ok(Container {
@@ -196,7 +192,7 @@ impl PodWorker {
             image: spec.text("/image").to_owned(),
             command: environment::expand_arguments(spec, "command", &env),
             args: environment::expand_arguments(spec, "args", &env),
-            mounts: volumes::resolve_container_mounts_with_env(spec, &self.volumes, &env)?,
+            mounts: volumes::container_mounts_with_env(spec, &self.volumes, &env)?,
             env,
         })
     }
@@ -225,7 +221,6 @@ impl PodWorker {
         }
         container.blocked = Some(WaitingReason { reason: failed.reason, message: failed.message });
         self.schedule_container_start_retry(index, context);
-        self.relist_at = Some(context.next_relist_time());
     }
 
     fn mark_container_start_blocked(
@@ -241,20 +236,20 @@ impl PodWorker {
         context.cluster.record_container_event(&self.pod, &container.name, event, &text);
         container.blocked = Some(WaitingReason { reason: reason.to_owned(), message });
         self.schedule_container_start_retry(index, context);
-        self.relist_at = Some(context.next_relist_time());
     }
 
     fn schedule_container_start_retry(&mut self, index: usize, context: &mut PodSyncContext) {
         let at = context.time_after_random_delay(SYNC_RETRY_DELAY);
         self.containers[index].retry_at = Some(at);
         self.schedule_sync(at);
+        self.relist_at = Some(context.next_relist_time());
     }
 
     fn try_start_due_probe(&mut self, index: usize, context: &mut PodSyncContext) -> bool {
         let now = context.now();
         let terminating = self.is_terminating();
         let container = &mut self.containers[index];
-        let Some(target) = container.container_state_for_probe(terminating) else { return false };
+        let Some(target) = container.state_for_probe(terminating) else { return false };
         for probe in &mut container.probes {
             if probe.next_attempt_time().is_none_or(|at| at > now) {
                 continue;

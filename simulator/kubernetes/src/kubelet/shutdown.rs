@@ -11,7 +11,6 @@ use super::{
     pod_context::PodSyncContext,
 };
 use crate::{
-    api::{DeleteOptions, resource::PODS},
     controllers::object::Meta,
     runtime::{ContainerId, Signal},
 };
@@ -67,14 +66,8 @@ impl PodWorker {
             return;
         }
         self.write_status(context);
-        let options = DeleteOptions {
-            grace_period_seconds: Some(0),
-            uid: Some(self.pod.uid().to_owned()),
-            ..DeleteOptions::default()
-        };
-        let (namespace, name) = (self.pod.namespace(), self.pod.name());
         // The pod may already be gone or replaced by one of the same name; both are fine.
-        let _ = context.cluster.delete_with_options(&PODS, namespace, name, &options);
+        let _ = context.cluster.force_delete_pod(&self.pod);
     }
 
     /// Marks the pod as finished and removes its sandbox, after all containers exited on their own.

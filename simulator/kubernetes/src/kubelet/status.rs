@@ -164,7 +164,7 @@ fn pod_conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> V
         let message = format!("containers with incomplete status: [{}]", pending.join(" "));
         put("Initialized", false, "ContainersNotInitialized", &message);
     }
-    let (ready, reason, message) = ready_status_reason_and_message(pod, view, phase);
+    let (ready, reason, message) = containers_readiness(pod, view, phase);
     let unmet = unmet_readiness_gates_message(pod);
     if ready && !unmet.is_empty() {
         put("Ready", false, "ReadinessGatesNotReady", &unmet);
@@ -176,11 +176,8 @@ fn pod_conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> V
     conditions
 }
 
-fn ready_status_reason_and_message(
-    pod: &Value,
-    view: &PodView,
-    phase: &str,
-) -> (bool, &'static str, String) {
+/// Returns whether all containers are ready, with the reason and message for the pod's conditions.
+fn containers_readiness(pod: &Value, view: &PodView, phase: &str) -> (bool, &'static str, String) {
     match phase {
         "Succeeded" => return (false, "PodCompleted", String::new()),
         "Failed" => return (false, "PodFailed", String::new()),
@@ -281,21 +278,20 @@ mod tests {
 
     fn view(state: ReportedContainerState, last: Option<ContainerExit>) -> PodView {
         let ready = matches!(state, ReportedContainerState::Running { .. });
+        let container = ReportedContainerStatus { state, last, restarts: 0, ready, started: ready };
         PodView {
             inits: Vec::new(),
-            containers: vec![ReportedContainerStatus {
-                state,
-                last,
-                restarts: 0,
-                ready,
-                started: ready,
-            }],
+            containers: vec![container],
             ip: Some("10.0.0.7".to_owned()),
             sandbox: true,
             host_ip: "10.9.0.1".to_owned(),
             start: timestamp_at(0),
             terminal: false,
         }
+    }
+
+    fn running() -> ReportedContainerState {
+        ReportedContainerState::Running { id: ContainerId(1), since: timestamp_at(1) }
     }
 
     fn waiting(reason: &str) -> ReportedContainerState {
@@ -308,10 +304,8 @@ mod tests {
 
     #[test]
     fn the_phase_follows_containers_and_restart_policy() {
-        let running =
-            ReportedContainerState::Running { id: ContainerId(1), since: timestamp_at(1) };
         assert_eq!(phase_of("Always", &view(waiting("ContainerCreating"), None)), "Pending");
-        assert_eq!(phase_of("Always", &view(running, None)), "Running");
+        assert_eq!(phase_of("Always", &view(running(), None)), "Running");
         let crashing = view(waiting("CrashLoopBackOff"), Some(exit_with_code(1)));
         assert_eq!(phase_of("Always", &crashing), "Running");
         for (policy, code, phase) in [
@@ -359,9 +353,7 @@ mod tests {
     fn a_terminal_phase_never_changes() {
         let mut pod = pod("Always");
         pod["status"] = json!({"phase": "Failed", "reason": "Evicted", "message": "full"});
-        let running =
-            ReportedContainerState::Running { id: ContainerId(1), since: timestamp_at(1) };
-        let status = pod_status(&pod, &view(running, None), timestamp_at(9));
+        let status = pod_status(&pod, &view(running(), None), timestamp_at(9));
         assert_eq!(status["phase"], "Failed");
         assert_eq!(status["reason"], "Evicted");
     }
@@ -387,9 +379,7 @@ mod tests {
         let mut pod = pod("Always");
         pod["spec"]["readinessGates"] = json!([{"conditionType": "example.com/gate"}]);
         let ready = |pod: &Value| {
-            let running =
-                ReportedContainerState::Running { id: ContainerId(1), since: timestamp_at(1) };
-            let status = pod_status(pod, &view(running, None), timestamp_at(9));
+            let status = pod_status(pod, &view(running(), None), timestamp_at(9));
             let all = status.items("/conditions");
             all.iter().find(|it| it["type"] == "Ready").unwrap().clone()
         };

@@ -74,11 +74,11 @@ pub fn container_mounts(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
 ) -> Result<BTreeMap<String, Volume>, String> {
-    resolve_container_mounts_with_env(container, volumes, &BTreeMap::new())
+    container_mounts_with_env(container, volumes, &BTreeMap::new())
 }
 
 /// Returns the contents of a container's volume mounts by mount path, expanding `subPathExpr` with `variables`.
-pub(super) fn resolve_container_mounts_with_env(
+pub(super) fn container_mounts_with_env(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
     variables: &BTreeMap<String, String>,
@@ -339,11 +339,7 @@ mod tests {
         let volumes = BTreeMap::from([("data".to_owned(), persistent("pv"))]);
         let of_pod = |pod: &str| {
             let variables = BTreeMap::from([("POD".to_owned(), pod.to_owned())]);
-            resolve_container_mounts_with_env(
-                &json!({"volumeMounts": [mount]}),
-                &volumes,
-                &variables,
-            )
+            container_mounts_with_env(&json!({"volumeMounts": [mount]}), &volumes, &variables)
         };
         assert_eq!(of_pod("demo-1").unwrap()["/data"], persistent("pv/demo-1"));
         assert!(of_pod("../other").is_err());

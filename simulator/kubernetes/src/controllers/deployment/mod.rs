@@ -51,9 +51,7 @@ impl Controller for DeploymentController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let Some(stored) = cluster.get(&DEPLOYMENTS, &key.namespace, &key.name) else {
-            return Ok(Requeue::No);
-        };
+        let Some(stored) = cluster.get_by_key(&DEPLOYMENTS, key) else { return Ok(Requeue::No) };
         let sets = cluster.list(&REPLICA_SETS, Some(&key.namespace));
         let mut sets =
             workload::adopt_and_release_dependents(cluster, &stored, &REPLICA_SETS, sets, |_| {})?;

@@ -62,11 +62,8 @@ impl DeploymentSyncContext<'_, '_> {
         if set != *self.sets[new] {
             self.sets[new] = self.cluster.update(&REPLICA_SETS, set)?;
         }
-        set_annotation(
-            &mut self.deployment,
-            REVISION_ANNOTATION,
-            replica_set_revision(&self.sets[new]),
-        );
+        let revision = replica_set_revision(&self.sets[new]);
+        set_annotation(&mut self.deployment, REVISION_ANNOTATION, revision);
         if self.deployment.condition("Progressing").is_none() {
             let message = format!("Found new replica set {:?}", self.sets[new].name());
             self.set_progressing_condition(ProgressingReason::FoundNewReplicaSet, &message);
@@ -81,11 +78,8 @@ impl DeploymentSyncContext<'_, '_> {
                 set["metadata"]["annotations"][key] = value.clone();
             }
         }
-        let newest_old = self
-            .old_replica_set_indexes()
-            .into_iter()
-            .map(|old| replica_set_revision(&self.sets[old]))
-            .max();
+        let old_sets = self.old_replica_set_indexes().into_iter();
+        let newest_old = old_sets.map(|old| replica_set_revision(&self.sets[old])).max();
         let (current, next) = (replica_set_revision(set), newest_old.unwrap_or(0) + 1);
         if current < next {
             if current > 0 {
@@ -161,10 +155,8 @@ impl DeploymentSyncContext<'_, '_> {
         for index in old {
             let set = &self.sets[index];
             let is_observed = integer_at(set, "/status/observedGeneration") >= set.generation();
-            if is_observed
-                && self.replica_set_size(index) == 0
-                && integer_at(set, "/status/replicas") == 0
-            {
+            let has_pods = integer_at(set, "/status/replicas") != 0;
+            if is_observed && self.replica_set_size(index) == 0 && !has_pods {
                 self.cluster.delete(&REPLICA_SETS, set)?;
             }
         }

@@ -1,7 +1,7 @@
 //! Scales a Deployment's ReplicaSets. If the Deployment's `spec.replicas` changes during a rolling update, each
 //! ReplicaSet grows or shrinks in proportion to its size.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, iter::zip};
 
 use serde_json::Value;
 
@@ -19,10 +19,8 @@ use crate::{
 impl DeploymentSyncContext<'_, '_> {
     /// Whether the Deployment was scaled: `spec.replicas` differs from the value recorded on a non-empty ReplicaSet.
     pub(super) fn has_replica_count_changed(&self) -> bool {
-        let mut desired = self
-            .non_empty_replica_set_indexes()
-            .into_iter()
-            .filter_map(|it| self.deployment_replicas_at_last_resize(it));
+        let active = self.non_empty_replica_set_indexes().into_iter();
+        let mut desired = active.filter_map(|it| self.deployment_replicas_at_last_resize(it));
         desired.any(|desired| desired != self.spec.replicas)
     }
 
@@ -81,10 +79,7 @@ impl DeploymentSyncContext<'_, '_> {
             left -= share;
         }
         sizes[0] = (sizes[0] + left).max(0);
-        active
-            .into_iter()
-            .zip(sizes)
-            .try_for_each(|(index, size)| self.resize_replica_set(index, size))
+        zip(active, sizes).try_for_each(|(index, size)| self.resize_replica_set(index, size))
     }
 
     /// Returns the size that the ReplicaSet at `index` should have when its Deployment is scaled to `new_total` pods.
@@ -92,12 +87,10 @@ impl DeploymentSyncContext<'_, '_> {
     fn proportional_replica_set_size(&self, index: usize, new_total: i64) -> i64 {
         let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
         let before = before.filter(|before| *before > 0);
+        let size = self.replica_set_size(index);
         match before.unwrap_or_else(|| integer_at(&self.deployment, "/status/replicas")) {
-            0 => self.replica_set_size(index),
-            before => {
-                (self.replica_set_size(index).saturating_mul(new_total).saturating_add(before / 2))
-                    / before
-            }
+            0 => size,
+            before => size.saturating_mul(new_total).saturating_add(before / 2) / before,
         }
     }
 

@@ -3,15 +3,19 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
+use self::ProgressingReason::{
+    DeploymentPaused, DeploymentResumed, NewReplicaSetAvailable, ProgressDeadlineExceeded,
+    ReplicaSetUpdated,
+};
 use super::DeploymentSyncContext;
 use crate::controllers::{
     object::{Meta, timestamp_from_json, timestamp_to_json},
     queue::Requeue,
-    replica_set::REPLICA_FAILURE_CONDITION,
+    replica_set::REPLICA_FAILURE,
     workload::{integer_at, replace_condition, set_status_counts},
 };
 
-const PROGRESSING_CONDITION: &str = "Progressing";
+const PROGRESSING: &str = "Progressing";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ProgressingReason {
@@ -39,6 +43,7 @@ impl DeploymentSyncContext<'_, '_> {
     /// Updates the replica counts and the `Available` condition.
     pub(super) fn update_counts_and_availability(&mut self) {
         let available = self.sum_over_replica_sets("/status/availableReplicas");
+        let unavailable = (self.sum_over_replica_sets("/spec/replicas") - available).max(0);
         let updated = self.new.map_or(0, |new| integer_at(&self.sets[new], "/status/replicas"));
         let counts = [
             ("observedGeneration", self.deployment.generation()),
@@ -46,10 +51,7 @@ impl DeploymentSyncContext<'_, '_> {
             ("updatedReplicas", updated),
             ("readyReplicas", self.sum_over_replica_sets("/status/readyReplicas")),
             ("availableReplicas", available),
-            (
-                "unavailableReplicas",
-                (self.sum_over_replica_sets("/spec/replicas") - available).max(0),
-            ),
+            ("unavailableReplicas", unavailable),
         ];
         set_status_counts(&mut self.deployment, &counts);
         let (status, reason, message) = if available >= self.spec.min_available {
@@ -71,19 +73,13 @@ impl DeploymentSyncContext<'_, '_> {
         self.update_counts_and_availability();
         self.update_progressing_condition(&before);
         let newest_first = self.new.into_iter().chain(self.old_replica_set_indexes());
-        let mut failures =
-            newest_first.filter_map(|it| self.sets[it].condition(REPLICA_FAILURE_CONDITION));
+        let mut failures = newest_first.filter_map(|it| self.sets[it].condition(REPLICA_FAILURE));
         match failures.next().cloned() {
             Some(it) => {
                 let (status, reason) = (it.text("/status"), it.text("/reason"));
-                self.set_condition_if_changed(
-                    REPLICA_FAILURE_CONDITION,
-                    status,
-                    reason,
-                    it.text("/message"),
-                );
+                self.set_condition_if_changed(REPLICA_FAILURE, status, reason, it.text("/message"));
             }
-            None => replace_condition(&mut self.deployment, REPLICA_FAILURE_CONDITION, None),
+            None => replace_condition(&mut self.deployment, REPLICA_FAILURE, None),
         }
         let deadline = self.progress_deadline();
         deadline.map_or(Requeue::No, |at| Requeue::At(at + SignedDuration::from_secs(1)))
@@ -91,13 +87,11 @@ impl DeploymentSyncContext<'_, '_> {
 
     fn update_progressing_condition(&mut self, previous_status: &Value) {
         if self.spec.progress_deadline.is_none() {
-            return replace_condition(&mut self.deployment, PROGRESSING_CONDITION, None);
+            return replace_condition(&mut self.deployment, PROGRESSING, None);
         }
         let status = &self.deployment["status"];
         // After a complete rollout, pods that fail or are added do not start the deadline again.
-        if old_replica_count(status) == 0
-            && self.has_progress_reason(ProgressingReason::NewReplicaSetAvailable)
-        {
+        if old_replica_count(status) == 0 && self.has_progress_reason(NewReplicaSetAvailable) {
             return;
         }
         let subject = match self.new {
@@ -106,32 +100,22 @@ impl DeploymentSyncContext<'_, '_> {
         };
         if self.is_rollout_complete() {
             let message = format!("{subject} has successfully progressed.");
-            self.set_progressing_condition(ProgressingReason::NewReplicaSetAvailable, &message);
+            self.set_progressing_condition(NewReplicaSetAvailable, &message);
         } else if has_progressed(previous_status, status) {
             let message = format!("{subject} is progressing.");
-            self.write_condition(
-                PROGRESSING_CONDITION,
-                "True",
-                &reason_text(ProgressingReason::ReplicaSetUpdated),
-                &message,
-            );
+            self.write_condition(PROGRESSING, "True", &reason_text(ReplicaSetUpdated), &message);
         } else if self.progress_deadline().is_some_and(|at| at < self.cluster.now()) {
             let message = format!("{subject} has timed out progressing.");
-            self.set_progressing_condition(ProgressingReason::ProgressDeadlineExceeded, &message);
+            self.set_progressing_condition(ProgressDeadlineExceeded, &message);
         }
     }
 
     fn progress_deadline(&self) -> Option<Timestamp> {
-        let ended = [
-            ProgressingReason::NewReplicaSetAvailable,
-            ProgressingReason::ProgressDeadlineExceeded,
-        ];
+        let ended = [NewReplicaSetAvailable, ProgressDeadlineExceeded];
         if ended.into_iter().any(|reason| self.has_progress_reason(reason)) {
             return None;
         }
-        let since = timestamp_from_json(
-            &self.deployment.condition(PROGRESSING_CONDITION)?["lastUpdateTime"],
-        );
+        let since = timestamp_from_json(&self.deployment.condition(PROGRESSING)?["lastUpdateTime"]);
         since?.checked_add(self.spec.progress_deadline?).ok()
     }
 
@@ -146,36 +130,24 @@ impl DeploymentSyncContext<'_, '_> {
     /// Updates the `Progressing` condition when the Deployment is paused or resumed. This keeps paused time from
     /// counting towards the progress deadline.
     pub(super) fn update_paused_condition(&mut self) {
-        if self.has_progress_reason(ProgressingReason::ProgressDeadlineExceeded) {
+        if self.has_progress_reason(ProgressDeadlineExceeded) {
             return;
         }
         if self.spec.paused {
-            self.set_progressing_condition(
-                ProgressingReason::DeploymentPaused,
-                "Deployment is paused",
-            );
-        } else if self.has_progress_reason(ProgressingReason::DeploymentPaused) {
-            self.set_progressing_condition(
-                ProgressingReason::DeploymentResumed,
-                "Deployment is resumed",
-            );
+            self.set_progressing_condition(DeploymentPaused, "Deployment is paused");
+        } else if self.has_progress_reason(DeploymentPaused) {
+            self.set_progressing_condition(DeploymentResumed, "Deployment is resumed");
         }
     }
 
     fn has_progress_reason(&self, reason: ProgressingReason) -> bool {
-        self.deployment
-            .condition(PROGRESSING_CONDITION)
-            .is_some_and(|it| it["reason"] == reason_text(reason))
+        self.deployment.condition(PROGRESSING).is_some_and(|it| it["reason"] == reason_text(reason))
     }
 
     pub(super) fn set_progressing_condition(&mut self, reason: ProgressingReason, message: &str) {
         if self.spec.progress_deadline.is_some() {
-            self.set_condition_if_changed(
-                PROGRESSING_CONDITION,
-                reason.condition_status(),
-                &reason_text(reason),
-                message,
-            );
+            let status = reason.condition_status();
+            self.set_condition_if_changed(PROGRESSING, status, &reason_text(reason), message);
         }
     }
 

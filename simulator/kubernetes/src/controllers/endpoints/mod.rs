@@ -57,7 +57,7 @@ impl Controller for EndpointsController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let Some(service) = cluster.get(&SERVICES, &key.namespace, &key.name) else {
+        let Some(service) = cluster.get_by_key(&SERVICES, key) else {
             return delete_endpoints(cluster, key);
         };
         if service.is_terminating() || !has_selector(&service) {
@@ -94,7 +94,7 @@ fn affects_endpoints(change: &ObjectChange) -> bool {
 
 fn delete_endpoints(cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
     let (label, manager) = ENDPOINTS_MANAGED_BY_LABEL;
-    let endpoints = cluster.get(&ENDPOINTS, &key.namespace, &key.name);
+    let endpoints = cluster.get_by_key(&ENDPOINTS, key);
     if let Some(endpoints) = endpoints.filter(|it| it.label(label) == Some(manager)) {
         cluster.delete(&ENDPOINTS, &endpoints)?;
     }

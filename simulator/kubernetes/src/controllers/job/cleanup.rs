@@ -33,7 +33,7 @@ impl Controller for JobTtlController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        match cluster.get(&JOBS, &key.namespace, &key.name).and_then(|job| ttl_expiry_time(&job)) {
+        match cluster.get_by_key(&JOBS, key).and_then(|job| ttl_expiry_time(&job)) {
             Some(at) if at > cluster.now() => Ok(Requeue::At(at)),
             Some(_) => {
                 let propagation = Some(Propagation::Foreground);
@@ -76,7 +76,7 @@ impl Controller for OrphanedJobPodController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let pod = cluster.get(&PODS, &key.namespace, &key.name);
+        let pod = cluster.get_by_key(&PODS, key);
         if let Some(pod) = pod.filter(|pod| is_orphaned(cluster.api(), pod)) {
             remove_tracking_finalizer(cluster, &pod)?;
         }

@@ -14,10 +14,10 @@ use crate::controllers::{
 /// The (interim, final) condition types for Job success and for Job failure. The interim condition is set once the
 /// outcome is known. The final condition is set once all pods have ended.
 const OUTCOME_CONDITION_TYPES: [(&str, &str); 2] =
-    [(SUCCESS_CRITERIA_MET_CONDITION, "Complete"), (FAILURE_TARGET_CONDITION, "Failed")];
-const SUCCESS_CRITERIA_MET_CONDITION: &str = "SuccessCriteriaMet";
-const FAILURE_TARGET_CONDITION: &str = "FailureTarget";
-const SUSPENDED_CONDITION: &str = "Suspended";
+    [(SUCCESS_CRITERIA_MET, "Complete"), (FAILURE_TARGET, "Failed")];
+const SUCCESS_CRITERIA_MET: &str = "SuccessCriteriaMet";
+const FAILURE_TARGET: &str = "FailureTarget";
+const SUSPENDED: &str = "Suspended";
 
 /// Returns the `Complete` or `Failed` condition of a Job that has finished.
 pub(super) fn final_condition(job: &Value) -> Option<&Value> {
@@ -37,20 +37,12 @@ impl JobSync<'_, '_> {
         let succeeded = integer_at(&self.job, "/status/succeeded");
         let completions = self.job["spec"]["completions"].as_i64().unwrap_or(1);
         let (kind, reason, message) = if self.exceeds_backoff_limit() {
-            (
-                FAILURE_TARGET_CONDITION,
-                "BackoffLimitExceeded",
-                "Job has reached the specified backoff limit",
-            )
+            (FAILURE_TARGET, "BackoffLimitExceeded", "Job has reached the specified backoff limit")
         } else if self.active_deadline().is_some_and(|at| at <= self.cluster.now()) {
-            (
-                FAILURE_TARGET_CONDITION,
-                "DeadlineExceeded",
-                "Job was active longer than specified deadline",
-            )
+            (FAILURE_TARGET, "DeadlineExceeded", "Job was active longer than specified deadline")
         } else if succeeded >= completions && self.active_pods().is_empty() {
             (
-                SUCCESS_CRITERIA_MET_CONDITION,
+                SUCCESS_CRITERIA_MET,
                 "CompletionsReached",
                 "Reached expected number of succeeded pods",
             )
@@ -84,7 +76,7 @@ impl JobSync<'_, '_> {
         }
         let cause = self.job.condition(target).cloned().unwrap_or_default();
         self.set_condition(last, "True", cause.text("/reason"), cause.text("/message"));
-        if target == SUCCESS_CRITERIA_MET_CONDITION {
+        if target == SUCCESS_CRITERIA_MET {
             self.job["status"]["completionTime"] = timestamp_to_json(self.cluster.now());
         }
     }
@@ -102,13 +94,13 @@ impl JobSync<'_, '_> {
     }
 
     pub(super) fn update_suspended_condition(&mut self) {
-        match (self.is_suspended(), self.job.condition_is_true(SUSPENDED_CONDITION)) {
+        match (self.is_suspended(), self.job.condition_is_true(SUSPENDED)) {
             (true, false) => {
-                self.set_condition(SUSPENDED_CONDITION, "True", "JobSuspended", "Job suspended");
+                self.set_condition(SUSPENDED, "True", "JobSuspended", "Job suspended");
                 self.cluster.record_event(&self.job, "Suspended", "Job suspended");
             }
             (false, true) => {
-                self.set_condition(SUSPENDED_CONDITION, "False", "JobResumed", "Job resumed");
+                self.set_condition(SUSPENDED, "False", "JobResumed", "Job resumed");
                 self.cluster.record_event(&self.job, "Resumed", "Job resumed");
             }
             _ => {}

@@ -58,7 +58,7 @@ impl Controller for JobController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let stored = cluster.get(&JOBS, &key.namespace, &key.name).filter(|job| {
+        let stored = cluster.get_by_key(&JOBS, key).filter(|job| {
             !is_managed_externally(job)
                 && conditions::final_condition(job).is_none()
                 && unmodelled_job_feature(job).is_none()
@@ -90,11 +90,8 @@ impl JobSync<'_, '_> {
         // Resuming a Job starts its `activeDeadlineSeconds` again.
         let is_idle =
             self.job["status"]["startTime"].is_null() || self.job.condition_is_true("Suspended");
-        if is_idle
-            && !self.is_suspended()
-            && !self.is_outcome_decided()
-            && !self.job.is_terminating()
-        {
+        let is_ending = self.is_outcome_decided() || self.job.is_terminating();
+        if is_idle && !self.is_suspended() && !is_ending {
             self.job["status"]["startTime"] = timestamp_to_json(self.cluster.now());
         }
         self.add_ended_pods_to_status()?;
@@ -135,11 +132,8 @@ impl JobSync<'_, '_> {
         let awaited =
             if self.can_replace_terminating_pods() { 0 } else { self.count_terminating_pods() };
         let missing = desired - count - awaited;
-        if let Some(end) = self
-            .backoff
-            .earliest_pod_creation_time()
-            .filter(|end| missing > 0 && *end > self.cluster.now())
-        {
+        let backoff_end = self.backoff.earliest_pod_creation_time();
+        if let Some(end) = backoff_end.filter(|end| missing > 0 && *end > self.cluster.now()) {
             return Ok(Requeue::At(end));
         }
         let mut pod = workload::build_pod(&self.job);

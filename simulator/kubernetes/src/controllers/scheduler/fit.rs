@@ -132,7 +132,7 @@ pub(super) fn run_filters(
     if let Some(failure) = check_resources(pod, node, scheduled.pods_on_node(node)) {
         return Some(failure);
     }
-    if !matches_volume_node_affinity(cluster, node, claims) {
+    if !can_attach_volumes(cluster, node, claims) {
         return Some(NodeFilterFailure::VolumeAffinity);
     }
     if !can_provision_volumes(node, claims) {
@@ -145,19 +145,14 @@ pub(super) fn run_filters(
         .then_some(NodeFilterFailure::PodAntiAffinity)
 }
 
-fn matches_volume_node_affinity(
-    cluster: &ControllerClient,
-    node: &Value,
-    claims: &PodVolumeClaims,
-) -> bool {
-    let reached = |claim: &Arc<Value>| {
+fn can_attach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodVolumeClaims) -> bool {
+    claims.bound.iter().all(|claim| {
         let volume = cluster.get(&PERSISTENT_VOLUMES, "", claim.text("/spec/volumeName"));
         volume.is_none_or(|volume| {
             let required = &volume["spec"]["nodeAffinity"]["required"];
             required.is_null() || affinity::matches_any_term(required, node)
         })
-    };
-    claims.bound.iter().all(reached)
+    })
 }
 
 /// Whether the pod's unbound PVCs can be provisioned for `node`. Each PVC's `selected-node` annotation must be absent

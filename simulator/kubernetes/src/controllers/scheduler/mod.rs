@@ -52,11 +52,7 @@ impl Controller for Scheduler {
                     previous["spec"] == object["spec"]
                         && previous["metadata"]["labels"] == object["metadata"]["labels"]
                 });
-                return if is_status_only {
-                    Vec::new()
-                } else {
-                    vec![ObjectKey::from_object(object)]
-                };
+                return Vec::from_iter((!is_status_only).then(|| ObjectKey::from_object(object)));
             }
             self.backoffs.remove(object.uid());
             let leaves = change.deleted || pods::is_finished(object);
@@ -68,9 +64,7 @@ impl Controller for Scheduler {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let Some(pod) = cluster.get(&PODS, &key.namespace, &key.name) else {
-            return Ok(Requeue::No);
-        };
+        let Some(pod) = cluster.get_by_key(&PODS, key) else { return Ok(Requeue::No) };
         let scheduler = pod["spec"]["schedulerName"].as_str().unwrap_or("default-scheduler");
         let done =
             pods::node_name(&pod).is_some() || pod.is_terminating() || pods::is_finished(&pod);

@@ -59,7 +59,7 @@ fn tolerates(toleration: &Value, taint: &Value) -> bool {
 mod tests {
     use serde_json::json;
 
-    use super::*;
+    use super::{TolerationPeriod::*, *};
 
     fn pod(tolerations: Value) -> Value {
         json!({"spec": {"tolerations": tolerations}})
@@ -68,17 +68,14 @@ mod tests {
     #[test]
     fn unreachable_node_is_tolerated_for_300_seconds_by_default() {
         let taint = json!({"key": NODE_FAILURE_TAINTS[0], "effect": "NoExecute"});
-        assert_eq!(
-            no_execute_toleration_period(&pod(json!([])), &taint),
-            TolerationPeriod::Seconds(300)
-        );
+        assert_eq!(no_execute_toleration_period(&pod(json!([])), &taint), Seconds(300));
         let short =
             json!([{"key": NODE_FAILURE_TAINTS[0], "operator": "Exists", "tolerationSeconds": 5}]);
-        assert_eq!(no_execute_toleration_period(&pod(short), &taint), TolerationPeriod::Seconds(5));
+        assert_eq!(no_execute_toleration_period(&pod(short), &taint), Seconds(5));
         let tolerates_all = pod(json!([{"operator": "Exists"}]));
-        assert_eq!(no_execute_toleration_period(&tolerates_all, &taint), TolerationPeriod::Forever);
+        assert_eq!(no_execute_toleration_period(&tolerates_all, &taint), Forever);
         let other = json!({"key": "gpu", "effect": "NoExecute"});
-        assert_eq!(no_execute_toleration_period(&pod(json!([])), &other), TolerationPeriod::Never);
+        assert_eq!(no_execute_toleration_period(&pod(json!([])), &other), Never);
     }
 
     #[test]

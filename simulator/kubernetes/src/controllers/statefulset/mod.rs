@@ -59,9 +59,7 @@ impl Controller for StatefulSetController {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let Some(set) = cluster.get(&STATEFUL_SETS, &key.namespace, &key.name) else {
-            return Ok(Requeue::No);
-        };
+        let Some(set) = cluster.get_by_key(&STATEFUL_SETS, key) else { return Ok(Requeue::No) };
         let pods = adopt_and_release_pods(cluster, &set)?;
         sync_stateful_set(cluster, &set, &pods)
     }
@@ -101,7 +99,7 @@ fn adopt_and_release_pods(
     Ok(own)
 }
 
-struct StatefulSetSyncContext<'a> {
+struct SyncContext<'a> {
     set: &'a Value,
     spec: StatefulSetSpec,
     revisions: revisions::RevisionHistory,
@@ -116,7 +114,7 @@ fn sync_stateful_set(
     let revisions = revisions::sync_revision_history(cluster, set)?;
     let spec = StatefulSetSpec::from_stateful_set(set);
     let sorted = StatefulSetPods::partition_by_ordinal_range(set.name(), &spec, pods);
-    let state = StatefulSetSyncContext { set, spec, revisions, pods: sorted };
+    let state = SyncContext { set, spec, revisions, pods: sorted };
     let stale = ordinals_with_stale_pvc(cluster, &state);
     let update = state.revisions.update.name();
     let steps =
@@ -128,17 +126,13 @@ fn sync_stateful_set(
     update_status(cluster, &state, replaced)?;
     let used: BTreeSet<&str> = pods.iter().map(|pod| identity::pod_revision(pod)).collect();
     outcome.and(revisions::truncate_history(cluster, set, &state.revisions, &used))?;
-    Ok(requeue_for_min_ready_seconds(&state.spec, pods, cluster.now()))
+    Ok(requeue_for_min_ready(&state.spec, pods, cluster.now()))
 }
 
 /// Schedules another reconcile after `minReadySeconds`, unless exactly `replicas` pods are available.
 ///
 /// The timer is needed because no watch event fires when a pod has been ready long enough to become available.
-fn requeue_for_min_ready_seconds(
-    spec: &StatefulSetSpec,
-    pods: &[Arc<Value>],
-    now: Timestamp,
-) -> Requeue {
+fn requeue_for_min_ready(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> Requeue {
     let available = pods.iter().filter(|pod| is_available(pod, spec.min_ready, now)).count();
     if spec.min_ready > 0 && i64::try_from(available) != Ok(spec.replicas) {
         Requeue::At(now + SignedDuration::from_secs(spec.min_ready))
@@ -147,11 +141,8 @@ fn requeue_for_min_ready_seconds(
     }
 }
 
-fn ordinals_with_stale_pvc(
-    cluster: &ControllerClient,
-    state: &StatefulSetSyncContext,
-) -> BTreeSet<i64> {
-    let StatefulSetSyncContext { set, spec, pods, .. } = state;
+fn ordinals_with_stale_pvc(cluster: &ControllerClient, state: &SyncContext) -> BTreeSet<i64> {
+    let SyncContext { set, spec, pods, .. } = state;
     if !claims::PvcRetentionPolicy::from_set(set).delete_when_scaled {
         return BTreeSet::new();
     }
@@ -172,10 +163,10 @@ fn existing_claims(cluster: &ControllerClient, set: &Value, ordinal: i64) -> Vec
 
 fn execute_action(
     cluster: &mut ControllerClient,
-    state: &StatefulSetSyncContext,
+    state: &SyncContext,
     step: &StatefulSetAction,
 ) -> ApiResult {
-    let StatefulSetSyncContext { set, pods, .. } = state;
+    let SyncContext { set, pods, .. } = state;
     match step {
         StatefulSetAction::Create(ordinal) => create_pod(cluster, state, *ordinal),
         StatefulSetAction::EnsureClaims(ordinal) => ensure_claims(cluster, set, *ordinal),
@@ -198,12 +189,8 @@ fn execute_action(
     }
 }
 
-fn create_pod(
-    cluster: &mut ControllerClient,
-    state: &StatefulSetSyncContext,
-    ordinal: i64,
-) -> ApiResult {
-    let StatefulSetSyncContext { set, spec, revisions, .. } = state;
+fn create_pod(cluster: &mut ControllerClient, state: &SyncContext, ordinal: i64) -> ApiResult {
+    let SyncContext { set, spec, revisions, .. } = state;
     let current_replicas = set["status"]["currentReplicas"].as_i64().unwrap_or(0);
     let current = match spec.partition {
         Some(partition) => ordinal < spec.start + partition,
@@ -217,14 +204,14 @@ fn create_pod(
         .and_then(|()| cluster.create(&PODS, pod))
         .and_then(|_| apply_claim_retention(cluster, state, ordinal, ""));
     if !matches!(&result, Err(error) if error.reason == "AlreadyExists") {
-        record_pod_event(cluster, set, "create", &name, &result);
+        record_pod_event(cluster, set, "Create", &name, &result);
     }
     result
 }
 
 fn delete_pod(cluster: &mut ControllerClient, set: &Value, name: &str) -> ApiResult {
     let result = cluster.delete_named(&PODS, set.namespace(), name).map(drop);
-    record_pod_event(cluster, set, "delete", name, &result);
+    record_pod_event(cluster, set, "Delete", name, &result);
     result
 }
 
@@ -233,7 +220,7 @@ fn repair_pod(cluster: &mut ControllerClient, set: &Value, pod: &Value, ordinal:
     identity::repair_identity(set, &mut repaired, ordinal);
     let claims = ensure_claims(cluster, set, ordinal);
     let result = claims.and_then(|()| cluster.update(&PODS, repaired)).map(drop);
-    record_pod_event(cluster, set, "update", pod.name(), &result);
+    record_pod_event(cluster, set, "Update", pod.name(), &result);
     result
 }
 
@@ -266,11 +253,11 @@ fn ensure_claims(cluster: &mut ControllerClient, set: &Value, ordinal: i64) -> A
 
 fn apply_claim_retention(
     cluster: &mut ControllerClient,
-    state: &StatefulSetSyncContext,
+    state: &SyncContext,
     ordinal: i64,
     pod_uid: &str,
 ) -> ApiResult {
-    let StatefulSetSyncContext { set, spec, .. } = state;
+    let SyncContext { set, spec, .. } = state;
     let name = identity::pod_name(set, ordinal);
     for claim in existing_claims(cluster, set, ordinal) {
         let in_range = spec.contains_ordinal(ordinal);
@@ -286,25 +273,19 @@ fn apply_claim_retention(
 
 fn update_status(
     cluster: &mut ControllerClient,
-    state: &StatefulSetSyncContext,
+    state: &SyncContext,
     deleted_outdated_pod: bool,
 ) -> ApiResult {
-    let StatefulSetSyncContext { set, spec, revisions, pods } = state;
-    let counted = pods.replicas.values().chain(pods.condemned.iter().map(|(_, pod)| pod));
+    let SyncContext { set, spec, revisions, pods } = state;
+    let condemned = pods.condemned.iter().map(|(_, pod)| pod);
+    let counted = pods.replicas.values().chain(condemned).map(|pod| &**pod);
     let names = status::ControllerRevisionStatusFields {
         current: revisions.current.name(),
         update: revisions.update.name(),
         collisions: revisions.collisions,
     };
     let now = cluster.now();
-    let status = status::compute_status(
-        set,
-        spec,
-        &names,
-        counted.map(|pod| &**pod),
-        deleted_outdated_pod,
-        now,
-    );
+    let status = status::compute_status(set, spec, &names, counted, deleted_outdated_pod, now);
     if !status::status_needs_update(&set["status"], &status) {
         return Ok(());
     }
@@ -316,24 +297,20 @@ fn update_status(
 fn record_pod_event(
     cluster: &mut ControllerClient,
     set: &Value,
-    verb: &str,
+    action: &str,
     pod: &str,
     result: &ApiResult,
 ) {
-    let title = match verb {
-        "create" => "Create",
-        "delete" => "Delete",
-        _ => "Update",
-    };
+    let verb = action.to_lowercase();
     let about = format!("{verb} Pod {pod} in StatefulSet {}", set.name());
     match result {
         Ok(()) => {
             let message = format!("{about} successful");
-            cluster.record_event(set, &format!("Successful{title}"), &message);
+            cluster.record_event(set, &format!("Successful{action}"), &message);
         }
         Err(error) => {
             let message = format!("{about} failed error: {error}");
-            cluster.record_warning(set, &format!("Failed{title}"), &message);
+            cluster.record_warning(set, &format!("Failed{action}"), &message);
         }
     }
 }

@@ -98,7 +98,7 @@ impl Controller for VolumeBinder {
                 None => Ok(Requeue::No),
             };
         }
-        let Some(claim) = cluster.get(&PERSISTENT_VOLUME_CLAIMS, &key.namespace, &key.name) else {
+        let Some(claim) = cluster.get_by_key(&PERSISTENT_VOLUME_CLAIMS, key) else {
             return Ok(Requeue::No);
         };
         let volume = claim.text("/spec/volumeName");
@@ -303,7 +303,7 @@ fn reclaim_volume(cluster: &mut ControllerClient, volume: &Value) -> ApiResult<R
     let Some(key) = key_of_bound_pvc(volume) else {
         return set_phase(cluster, volume, "Available").map(|_| Requeue::No);
     };
-    let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, &key.namespace, &key.name);
+    let claim = cluster.get_by_key(&PERSISTENT_VOLUME_CLAIMS, &key);
     let owner = volume.text("/spec/claimRef/uid");
     if owner.is_empty() || claim.is_some_and(|claim| claim.uid() == owner) {
         return Ok(Requeue::No);

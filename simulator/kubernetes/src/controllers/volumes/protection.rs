@@ -50,9 +50,7 @@ impl Controller for VolumeProtectionController {
         } else {
             (&PERSISTENT_VOLUME_CLAIMS, PVC_FINALIZER)
         };
-        let Some(object) = cluster.get(resource, &key.namespace, &key.name) else {
-            return Ok(Requeue::No);
-        };
+        let Some(object) = cluster.get_by_key(resource, key) else { return Ok(Requeue::No) };
         let protected = object.has_finalizer(finalizer);
         let mut changed = (*object).clone();
         match (object.is_terminating(), protected) {
