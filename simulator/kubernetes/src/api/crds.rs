@@ -57,11 +57,7 @@ impl ApiServer {
             .then_some(request_time + CREATE_UNDER_NEW_CRD_DELAY)
     }
 
-    pub(super) fn check_crd_not_terminating(
-        &self,
-        resource: &Resource,
-        name: &str,
-    ) -> ApiResult<()> {
+    pub(super) fn check_crd_is_active(&self, resource: &Resource, name: &str) -> ApiResult<()> {
         let definition = self.store.get(&DEFINITIONS.id, "", &resource.id);
         if definition.is_some_and(|definition| definition.condition_is_true("Terminating")) {
             let why = "create not allowed while custom resource definition is terminating";

@@ -58,7 +58,7 @@ impl Cluster {
         if is_crd && api.get(&resource, "", object.name()).is_none() {
             return api.install_crd(now, object.clone()).map_err(rejected);
         }
-        let request = build_server_side_apply_request(&resource, object).map_err(rejected)?;
+        let request = build_apply_request(&resource, object).map_err(rejected)?;
         match api.handle(now, &request) {
             ApiResponse::Reply(reply) if reply.code >= 300 => {
                 let status = reply.json_body();
@@ -69,10 +69,7 @@ impl Cluster {
     }
 }
 
-fn build_server_side_apply_request(
-    resource: &Resource,
-    object: &Value,
-) -> Result<Request, ApiError> {
+fn build_apply_request(resource: &Resource, object: &Value) -> Result<Request, ApiError> {
     let is_path_segment = |text: &str| !text.contains(['/', '?', '#', '%']);
     let (namespace, name) = (object.namespace(), object.name());
     if name.is_empty() || !is_path_segment(name) || !is_path_segment(namespace) {

@@ -163,7 +163,7 @@ impl FaultInjectingApiServer {
             });
             return in_flight.await?;
         }
-        ApiServer::wait_while_request_is_delayed(&self.api, self.clock, &request).await;
+        ApiServer::wait_while_delayed(&self.api, self.clock, &request).await;
         let response = self.api.lock().handle(self.clock.now(), &request);
         Ok(match response {
             ApiResponse::Reply(reply) => reply_to_http_response(reply),
@@ -192,7 +192,7 @@ impl FaultInjectingApiServer {
             self.trace.record("fault", format_args!("{call} → {}", error.code));
             return Ok(reply_to_http_response(error.into()));
         }
-        ApiServer::wait_while_request_is_delayed(&self.api, self.clock, request).await;
+        ApiServer::wait_while_delayed(&self.api, self.clock, request).await;
         // An error would make the tasks of a killed controller run their error handling, which a dead process cannot.
         let Some(response) = self.handle_unless_controller_killed(caller, call, request) else {
             return pending().await;

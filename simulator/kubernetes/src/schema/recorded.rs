@@ -115,8 +115,7 @@ fn replay_recorded_scenario(scenario: &Value) {
             let result = apply(before.as_ref(), &step["body"], &manager, force, &schema);
             match (result, expected) {
                 (Ok(found), Some(expected)) => {
-                    let settled =
-                        expected_with_simulated_managed_fields(before.as_ref(), &found, expected);
+                    let settled = with_simulated_managed_fields(before.as_ref(), &found, expected);
                     assert_same_managed_fields(&settled, expected, &step_label);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
@@ -152,11 +151,7 @@ fn replay_recorded_scenario(scenario: &Value) {
 
 /// Returns a copy of `expected` whose `managedFields` are taken from `found`. All arguments are versions of one object:
 /// `before` precedes the request, `found` is the simulator's result, and `expected` is the real server's result.
-fn expected_with_simulated_managed_fields(
-    before: Option<&Value>,
-    found: &Value,
-    expected: &Value,
-) -> Value {
+fn with_simulated_managed_fields(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {

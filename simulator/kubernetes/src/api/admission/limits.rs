@@ -26,7 +26,7 @@ const LIMIT_RANGER_ANNOTATION: &str = "kubernetes.io/limit-ranger";
 pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     let (mut limits, mut requests) = (Map::new(), Map::new());
     for range in api.store.list(&LIMIT_RANGES.id, Some(pod.namespace())) {
-        for limit in limit_range_items_of_type(range, "Container") {
+        for limit in limits_of_type(range, "Container") {
             let given = |field: &str| limit[field].as_object().cloned().unwrap_or_default();
             // The first LimitRange that sets a default wins.
             for (name, amount) in given("default") {
@@ -75,10 +75,7 @@ fn add_missing_defaults(amounts: &mut Value, defaults: &Map<String, Value>) -> V
     missing
 }
 
-fn limit_range_items_of_type<'a>(
-    range: &'a Value,
-    kind: &'a str,
-) -> impl Iterator<Item = &'a Value> {
+fn limits_of_type<'a>(range: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Value> {
     let limits = range["spec"]["limits"].as_array().into_iter().flatten();
     limits.filter(move |limit| limit["type"] == kind)
 }
@@ -123,7 +120,7 @@ pub(crate) fn pod_limit_range_violations(range: &Value, spec: &Value) -> Vec<Str
 pub(crate) fn pvc_limit_range_violations(range: &Value, spec: &Value) -> Vec<String> {
     let requests = parse_resource_list(&spec["resources"]["requests"]);
     let mut violations = Vec::new();
-    for limit in limit_range_items_of_type(range, "PersistentVolumeClaim") {
+    for limit in limits_of_type(range, "PersistentVolumeClaim") {
         // A PVC has no limits, so both bounds apply to its requests.
         LimitRangeChecker { limit, requests: &requests, limits: &requests }
             .collect_violations(&mut violations);

@@ -51,7 +51,7 @@ impl ApiServer {
             if resource.id == PODS.id && live.is_none() {
                 check_required_resources(quota, &object["spec"]).map_err(reject)?;
             }
-            charged.extend(quota_with_added_usage(quota, &increase).map_err(reject)?);
+            charged.extend(with_added_usage(quota, &increase).map_err(reject)?);
         }
         let manager = "kube-apiserver";
         let server = WriteContext { manager, tracked: false, patches: false, ..writer.clone() };
@@ -87,10 +87,7 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
 
 /// Returns a copy of the ResourceQuota with `increase` added to `status.used`. Returns `None` if the quota limits none
 /// of the resources in `increase`. Fails if the new usage would exceed a limit.
-fn quota_with_added_usage(
-    quota: &Value,
-    increase: &ResourceAmounts,
-) -> Result<Option<Value>, String> {
+fn with_added_usage(quota: &Value, increase: &ResourceAmounts) -> Result<Option<Value>, String> {
     let hard = parse_resource_list(&quota["status"]["hard"]);
     let used = parse_resource_list(&quota["status"]["used"]);
     let counted: Vec<(&String, &ParsedQuantity)> =

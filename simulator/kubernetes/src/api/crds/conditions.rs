@@ -138,7 +138,7 @@ impl AcceptedCrdNames {
             ("kind", "KindConflict", &self.kinds),
             ("listKind", "ListKindConflict", &self.kinds),
         ] {
-            let conflicts = name_conflict_messages(&desired[field], &current[field], known);
+            let conflicts = name_conflicts(&desired[field], &current[field], known);
             if conflicts.is_empty() {
                 set_or_remove(ensure_object(&mut accepted), field, desired.get(field).cloned());
             } else {
@@ -151,11 +151,7 @@ impl AcceptedCrdNames {
     }
 }
 
-fn name_conflict_messages(
-    desired: &Value,
-    current: &Value,
-    taken: &BTreeSet<String>,
-) -> Vec<String> {
+fn name_conflicts(desired: &Value, current: &Value, taken: &BTreeSet<String>) -> Vec<String> {
     let names = |value: &Value| -> Vec<String> {
         let list = value.as_array().into_iter().flatten();
         let all = list.chain([value]).filter_map(Value::as_str);

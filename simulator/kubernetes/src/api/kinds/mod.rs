@@ -142,11 +142,7 @@ pub(super) fn validate_object(resource: &Resource, object: &Value) -> Vec<Status
 }
 
 /// Whether the update changes fields that increment `metadata.generation`.
-pub(super) fn should_increment_generation(
-    resource: &Resource,
-    object: &Value,
-    live: &Value,
-) -> bool {
+pub(super) fn increments_generation(resource: &Resource, object: &Value, live: &Value) -> bool {
     let counted = |name: &str| match name {
         "apiVersion" | "kind" | "metadata" => false,
         "status" => !resource.status,

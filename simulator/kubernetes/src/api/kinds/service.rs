@@ -148,7 +148,7 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     let given = match requested.as_str() {
         "None" => requested,
         "" => pick_free_ip(&mut api.rng, &taken),
-        requested => match find_requested_cluster_ip_problem(requested, &taken) {
+        requested => match find_cluster_ip_problem(requested, &taken) {
             Some(cause) => return vec![cause],
             None => requested.to_owned(),
         },
@@ -189,10 +189,7 @@ fn pick_free_ip(rng: &mut SmallRng, taken: &BTreeSet<&str>) -> String {
     }
 }
 
-fn find_requested_cluster_ip_problem(
-    requested: &str,
-    taken: &BTreeSet<&str>,
-) -> Option<StatusCause> {
+fn find_cluster_ip_problem(requested: &str, taken: &BTreeSet<&str>) -> Option<StatusCause> {
     let reject = |why: &str| {
         let why = format!("failed to allocate IP {requested}: {why}");
         Some(StatusCause::invalid("spec.clusterIPs", json!([requested]), why))

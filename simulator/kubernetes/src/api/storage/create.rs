@@ -68,7 +68,7 @@ impl ApiServer {
         (resource.rules.default)(&mut object);
         let (namespace, name) = object_key(&object);
         self.check_namespace_is_active(resource, &namespace, &name)?;
-        self.check_crd_not_terminating(resource, &name)?;
+        self.check_crd_is_active(resource, &name)?;
         metadata::metadata_mut(&mut object).remove("deletionTimestamp");
         if !writer.tracked {
             object = self.update_managed_fields(writer, resource, "", None, &object);
@@ -85,7 +85,7 @@ impl ApiServer {
         let resource_version = object.resource_version().to_owned();
         self.set_server_metadata(writer.now, resource, &mut object);
         kinds::prepare_for_create(resource, &mut object);
-        self.validate_and_run_allocators(resource, &mut object)?;
+        self.validate_and_allocate(resource, &mut object)?;
         self.run_validating_admission(writer, resource, &object, None)?;
         if let Some(live) = self.store.get(&resource.id, &namespace, &name) {
             let mut error = ApiError::already_exists(resource, &name);
@@ -142,11 +142,7 @@ impl ApiServer {
         }
     }
 
-    fn validate_and_run_allocators(
-        &mut self,
-        resource: &Resource,
-        object: &mut Value,
-    ) -> ApiResult<()> {
+    fn validate_and_allocate(&mut self, resource: &Resource, object: &mut Value) -> ApiResult<()> {
         let mut causes = Vec::from_iter(check_name(resource, object));
         causes.extend(kinds::validate_object(resource, object));
         causes.extend(self.validate_custom_resource(resource, object, None));

@@ -105,7 +105,7 @@ impl ApiServer {
         let annotated = subresource.is_empty()
             && r.rules.annotations_raise_generation
             && object["metadata"]["annotations"] != live["metadata"]["annotations"];
-        if counted && (annotated || kinds::should_increment_generation(r, &object, live)) {
+        if counted && (annotated || kinds::increments_generation(r, &object, live)) {
             let next = live.generation() + 1;
             metadata::metadata_mut(&mut object).insert("generation".into(), next.into());
         }

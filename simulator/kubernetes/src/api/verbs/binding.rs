@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    rest::{HandlerResult, ParsedApiRequest, ResourcePath},
+    rest::{ApiCall, HandlerResult, ResourcePath},
     write::{created_response, replace_condition},
 };
 use crate::{
@@ -55,7 +55,7 @@ impl ApiServer {
 
     pub(crate) fn handle_binding(
         &mut self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         target: &ResourcePath,
     ) -> HandlerResult {
         let (writer, binding) = self.parse_binding_or_eviction(call, target, "Binding")?;

@@ -26,9 +26,7 @@ impl ApiServer {
     ) -> Option<Timestamp> {
         self.reconcile_due_crds(now);
         let until = match *request.method() {
-            Method::GET => {
-                self.deadline_to_reach_resource_version(arrived_at, request.uri().query()?)
-            }
+            Method::GET => self.resource_version_deadline(arrived_at, request.uri().query()?),
             Method::POST => {
                 let r = self.custom_resource_for_path(request.uri().path())?;
                 self.end_of_create_delay_for_new_crd(arrived_at, r)
@@ -38,11 +36,7 @@ impl ApiServer {
         until.filter(|until| now < *until)
     }
 
-    fn deadline_to_reach_resource_version(
-        &self,
-        arrived_at: Timestamp,
-        query: &str,
-    ) -> Option<Timestamp> {
+    fn resource_version_deadline(&self, arrived_at: Timestamp, query: &str) -> Option<Timestamp> {
         if !query.contains("resourceVersion=") {
             return None;
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::rest::{ApiResponse, HandlerResult, ParsedApiRequest, ResourcePath};
+use super::rest::{ApiCall, ApiResponse, HandlerResult, ResourcePath};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -21,11 +21,7 @@ use crate::{
 };
 
 impl ApiServer {
-    pub(crate) fn handle_delete(
-        &mut self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> HandlerResult {
+    pub(crate) fn handle_delete(&mut self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         let options = parse_delete_options(call)?;
         let writer = WriteContext { dry_run: options.dry_run, ..call.to_write_context()? };
         let place = (target.namespace(), target.name());
@@ -58,7 +54,7 @@ impl ApiServer {
 
     pub(crate) fn handle_delete_collection(
         &mut self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         target: &ResourcePath,
     ) -> HandlerResult {
         // Only list and watch work across all namespaces.
@@ -99,7 +95,7 @@ struct ParsedDeleteOptions {
     replies_202_if_pending: bool,
 }
 
-fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOptions> {
+fn parse_delete_options(call: &ApiCall) -> ApiResult<ParsedDeleteOptions> {
     let body = call.request.body();
     // A body overrides the whole query string, including options that the body does not set.
     let (given, query) = if body.is_empty() {

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::{
-    rest::{HandlerResult, ParsedApiRequest, ResourcePath},
+    rest::{ApiCall, HandlerResult, ResourcePath},
     write::{created_response, replace_condition},
 };
 use crate::{
@@ -59,7 +59,7 @@ impl ApiServer {
 
     pub(crate) fn handle_eviction(
         &mut self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         target: &ResourcePath,
     ) -> HandlerResult {
         let (writer, eviction) = self.parse_binding_or_eviction(call, target, "Eviction")?;

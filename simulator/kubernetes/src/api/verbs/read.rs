@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{
     list::revision_too_large_error,
     list_options,
-    rest::{ApiResponse, HandlerResult, ParsedApiRequest, ResourcePath},
+    rest::{ApiCall, ApiResponse, HandlerResult, ResourcePath},
     selector::Selector,
     watch::{InitialEventsMode, Watch, next_bookmark_time},
 };
@@ -25,11 +25,7 @@ use crate::api::{
 const DEFAULT_WATCH_TIMEOUT_SECS: std::ops::Range<i64> = 1800..3600;
 
 impl ApiServer {
-    pub(crate) fn handle_get(
-        &self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> HandlerResult {
+    pub(crate) fn handle_get(&self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         let requested = call.query.resource_version().map_err(into_internal_error)?;
         let stored = self.get_in_storage_version(&target.r, target.namespace(), target.name())?;
         let current = self.store.revision();
@@ -39,11 +35,7 @@ impl ApiServer {
         self.object_response(call, &target.r, 200, stored)
     }
 
-    pub(crate) fn handle_list(
-        &self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> HandlerResult {
+    pub(crate) fn handle_list(&self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         let renderer = self.negotiate_response_renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
         let listed =
@@ -55,11 +47,7 @@ impl ApiServer {
         Ok(Reply::from_bytes(200, "application/json", body).into())
     }
 
-    pub(crate) fn handle_watch(
-        &mut self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> HandlerResult {
+    pub(crate) fn handle_watch(&mut self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         let renderer = self.negotiate_response_renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
         let (start, cursor) = self.watch_start_mode_and_revision(&call.query)?;
@@ -113,11 +101,7 @@ impl ApiServer {
         self.logs = Some(source);
     }
 
-    pub(crate) fn handle_log(
-        &self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> HandlerResult {
+    pub(crate) fn handle_log(&self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         let pod = self.get_in_storage_version(&PODS, target.namespace(), target.name())?;
         let containers: Vec<&str> =
             usage::all_containers(&pod["spec"]).filter_map(|it| it["name"].as_str()).collect();

@@ -53,7 +53,7 @@ pub(crate) struct ResourcePath {
     pub(crate) subresource: String,
 }
 
-pub(crate) struct ParsedApiRequest<'a> {
+pub(crate) struct ApiCall<'a> {
     pub(crate) now: Timestamp,
     pub(crate) request: &'a Request,
     pub(crate) query: Query,
@@ -61,7 +61,7 @@ pub(crate) struct ParsedApiRequest<'a> {
     pub(crate) user: Option<User>,
 }
 
-impl<'a> ParsedApiRequest<'a> {
+impl<'a> ApiCall<'a> {
     pub(crate) fn header(&self, name: &str) -> &'a str {
         let value = self.request.headers().get(name);
         value.and_then(|value| value.to_str().ok()).unwrap_or_default()
@@ -127,12 +127,11 @@ impl ApiServer {
         let query = Query::parse(request.uri().query());
         self.reconcile_due_crds(now);
         let user = self.authenticate(request);
-        let response =
-            user.and_then(|user| self.route(&ParsedApiRequest { now, request, query, user }));
+        let response = user.and_then(|user| self.route(&ApiCall { now, request, query, user }));
         response.unwrap_or_else(|error| ApiResponse::Reply(error.into()))
     }
 
-    fn route(&mut self, call: &ParsedApiRequest) -> HandlerResult {
+    fn route(&mut self, call: &ApiCall) -> HandlerResult {
         let path = call.request.uri().path();
         if let Some(user) = &call.user {
             let method = call.request.method();
@@ -173,11 +172,7 @@ impl ApiServer {
     }
 
     /// Checks for the `create` permission, which an update or server-side apply needs if the object does not exist.
-    pub(super) fn authorize_upsert(
-        &mut self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> ApiResult {
+    pub(super) fn authorize_upsert(&mut self, call: &ApiCall, target: &ResourcePath) -> ApiResult {
         let Some(user) = &call.user else { return Ok(()) };
         let (namespace, name) = (target.namespace(), target.name());
         self.authorize(user, &RequestAttributes::for_object("create", &target.r, namespace, name))
@@ -185,7 +180,7 @@ impl ApiServer {
 
     fn dispatch_verb(
         &mut self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         target: &ResourcePath,
         verb: &str,
     ) -> HandlerResult {
@@ -251,7 +246,7 @@ impl ApiServer {
     /// Returns the renderer for the response format that the `Accept` header requests.
     pub(crate) fn negotiate_response_renderer(
         &self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         resource: &Resource,
     ) -> ApiResult<ResponseRenderer> {
         let form =
@@ -280,7 +275,7 @@ fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     Some(converted)
 }
 
-fn request_verb(call: &ParsedApiRequest, target: &ResourcePath) -> &'static str {
+fn request_verb(call: &ApiCall, target: &ResourcePath) -> &'static str {
     let watches = call.query.is_flag_true("watch");
     match (call.request.method(), &target.name) {
         (&Method::GET, None) if watches => "watch",

@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::rest::ParsedApiRequest;
+use super::rest::ApiCall;
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -22,7 +22,7 @@ impl ApiServer {
     /// Handles a request such as a `SubjectAccessReview` or `SelfSubjectReview`. Returns `None` for any other `path`.
     pub(crate) fn handle_auth_review_request(
         &self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         path: &str,
     ) -> ApiResult<Option<Reply>> {
         let segments: Vec<&str> = path.split('/').skip(1).collect();
@@ -52,18 +52,13 @@ impl ApiServer {
             check_local_access_review_namespace(&review, namespace)?;
         }
         let caller = call.user.clone().unwrap_or_else(User::administrator);
-        review["status"] = self.build_review_status(kind, &review["spec"], &caller)?;
+        review["status"] = self.review_status(kind, &review["spec"], &caller)?;
         review["apiVersion"] = format!("{group}/v1").into();
         review["kind"] = kind.into();
         Ok(Some(Reply::json(201, &review)))
     }
 
-    fn build_review_status(
-        &self,
-        kind: &'static str,
-        spec: &Value,
-        caller: &User,
-    ) -> ApiResult<Value> {
+    fn review_status(&self, kind: &'static str, spec: &Value, caller: &User) -> ApiResult<Value> {
         let user = match kind {
             "SelfSubjectReview" => {
                 return Ok(json!({"userInfo": {"username": caller.name, "groups": caller.groups}}));
@@ -77,7 +72,7 @@ impl ApiServer {
                 groups: string_items(&spec["groups"]).map(str::to_owned).collect(),
             },
         };
-        let request = parse_access_review_attributes(spec, user).map_err(|cause| {
+        let request = parse_review_attributes(spec, user).map_err(|cause| {
             let group = AUTHORIZATION_GROUP.into();
             ApiError::invalid(&Resource { kind: kind.into(), group, ..ROLES.clone() }, "", &[cause])
         })?;
@@ -115,10 +110,7 @@ fn check_local_access_review_namespace(review: &Value, namespace: &str) -> ApiRe
     )))
 }
 
-fn parse_access_review_attributes(
-    spec: &Value,
-    user: &User,
-) -> Result<RequestAttributes, StatusCause> {
+fn parse_review_attributes(spec: &Value, user: &User) -> Result<RequestAttributes, StatusCause> {
     if user.name.is_empty() && user.groups.is_empty() {
         let why = "at least one of user or group must be specified";
         return Err(StatusCause::invalid_string_value("spec.user", "", why));

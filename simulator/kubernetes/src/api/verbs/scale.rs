@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 
 use super::{
-    rest::{HandlerResult, ParsedApiRequest, ResourcePath},
+    rest::{ApiCall, HandlerResult, ResourcePath},
     write::{
         check_has_type_meta, check_kind_matches, check_object_matches_url, fill_in_name_from_url,
         validated_patch_kind,
@@ -32,7 +32,7 @@ use crate::{
 impl ApiServer {
     pub(crate) fn handle_scale(
         &mut self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         target: &ResourcePath,
         verb: &str,
     ) -> HandlerResult {
@@ -70,7 +70,7 @@ impl ApiServer {
     /// is a patch of type `kind`, or a complete `Scale` if `kind` is `None`.
     fn write_scale(
         &mut self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         target: &ResourcePath,
         (mut writer, kind): (WriteContext, Option<PatchKind>),
         live: &Value,
@@ -127,7 +127,7 @@ impl ApiServer {
     }
 }
 
-fn body_has_type_meta(call: &ParsedApiRequest) -> bool {
+fn body_has_type_meta(call: &ApiCall) -> bool {
     let body: Value = serde_json::from_slice(call.request.body()).unwrap_or_default();
     body["kind"].is_string() && body["apiVersion"].is_string()
 }
@@ -135,7 +135,7 @@ fn body_has_type_meta(call: &ParsedApiRequest) -> bool {
 /// Performs a server-side apply on a `Scale`. `current` is the existing `Scale`, and `applied` is the request body.
 /// Returns the resulting `Scale`, including its `managedFields`.
 fn server_side_apply_to_scale(
-    call: &ParsedApiRequest,
+    call: &ApiCall,
     target: &ResourcePath,
     current: &Value,
     applied: &Value,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::rest::{ApiResponse, HandlerResult, ParsedApiRequest, ResourcePath};
+use super::rest::{ApiCall, ApiResponse, HandlerResult, ResourcePath};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause, metadata,
@@ -33,11 +33,7 @@ const SUPPORTED_MEDIA_TYPES: &str =
     "application/json, application/yaml, application/vnd.kubernetes.protobuf";
 
 impl ApiServer {
-    pub(crate) fn handle_create(
-        &mut self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> HandlerResult {
+    pub(crate) fn handle_create(&mut self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         if target.r.namespaced && target.namespace.is_none() {
             return Err(ApiError::method_not_allowed());
         }
@@ -47,11 +43,7 @@ impl ApiServer {
         self.response_for_write(call, &target.r, 201, written)
     }
 
-    pub(crate) fn handle_update(
-        &mut self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> HandlerResult {
+    pub(crate) fn handle_update(&mut self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         let (writer, object) = self.parse_object_and_write_options(call, &target.r)?;
         let name = target.name();
         let mut object = check_object_matches_url(target, object)?;
@@ -80,11 +72,7 @@ impl ApiServer {
         self.response_for_write(call, &target.r, 200, written)
     }
 
-    pub(crate) fn handle_patch(
-        &mut self,
-        call: &ParsedApiRequest,
-        target: &ResourcePath,
-    ) -> HandlerResult {
+    pub(crate) fn handle_patch(&mut self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         let kind = validated_patch_kind(call, &target.r)?;
         let mut writer = call.to_write_context()?;
         let (body, media_type) = (call.request.body(), call.media_type());
@@ -118,7 +106,7 @@ impl ApiServer {
 
     fn handle_apply(
         &mut self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         target: &ResourcePath,
         writer: &mut WriteContext,
         live: Option<&Value>,
@@ -168,7 +156,7 @@ impl ApiServer {
     /// Parses the write options and the object of a request. A custom resource must have `kind` and `apiVersion`.
     fn parse_object_and_write_options<'c>(
         &self,
-        call: &'c ParsedApiRequest,
+        call: &'c ApiCall,
         resource: &Resource,
     ) -> ApiResult<(WriteContext<'c>, Value)> {
         let mut writer = call.to_write_context()?;
@@ -188,7 +176,7 @@ impl ApiServer {
     /// Parses the body of a pod's `Binding` or `Eviction` request, and checks that it names the same pod as the URL.
     pub(super) fn parse_binding_or_eviction<'c>(
         &self,
-        call: &'c ParsedApiRequest,
+        call: &'c ApiCall,
         target: &ResourcePath,
         kind: &str,
     ) -> ApiResult<(WriteContext<'c>, Value)> {
@@ -203,7 +191,7 @@ impl ApiServer {
     /// Parses the request body as a JSON object without checking its kind.
     pub(crate) fn parse_body_as_object(
         &self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         resource: &Resource,
         writer: &mut WriteContext,
     ) -> ApiResult<Value> {
@@ -231,7 +219,7 @@ impl ApiServer {
 
     pub(crate) fn response_for_write(
         &self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         resource: &Resource,
         code: u16,
         written: WriteOutcome,
@@ -245,7 +233,7 @@ impl ApiServer {
 
     pub(crate) fn object_response(
         &self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         resource: &Resource,
         code: u16,
         object: &Arc<Value>,
@@ -261,10 +249,7 @@ impl ApiServer {
 }
 
 /// Returns the request's patch type, after checking that `fieldManager` and `force` are valid for it.
-pub(crate) fn validated_patch_kind(
-    call: &ParsedApiRequest,
-    resource: &Resource,
-) -> ApiResult<PatchKind> {
+pub(crate) fn validated_patch_kind(call: &ApiCall, resource: &Resource) -> ApiResult<PatchKind> {
     let kind = PatchKind::from_media_type(resource, call.media_type())?;
     if kind == PatchKind::Apply && call.query.get("fieldManager").is_none() {
         let cause = StatusCause::required("fieldManager", "is required for apply patch");

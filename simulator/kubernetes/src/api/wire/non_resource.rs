@@ -6,7 +6,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::response::{Reply, encode_json};
-use crate::api::{ApiError, ApiResult, ApiServer, verbs::rest::ParsedApiRequest};
+use crate::api::{ApiError, ApiResult, ApiServer, verbs::rest::ApiCall};
 
 const AGGREGATED_DISCOVERY_MEDIA_TYPE: &str =
     "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
@@ -15,7 +15,7 @@ impl ApiServer {
     /// Handles a non-resource URL. Returns `None` if `path` refers to a resource.
     pub(crate) fn handle_non_resource_url(
         &self,
-        call: &ParsedApiRequest,
+        call: &ApiCall,
         path: &str,
     ) -> ApiResult<Option<Reply>> {
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();

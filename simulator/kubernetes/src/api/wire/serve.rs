@@ -97,7 +97,7 @@ impl HttpServer {
         let response = match Limited::new(body, MAX_BODY_BYTES).collect().await {
             Ok(body) => {
                 let request = Request::from_parts(head, body.to_bytes());
-                ApiServer::wait_while_request_is_delayed(&self.api, self.clock, &request).await;
+                ApiServer::wait_while_delayed(&self.api, self.clock, &request).await;
                 let response = self.api.lock().handle(self.clock.now(), &request);
                 self.trace_request(&request, response.code());
                 response
@@ -135,11 +135,7 @@ impl HttpServer {
 
 impl ApiServer {
     /// Waits while the API server delays `request`, for example a read of a future `resourceVersion`.
-    pub(crate) async fn wait_while_request_is_delayed(
-        api: &Mutex<Self>,
-        clock: Clock,
-        request: &Request,
-    ) {
+    pub(crate) async fn wait_while_delayed(api: &Mutex<Self>, clock: Clock, request: &Request) {
         let arrived = clock.now();
         loop {
             let (until, mut changed) = {

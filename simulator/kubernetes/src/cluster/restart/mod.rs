@@ -21,7 +21,7 @@ pub use self::error::{RestartError, RestartFailure};
 pub(super) use self::process::ControllerProcess;
 use self::{
     process::ControllerWriteLog,
-    state::{CreationStepByObjectUid, KubernetesObjectsSnapshot},
+    state::{CreationStepByObjectUid, ObjectsSnapshot},
 };
 use super::{
     ApiRequest, Cluster,
@@ -75,7 +75,7 @@ impl<F: AsyncFn(&Cluster) + Send> AsyncTestStep for F {
 
 struct RestartCheckRunOutcome {
     /// Snapshots of the cluster after the test's setup and after each step, taken once the controller stopped writing.
-    states: Vec<KubernetesObjectsSnapshot>,
+    states: Vec<ObjectsSnapshot>,
     writes: usize,
 }
 
@@ -150,8 +150,7 @@ impl<'a> RestartCheck<'a> {
         let expected = self.run_test_on_fresh_cluster(&ControllerWriteLog::killing_after(None))?;
         // A second undisturbed run keeps random values from being blamed on a restart.
         let repeated = self.run_test_on_fresh_cluster(&ControllerWriteLog::killing_after(None))?;
-        if let Some(diff) = state::describe_first_state_mismatch(&expected.states, &repeated.states)
-        {
+        if let Some(diff) = state::describe_first_mismatch(&expected.states, &repeated.states) {
             return Err(RestartFailure::NotRepeatable { diff }.into());
         }
         let mut restarts = Vec::new();
@@ -159,9 +158,7 @@ impl<'a> RestartCheck<'a> {
             let log = ControllerWriteLog::killing_after(Some(number));
             let failed = |failure| RestartError { restart: log.last_write_before_kill(), failure };
             let actual = self.run_test_on_fresh_cluster(&log).map_err(failed)?;
-            if let Some(diff) =
-                state::describe_first_state_mismatch(&expected.states, &actual.states)
-            {
+            if let Some(diff) = state::describe_first_mismatch(&expected.states, &actual.states) {
                 return Err(failed(match log.last_write_before_kill() {
                     Some(_) => RestartFailure::Diverged { diff },
                     None => RestartFailure::NotRepeatable { diff },
@@ -183,7 +180,7 @@ impl<'a> RestartCheck<'a> {
             let cluster = Cluster::start();
             self.run_step(&cluster, 0, &*self.setup).await?;
             let mut ages = CreationStepByObjectUid::default();
-            ages.record_creation_step_of_new_objects(&cluster.server.api.lock(), "by the setup");
+            ages.record_new_objects(&cluster.server.api.lock(), "by the setup");
             let outcome = tokio::select! {
                 biased;
                 Err(failure) = self.supervise_controller(&cluster, log) => Err(failure),
@@ -237,14 +234,9 @@ impl<'a> RestartCheck<'a> {
             let api = cluster.server.api.lock();
             fail_on_unsupported_features(state::unmodelled_features_from_events(&api))?;
             let when = format!("after {}", state::describe_test_step(number));
-            creation_steps.record_creation_step_of_new_objects(&api, &when);
+            creation_steps.record_new_objects(&api, &when);
             let generated = log.generated_object_names();
-            states.push(KubernetesObjectsSnapshot::capture(
-                &api,
-                generated,
-                &creation_steps,
-                &self.ignored,
-            ));
+            states.push(ObjectsSnapshot::capture(&api, generated, &creation_steps, &self.ignored));
         }
         Ok(RestartCheckRunOutcome { states, writes: log.write_count() })
     }

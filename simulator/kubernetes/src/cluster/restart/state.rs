@@ -57,7 +57,7 @@ type FlattenedObject = BTreeMap<String, String>;
 
 /// A snapshot of all objects except Events and Leases, keyed by `KIND NAMESPACE/NAME`. Random `generateName` suffixes
 /// are masked, so several objects can share a key.
-pub(super) struct KubernetesObjectsSnapshot(BTreeMap<String, Vec<FlattenedObject>>);
+pub(super) struct ObjectsSnapshot(BTreeMap<String, Vec<FlattenedObject>>);
 
 /// Maps each object's UID to the test step that created the object. Comparing these steps reveals an object that only
 /// one run deleted and recreated. The UIDs themselves cannot be compared, because they vary between runs.
@@ -66,11 +66,7 @@ pub(super) struct CreationStepByObjectUid(BTreeMap<String, String>);
 
 impl CreationStepByObjectUid {
     /// Tags each object created since the last call with `step_label`, such as "by the setup" or "after step 1".
-    pub(super) fn record_creation_step_of_new_objects(
-        &mut self,
-        api: &ApiServer,
-        step_label: &str,
-    ) {
+    pub(super) fn record_new_objects(&mut self, api: &ApiServer, step_label: &str) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
             let step = self.0.entry(object.uid().to_owned());
             step.or_insert_with(|| format!("<created {step_label}>"));
@@ -102,7 +98,7 @@ pub(super) fn name_if_generated(object: &Value) -> Option<String> {
     (is_generated && !prefix.is_empty()).then(|| name.to_owned())
 }
 
-impl KubernetesObjectsSnapshot {
+impl ObjectsSnapshot {
     /// Takes a snapshot of the cluster's objects, to compare with another run. `generated` holds the random names (from
     /// `generateName`) to mask, even of deleted objects. `ignored` holds the (kind, JSON pointer) of fields to omit.
     pub(super) fn capture(
@@ -243,9 +239,9 @@ fn flatten_to_json_pointers(path: &str, value: &Value, fields: &mut FlattenedObj
 }
 
 /// Compares the cluster states of two runs after the setup and after each step, and describes the first mismatch.
-pub(super) fn describe_first_state_mismatch(
-    expected: &[KubernetesObjectsSnapshot],
-    actual: &[KubernetesObjectsSnapshot],
+pub(super) fn describe_first_mismatch(
+    expected: &[ObjectsSnapshot],
+    actual: &[ObjectsSnapshot],
 ) -> Option<String> {
     expected.iter().zip(actual).enumerate().find_map(|(step, (expected, actual))| {
         let keys: BTreeSet<&String> = expected.0.keys().chain(actual.0.keys()).collect();

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    items::{ApplyTraversalKind, items_with_path_elements, traversal_kind_for_apply},
+    items::{TraversalKind, items_with_path_elements, traversal_kind_for_apply},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
@@ -74,17 +74,17 @@ impl FieldDiffBuilder {
     /// Returns `true` if they were compared as whole values, and `false` if their fields or items were compared.
     fn compare_map_list_or_leaf(
         &mut self,
-        kind: ApplyTraversalKind,
+        kind: TraversalKind,
         old: Option<&Value>,
         new: Option<&Value>,
         node: &TypeNode,
     ) -> bool {
         match kind {
-            ApplyTraversalKind::Map if !(is_empty_map(old) && is_empty_map(new)) => {
+            TraversalKind::Map if !(is_empty_map(old) && is_empty_map(new)) => {
                 self.visit_fields(old, new, node);
                 false
             }
-            ApplyTraversalKind::List if !(is_empty_list(old) && is_empty_list(new)) => {
+            TraversalKind::List if !(is_empty_list(old) && is_empty_list(new)) => {
                 self.visit_items(old, new, node);
                 false
             }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt};
 
 use super::{
     managers::{ManagedFieldsEntry, ManagerId, ManagerOperation},
-    path::ManagedFieldPath,
+    path::ManagedPath,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +36,7 @@ impl Conflict {
     pub(super) fn new(
         identity: &ManagerId,
         entry: &ManagedFieldsEntry,
-        field: &ManagedFieldPath,
+        field: &ManagedPath,
     ) -> Self {
         Self { manager: format_manager(identity, entry), field: field.to_string() }
     }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::path::{ManagedFieldPath, PathElement};
+use super::path::{ManagedPath, PathElement};
 use crate::schema::types::TypeNode;
 
 /// A set of field paths, stored as a trie. The set can contain `.a` without `.a.b`, and `.a.b` without `.a`.
@@ -19,7 +19,7 @@ impl FieldSet {
     pub(super) fn from_paths<'a>(paths: impl IntoIterator<Item = &'a [&'a str]>) -> Self {
         let mut set = Self::default();
         for path in paths {
-            set.insert(&ManagedFieldPath::from_fields(path).0);
+            set.insert(&ManagedPath::from_fields(path).0);
         }
         set
     }
@@ -47,13 +47,13 @@ impl FieldSet {
 
     /// Returns all paths, in the order that the API server uses in conflict messages. A field's direct children come
     /// before its deeper descendants. For example, `.b` comes before `.a.x`.
-    pub(super) fn paths(&self) -> Vec<ManagedFieldPath> {
+    pub(super) fn paths(&self) -> Vec<ManagedPath> {
         let mut paths = Vec::new();
-        self.collect_paths(&ManagedFieldPath::default(), &mut paths);
+        self.collect_paths(&ManagedPath::default(), &mut paths);
         paths
     }
 
-    fn collect_paths(&self, prefix: &ManagedFieldPath, paths: &mut Vec<ManagedFieldPath>) {
+    fn collect_paths(&self, prefix: &ManagedPath, paths: &mut Vec<ManagedPath>) {
         let members = self.children.iter().filter(|(_, child)| child.member);
         paths.extend(members.map(|(element, _)| prefix.child(element.clone())));
         for (element, child) in &self.children {

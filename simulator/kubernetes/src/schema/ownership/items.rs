@@ -9,7 +9,7 @@ use super::path::{ListItemKey, PathElement};
 use crate::schema::types::{ListMapKey, MergeShape, TypeNode};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ApplyTraversalKind {
+pub(super) enum TraversalKind {
     Leaf,
     Map,
     List,
@@ -17,18 +17,15 @@ pub(super) enum ApplyTraversalKind {
 
 /// Decides how server-side apply treats `value`: as an indivisible value, a map or a list. The schema `node` normally
 /// decides. If the schema allows any content ([`MergeShape::Open`]), the JSON type of `value` decides.
-pub(super) fn traversal_kind_for_apply(
-    node: &TypeNode,
-    value: Option<&Value>,
-) -> ApplyTraversalKind {
+pub(super) fn traversal_kind_for_apply(node: &TypeNode, value: Option<&Value>) -> TraversalKind {
     match &node.shape {
-        MergeShape::Leaf | MergeShape::Scalar(_) => ApplyTraversalKind::Leaf,
-        MergeShape::Map { .. } => ApplyTraversalKind::Map,
-        MergeShape::Keyed { .. } | MergeShape::Set => ApplyTraversalKind::List,
+        MergeShape::Leaf | MergeShape::Scalar(_) => TraversalKind::Leaf,
+        MergeShape::Map { .. } => TraversalKind::Map,
+        MergeShape::Keyed { .. } | MergeShape::Set => TraversalKind::List,
         MergeShape::Open => match value {
             // Treat null as an empty map, so that it keeps the existing value instead of replacing it.
-            Some(Value::Object(_) | Value::Null) => ApplyTraversalKind::Map,
-            _ => ApplyTraversalKind::Leaf,
+            Some(Value::Object(_) | Value::Null) => TraversalKind::Map,
+            _ => TraversalKind::Leaf,
         },
     }
 }

@@ -7,12 +7,12 @@
 use serde_json::{Map, Value};
 
 use super::{
-    items::{ApplyTraversalKind, items_with_path_elements, traversal_kind_for_apply},
+    items::{TraversalKind, items_with_path_elements, traversal_kind_for_apply},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
 
-type ItemsWithPathElements<'a> = [(PathElement, &'a Value)];
+type KeyedItems<'a> = [(PathElement, &'a Value)];
 
 pub(super) fn merge(live: &Value, applied: &Value, node: &TypeNode) -> Value {
     merge_value(Some(live), Some(applied), node).unwrap_or(Value::Null)
@@ -20,9 +20,9 @@ pub(super) fn merge(live: &Value, applied: &Value, node: &TypeNode) -> Value {
 
 fn merge_value(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -> Option<Value> {
     match traversal_kind_for_apply(node, applied.or(live)) {
-        ApplyTraversalKind::Map => merge_maps(live, applied, node),
-        ApplyTraversalKind::List => merge_lists(live, applied, node),
-        ApplyTraversalKind::Leaf => applied.or(live).cloned(),
+        TraversalKind::Map => merge_maps(live, applied, node),
+        TraversalKind::List => merge_lists(live, applied, node),
+        TraversalKind::Leaf => applied.or(live).cloned(),
     }
 }
 
@@ -60,10 +60,7 @@ fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -
     Some(Value::Array(merged.collect()))
 }
 
-fn find_sole_item_with_key<'a>(
-    items: &ItemsWithPathElements<'a>,
-    element: &PathElement,
-) -> Option<&'a Value> {
+fn find_sole_item_with_key<'a>(items: &KeyedItems<'a>, element: &PathElement) -> Option<&'a Value> {
     let mut twins = items.iter().filter(|(other, _)| other == element);
     match (twins.next(), twins.next()) {
         (Some((_, item)), None) => Some(item),
@@ -76,7 +73,7 @@ enum MergedItemSource {
     Applied(usize),
 }
 
-fn contains_element(items: &ItemsWithPathElements<'_>, element: &PathElement) -> bool {
+fn contains_element(items: &KeyedItems<'_>, element: &PathElement) -> bool {
     items.iter().any(|(other, _)| other == element)
 }
 
@@ -84,10 +81,7 @@ fn contains_element(items: &ItemsWithPathElements<'_>, element: &PathElement) ->
 ///
 /// The applied items keep their order. An item that is only in the live list stays in front of the next item that both
 /// lists contain. For example, applying `[a, b]` to `[x, a]` gives `[x, a, b]`.
-fn merged_order(
-    old: &ItemsWithPathElements<'_>,
-    new: &ItemsWithPathElements<'_>,
-) -> Vec<MergedItemSource> {
+fn merged_order(old: &KeyedItems<'_>, new: &KeyedItems<'_>) -> Vec<MergedItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();
     let mut slots = Vec::with_capacity(old.len() + new.len());

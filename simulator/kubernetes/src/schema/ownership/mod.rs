@@ -150,7 +150,7 @@ pub fn keep_timestamps_if_unchanged(live: &Value, new: &mut Value) {
 
 #[must_use]
 pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
-    let path = path::ManagedFieldPath::from_fields(path);
+    let path = path::ManagedPath::from_fields(path);
     let managers = managers::read_managed_fields(object);
     managers.iter().any(|(id, entry)| id.manager == manager && entry.set.contains(&path.0))
 }
@@ -213,7 +213,7 @@ fn strip_unownable_fields(managers: &mut ManagedFields, id: &ManagerId) {
     ];
     let mut stripped = FieldSet::from_paths([&["apiVersion"][..], &["kind"], &["metadata"]]);
     for field in metadata {
-        stripped.insert(&path::ManagedFieldPath::from_fields(&["metadata", field]).0);
+        stripped.insert(&path::ManagedPath::from_fields(&["metadata", field]).0);
     }
     entry.set = entry.set.difference(&stripped);
     if entry.set.is_empty() {

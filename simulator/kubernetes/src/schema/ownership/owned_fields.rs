@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     field_set::FieldSet,
-    items::{ApplyTraversalKind, items_with_path_elements, traversal_kind_for_apply},
+    items::{TraversalKind, items_with_path_elements, traversal_kind_for_apply},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
@@ -22,9 +22,9 @@ pub(super) fn owned_fields(value: &Value, node: &TypeNode) -> FieldSet {
 
 fn collect_owned_fields(value: &Value, node: &TypeNode, set: &mut FieldSet) {
     match traversal_kind_for_apply(node, Some(value)) {
-        ApplyTraversalKind::Leaf => set.member = true,
-        ApplyTraversalKind::Map => collect_owned_map_fields(value, node, set),
-        ApplyTraversalKind::List => collect_owned_list_items(value, node, set),
+        TraversalKind::Leaf => set.member = true,
+        TraversalKind::Map => collect_owned_map_fields(value, node, set),
+        TraversalKind::List => collect_owned_list_items(value, node, set),
     }
 }
 

@@ -82,15 +82,15 @@ impl fmt::Display for PathElement {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ManagedFieldPath(pub(super) Vec<PathElement>);
+pub(super) struct ManagedPath(pub(super) Vec<PathElement>);
 
-impl fmt::Display for ManagedFieldPath {
+impl fmt::Display for ManagedPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|element| element.fmt(f))
     }
 }
 
-impl ManagedFieldPath {
+impl ManagedPath {
     pub(super) fn child(&self, element: PathElement) -> Self {
         Self(self.0.iter().cloned().chain([element]).collect())
     }

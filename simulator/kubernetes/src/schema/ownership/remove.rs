@@ -7,18 +7,18 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    items::{ApplyTraversalKind, items_with_path_elements, traversal_kind_for_apply},
+    items::{TraversalKind, items_with_path_elements, traversal_kind_for_apply},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
 
 pub(super) fn remove_field_set(value: &Value, to_remove: &FieldSet, node: &TypeNode) -> Value {
     match traversal_kind_for_apply(node, Some(value)) {
-        ApplyTraversalKind::Map => remove_map_fields(value, to_remove, node),
-        ApplyTraversalKind::List => remove_items(value, to_remove, node),
+        TraversalKind::Map => remove_map_fields(value, to_remove, node),
+        TraversalKind::List => remove_items(value, to_remove, node),
         // Removing part of an atomic value removes all of it. Scalars have no parts.
-        ApplyTraversalKind::Leaf if value.is_object() || value.is_array() => Value::Null,
-        ApplyTraversalKind::Leaf => value.clone(),
+        TraversalKind::Leaf if value.is_object() || value.is_array() => Value::Null,
+        TraversalKind::Leaf => value.clone(),
     }
 }
 

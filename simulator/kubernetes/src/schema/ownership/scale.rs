@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::{
     field_set::FieldSet,
     managers::{self, ManagedFields, ManagedFieldsEntry, ManagerId},
-    path::ManagedFieldPath,
+    path::ManagedPath,
 };
 
 const SCALE_API_VERSION: &str = "autoscaling/v1";
@@ -35,7 +35,7 @@ impl<'a> ScaleFieldOwnership<'a> {
     /// Returns `scale` with its `managedFields` set to the managers that own the parent object's replicas field.
     #[must_use]
     pub fn copy_field_managers_to_scale(&self, mut scale: Value) -> Value {
-        let path = ManagedFieldPath::from_fields(self.replicas);
+        let path = ManagedPath::from_fields(self.replicas);
         let owners = self.known.iter().filter(|(_, it)| it.set.contains(&path.0));
         let in_scale = |(identity, entry): (&ManagerId, &ManagedFieldsEntry)| {
             let set = FieldSet::from_paths([SCALE_REPLICAS_PATH]);
@@ -61,7 +61,7 @@ impl<'a> ScaleFieldOwnership<'a> {
                 entries.push((identity.clone(), entry));
             }
         }
-        let in_scale = ManagedFieldPath::from_fields(SCALE_REPLICAS_PATH);
+        let in_scale = ManagedPath::from_fields(SCALE_REPLICAS_PATH);
         let new = owners.into_iter().filter(|(owner, entry)| {
             !self.known.contains_key(owner) && entry.set.contains(&in_scale.0)
         });

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{
     conflict::TypeMismatch,
-    items::{ApplyTraversalKind, items_with_path_elements, traversal_kind_for_apply},
-    path::{ManagedFieldPath, PathElement},
+    items::{TraversalKind, items_with_path_elements, traversal_kind_for_apply},
+    path::{ManagedPath, PathElement},
 };
 use crate::schema::{
     go_format::format_like_go,
@@ -17,20 +17,20 @@ use crate::schema::{
 
 pub(super) fn check_types(applied: &Value, node: &TypeNode) -> Result<(), TypeMismatch> {
     let mut errors = Vec::new();
-    check_value(applied, node, &ManagedFieldPath::default(), &mut errors);
+    check_value(applied, node, &ManagedPath::default(), &mut errors);
     if errors.is_empty() { Ok(()) } else { Err(TypeMismatch(errors)) }
 }
 
-fn check_value(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
+fn check_value(value: &Value, node: &TypeNode, path: &ManagedPath, errors: &mut Vec<String>) {
     match traversal_kind_for_apply(node, Some(value)) {
-        ApplyTraversalKind::Leaf => {
+        TraversalKind::Leaf => {
             if let MergeShape::Scalar(scalar) = &node.shape {
                 let problem = scalar.describe_type_mismatch(value);
                 errors.extend(problem.map(|problem| format!("{path}: {problem}")));
             }
         }
-        ApplyTraversalKind::Map => check_field_types(value, node, path, errors),
-        ApplyTraversalKind::List => check_list_item_types(value, node, path, errors),
+        TraversalKind::Map => check_field_types(value, node, path, errors),
+        TraversalKind::List => check_item_types(value, node, path, errors),
     }
 }
 
@@ -65,12 +65,7 @@ fn go_type_name(value: &Value) -> &'static str {
     }
 }
 
-fn check_field_types(
-    value: &Value,
-    node: &TypeNode,
-    path: &ManagedFieldPath,
-    errors: &mut Vec<String>,
-) {
+fn check_field_types(value: &Value, node: &TypeNode, path: &ManagedPath, errors: &mut Vec<String>) {
     let Some(fields) = value.as_object() else {
         return errors.extend(type_error("map", value, path));
     };
@@ -83,12 +78,7 @@ fn check_field_types(
     }
 }
 
-fn check_list_item_types(
-    value: &Value,
-    node: &TypeNode,
-    path: &ManagedFieldPath,
-    errors: &mut Vec<String>,
-) {
+fn check_item_types(value: &Value, node: &TypeNode, path: &ManagedPath, errors: &mut Vec<String>) {
     if !value.is_array() {
         return errors.extend(type_error("list", value, path));
     }
@@ -107,7 +97,7 @@ fn check_list_item_types(
     }
 }
 
-fn type_error(expected_type: &str, value: &Value, path: &ManagedFieldPath) -> Option<String> {
+fn type_error(expected_type: &str, value: &Value, path: &ManagedPath) -> Option<String> {
     let found = (!value.is_null()).then(|| format_like_go(value))?;
     Some(format!("{path}: expected {expected_type}, got &{{{found}}}"))
 }

@@ -43,7 +43,7 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
     let patch: json_patch::Patch = serde_json::from_value(patch.clone()).map_err(|_| rejected())?;
     let mut patched = live.clone();
     for operation in patch.0 {
-        if let Some(operation) = adapt_operation_to_missing_field(&patched, operation) {
+        if let Some(operation) = adapt_to_missing_field(&patched, operation) {
             json_patch::patch(&mut patched, &[operation]).map_err(|_| rejected())?;
         }
     }
@@ -54,10 +54,7 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
 /// skipped.
 ///
 /// This matches the real API server (`partialDoc.get` in `evanphx/json-patch`).
-fn adapt_operation_to_missing_field(
-    object: &Value,
-    operation: PatchOperation,
-) -> Option<PatchOperation> {
+fn adapt_to_missing_field(object: &Value, operation: PatchOperation) -> Option<PatchOperation> {
     use PatchOperation::{Add, Copy, Replace, Test};
     let is_missing = |path: &str| {
         let (parent, field) = path.rsplit_once('/').unwrap_or_default();

@@ -25,7 +25,7 @@ pub(super) fn check_unique_list_items(
             nested.flatten().collect()
         }
         Value::Array(items) => {
-            let mut errors = check_list_for_duplicates(items, schema, path);
+            let mut errors = find_duplicates(items, schema, path);
             if let Some(below) = &schema.items {
                 for (i, item) in items.iter().enumerate() {
                     errors.extend(check_unique_list_items(item, below, &path.child_index(i)));
@@ -37,11 +37,7 @@ pub(super) fn check_unique_list_items(
     }
 }
 
-fn check_list_for_duplicates(
-    items: &[Value],
-    schema: &Schema,
-    path: &FieldPath,
-) -> Vec<FieldError> {
+fn find_duplicates(items: &[Value], schema: &Schema, path: &FieldPath) -> Vec<FieldError> {
     match &schema.list {
         ListType::Atomic => Vec::new(),
         ListType::Set => duplicate_item_errors(items, path),

@@ -19,7 +19,7 @@ use self::{
 use super::schema::{AdditionalProperties, JsonType, Schema};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SchemaPositionInCrd {
+enum SchemaPosition {
     Root,
     /// The schema of a field or list item.
     Structure,
@@ -29,7 +29,7 @@ enum SchemaPositionInCrd {
 
 pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     let path = SchemaPath::root();
-    let parsed = parse_schema(schema, &path, SchemaPositionInCrd::Root)?;
+    let parsed = parse_schema(schema, &path, SchemaPosition::Root)?;
     let at = path.child_field("type");
     match parsed.kind {
         Some(JsonType::Object) => Ok(parsed),
@@ -38,11 +38,7 @@ pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     }
 }
 
-fn parse_schema(
-    schema: &Value,
-    path: &SchemaPath,
-    level: SchemaPositionInCrd,
-) -> SchemaResult<Schema> {
+fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaPosition) -> SchemaResult<Schema> {
     let Some(fields) = schema.as_object() else {
         return Err(path.invalid_value_error(schema.clone(), "must be a schema"));
     };
@@ -63,27 +59,24 @@ fn parse_schema(
         all_of: reader.parse_subschemas("allOf")?,
         any_of: reader.parse_subschemas("anyOf")?,
         one_of: reader.parse_subschemas("oneOf")?,
-        not: reader.parse_subschema("not", SchemaPositionInCrd::Limits)?,
+        not: reader.parse_subschema("not", SchemaPosition::Limits)?,
         rules: reader.parse_rules()?,
     };
     check_structure(&parsed, path, level)?;
-    if level != SchemaPositionInCrd::Limits {
+    if level != SchemaPosition::Limits {
         check_cel_rule_fields(&parsed, path, level)?;
     }
     Ok(parsed)
 }
 
 impl KeywordReader<'_> {
-    fn parse_properties(
-        &self,
-        level: SchemaPositionInCrd,
-    ) -> SchemaResult<BTreeMap<String, Schema>> {
+    fn parse_properties(&self, level: SchemaPosition) -> SchemaResult<BTreeMap<String, Schema>> {
         let path = self.path.child_field("properties");
         let properties = self.fields.get("properties").and_then(Value::as_object);
         let parsed = properties.into_iter().flatten().map(|(name, schema)| {
             // A schema may constrain the root `metadata`, but does not define its structure.
             let level = match (level, name.as_str()) {
-                (SchemaPositionInCrd::Root, "metadata") => SchemaPositionInCrd::Limits,
+                (SchemaPosition::Root, "metadata") => SchemaPosition::Limits,
                 _ => child_schema_position(level),
             };
             Ok((name.clone(), parse_schema(schema, &path.child_key(name), level)?))
@@ -93,7 +86,7 @@ impl KeywordReader<'_> {
 
     fn parse_additional_properties(
         &self,
-        level: SchemaPositionInCrd,
+        level: SchemaPosition,
     ) -> SchemaResult<AdditionalProperties> {
         Ok(match self.fields.get("additionalProperties") {
             None => AdditionalProperties::Unspecified,
@@ -110,7 +103,7 @@ impl KeywordReader<'_> {
     fn parse_subschema(
         &self,
         key: &str,
-        level: SchemaPositionInCrd,
+        level: SchemaPosition,
     ) -> SchemaResult<Option<Box<Schema>>> {
         let schema = self.fields.get(key).filter(|schema| !schema.is_null());
         let parsed = schema
@@ -121,12 +114,10 @@ impl KeywordReader<'_> {
     fn parse_subschemas(&self, keyword: &str) -> SchemaResult<Vec<Schema>> {
         let path = |i: usize| self.path.child_field(keyword).child_key(&i.to_string());
         let schemas = self.get_list(keyword).iter().enumerate();
-        schemas
-            .map(|(i, schema)| parse_schema(schema, &path(i), SchemaPositionInCrd::Limits))
-            .collect()
+        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaPosition::Limits)).collect()
     }
 }
 
-fn child_schema_position(level: SchemaPositionInCrd) -> SchemaPositionInCrd {
-    if level == SchemaPositionInCrd::Root { SchemaPositionInCrd::Structure } else { level }
+fn child_schema_position(level: SchemaPosition) -> SchemaPosition {
+    if level == SchemaPosition::Root { SchemaPosition::Structure } else { level }
 }

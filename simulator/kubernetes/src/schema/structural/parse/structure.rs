@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{SchemaPath, SchemaPositionInCrd, SchemaResult};
+use super::{SchemaPath, SchemaPosition, SchemaResult};
 use crate::schema::structural::{
     defaults,
     schema::{JsonType, ListType, Schema},
@@ -31,14 +31,14 @@ pub(super) fn reject_forbidden_keywords(
 pub(super) fn check_structure(
     schema: &Schema,
     path: &SchemaPath,
-    level: SchemaPositionInCrd,
+    level: SchemaPosition,
 ) -> SchemaResult<()> {
     let is_array = schema.kind == Some(JsonType::Array);
-    if is_array && schema.items.is_none() && level != SchemaPositionInCrd::Limits {
+    if is_array && schema.items.is_none() && level != SchemaPosition::Limits {
         return Err(path.child_field("items").required_field_error("must be specified"));
     }
     let any_type = schema.int_or_string || schema.preserves_unknown;
-    if level == SchemaPositionInCrd::Structure && schema.kind.is_none() && !any_type {
+    if level == SchemaPosition::Structure && schema.kind.is_none() && !any_type {
         let detail = "must not be empty for specified object fields";
         return Err(path.child_field("type").required_field_error(detail));
     }
@@ -57,10 +57,10 @@ pub(super) fn check_structure(
 pub(super) fn check_cel_rule_fields(
     schema: &Schema,
     path: &SchemaPath,
-    level: SchemaPositionInCrd,
+    level: SchemaPosition,
 ) -> SchemaResult<()> {
     let path = path.child_field("x-kubernetes-validations");
-    let is_object = level == SchemaPositionInCrd::Root || schema.embedded_resource;
+    let is_object = level == SchemaPosition::Root || schema.embedded_resource;
     let mut rules = schema.rules.iter().enumerate();
     rules.try_for_each(|(i, rule)| {
         rule.check_referenced_fields(schema, is_object, &path.child_key(&i.to_string()))
