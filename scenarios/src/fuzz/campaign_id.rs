@@ -1,6 +1,6 @@
 //! The build version and shard number that identify one part of a fuzzing run that is split across machines.
 
-use std::{str::FromStr, sync::LazyLock};
+use std::{fmt, str::FromStr, sync::LazyLock};
 
 /// The version, plus the commit if `BUILD_COMMIT` was set at build time. A seed only reproduces a run on the same
 /// build. The commit is not read from git, because that would force a rebuild after every commit.
@@ -22,6 +22,12 @@ impl Shard {
     /// Returns the items that belong to this shard. Items are assigned to the shards in turn.
     pub(crate) fn select_shard_items<T>(self, items: impl IntoIterator<Item = T>) -> Vec<T> {
         items.into_iter().skip(self.index as usize).step_by(self.of as usize).collect()
+    }
+}
+
+impl fmt::Display for Shard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.index + 1, self.of)
     }
 }
 

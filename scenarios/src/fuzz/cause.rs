@@ -93,7 +93,7 @@ fn normalize_message(message: &str) -> String {
 #[derive(Debug, Default)]
 pub(super) struct OperatorActivityLog {
     cluster: String,
-    calls: Vec<DestructiveCallWithPlannerRule>,
+    calls: Vec<AttributedCall>,
     /// The planner's current action or reason for waiting, with the rule that chose it. `None` if the planner is idle.
     step: Option<PlannerDecisionAndRule>,
     /// How long the operator's planner has spent on each action or reason for waiting. Cleared whenever the planner
@@ -107,7 +107,7 @@ type PlannerDecisionAndRule = (String, Option<String>);
 
 /// An operator request that can destroy data, such as a pod deletion or `MemberRemove`.
 #[derive(Debug)]
-struct DestructiveCallWithPlannerRule {
+struct AttributedCall {
     seen_at: Duration,
     /// The request as it appears in violation messages, such as `DELETE pods demo-1`.
     text: String,
@@ -146,10 +146,7 @@ impl OperatorActivityLog {
         }
     }
 
-    fn call_causing_violation(
-        &self,
-        violation: &Violation,
-    ) -> Option<&DestructiveCallWithPlannerRule> {
+    fn call_causing_violation(&self, violation: &Violation) -> Option<&AttributedCall> {
         let mut calls = self.calls.iter();
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
@@ -170,13 +167,13 @@ impl OperatorActivityLog {
 fn attribute_request_to_planner_rule(
     request_text: &str,
     snapshot: &ClusterSnapshot,
-) -> DestructiveCallWithPlannerRule {
+) -> AttributedCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = request_text.split(' ').collect();
     let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());
     let request = words[..words.len().min(if is_http { 2 } else { 1 })].join(" ");
     let plan = snapshot.plans.plans_that_may_have_caused_call(&request).pop();
-    DestructiveCallWithPlannerRule {
+    AttributedCall {
         seen_at: snapshot.at,
         text: request_text.to_owned(),
         kind: plan.and_then(|plan| plan.action.clone()).unwrap_or(request),

@@ -79,14 +79,9 @@ impl PlannerCoverage {
     pub(crate) fn coverage_by_category(&self) -> [CoverageOfPlannerCategory<'_>; 3] {
         let (rules, waiting) = (Vec::from_iter(rule_names()), &self.waiting_reasons);
         [
-            build_category_coverage("planner rules", &rules, &self.rules, &[]),
-            build_category_coverage("actions", Action::NAMES, &self.actions, &[]),
-            build_category_coverage(
-                "waiting reasons",
-                Waiting::NAMES,
-                waiting,
-                UNTESTABLE_WAIT_REASONS,
-            ),
+            category_coverage("planner rules", &rules, &self.rules, &[]),
+            category_coverage("actions", Action::NAMES, &self.actions, &[]),
+            category_coverage("waiting reasons", Waiting::NAMES, waiting, UNTESTABLE_WAIT_REASONS),
         ]
     }
 
@@ -95,7 +90,7 @@ impl PlannerCoverage {
     }
 }
 
-fn build_category_coverage<'a>(
+fn category_coverage<'a>(
     title: &'static str,
     names: &[&'static str],
     reached: &'a BTreeMap<String, u64>,

@@ -82,17 +82,7 @@ pub fn with_failure_header(
 impl FuzzFailure {
     /// Builds a safety failure for unit tests, with `reason` as its reason and cause.
     pub(crate) fn example_for_tests(seed: u64, reason: &str) -> Self {
-        let verdict = crate::report::Verdict::Safety;
-        let attempt = FuzzRunResult {
-            seed,
-            symptom: super::FailureSymptom {
-                verdict: verdict.to_string(),
-                what: reason.to_owned(),
-            },
-            reason: Some(reason.to_owned()),
-            cause: super::cause::FailureCause::from_message(verdict, reason),
-            ..FuzzRunResult::default()
-        };
+        let attempt = FuzzRunResult::from_message(seed, crate::report::Verdict::Safety, reason);
         let (scenario, reproduce) = (format!("fuzz-{seed}.scenario"), "scenarios run x".to_owned());
         Self {
             attempt,

@@ -121,7 +121,7 @@ impl<'a> FaultInjectionTracker<'a> {
                 && confirm_operator_kill_happened(scheduled, &mut kills)
             {
                 landings.landed += 1;
-            } else if self.should_fault_have_been_injected(scheduled, index) {
+            } else if self.was_due(scheduled, index) {
                 landings.missed += 1;
             } else {
                 landings.not_due += 1;
@@ -138,11 +138,7 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 
     /// Whether the fault at instruction index `fault_index` should have been injected before the run ended.
-    fn should_fault_have_been_injected(
-        &self,
-        scheduled: &ScheduledFault,
-        fault_index: usize,
-    ) -> bool {
+    fn was_due(&self, scheduled: &ScheduledFault, fault_index: usize) -> bool {
         let Some(scheduled_by) = self.executed_by.get(fault_index) else { return false };
         let ran_to_its_end = self.executed_by.len() == self.lines.len();
         let mut later = self.lines[fault_index..self.executed_by.len()].iter();
@@ -166,10 +162,8 @@ fn confirm_operator_kill_happened(
     kills: &mut BTreeMap<String, u64>,
 ) -> bool {
     let fault = &scheduled.fault;
-    let situation = fault
-        .triggering_call_number_and_kind()
-        .and_then(|(_, call)| (fault.definition().meets)(call));
-    let Some(situation) = situation else { return true };
+    let Some((_, call)) = fault.triggering_call_number_and_kind() else { return true };
+    let Some(situation) = (fault.definition().meets)(call) else { return true };
     kills.get_mut(&situation).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
 }
 

@@ -18,9 +18,9 @@ use simulator::{
 use super::{
     generator::ScenarioGenerator,
     neighbours::maybe_add_other_tenant_clusters,
-    side_activity::{self, BackgroundActivityKind},
+    side_activity::{self, SideActivity},
     swarm::FaultGenerator,
-    theme::GeneratedScenarioTheme,
+    theme::Theme,
 };
 pub use crate::compat::fuzz_generate::*;
 use crate::scenario::{
@@ -64,7 +64,7 @@ const ETCD_3_6: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 /// Generates the scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
 pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
-    let (theme, seed) = (GeneratedScenarioTheme::for_seed(seed), Seed(seed).derive("fuzz"));
+    let (theme, seed) = (Theme::for_seed(seed), Seed(seed).derive("fuzz"));
     let happens = |what, odds| seed.stream(what).random_bool(odds);
     let surroundings = random_kubernetes_setup(seed, theme.restores);
     let fills = happens("data", LARGE_DATABASE_PROBABILITY) && theme.may_be_filled;
@@ -85,20 +85,20 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
         side_activity::add_second_cluster(&mut steps, &mut seed.stream("its size"));
     }
     let is_about = |aside| theme.aside == Some(aside);
-    if is_about(BackgroundActivityKind::SwitchOfTls)
+    if is_about(SideActivity::SwitchOfTls)
         || happens("another mode", TLS_SWITCH_PROBABILITY)
             && theme.may_switch_tls
             && !has_join_secret
     {
         side_activity::add_tls_mode_change(&mut steps, cluster.tls, &mut seed.stream("which mode"));
     }
-    if is_about(BackgroundActivityKind::Tenant) {
+    if is_about(SideActivity::Tenant) {
         side_activity::add_etcd_user(&mut steps, &mut seed.stream("tenant"));
     }
     if happens("rules", QUOTA_OR_LIMIT_RANGE_PROBABILITY) {
         side_activity::add_quota_or_limit_range(&mut steps, &mut seed.stream("which rule"));
     }
-    let drills = is_about(BackgroundActivityKind::Drills)
+    let drills = is_about(SideActivity::Drills)
         || happens("schedule", SCHEDULED_BACKUP_PROBABILITY) && is_plain;
     if drills {
         side_activity::add_scheduled_restore_tests(&mut steps, &mut seed.stream("its time"));
@@ -119,11 +119,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     maybe_add_other_tenant_clusters(scenario, seed)
 }
 
-fn random_cluster_settings(
-    seed: Seed,
-    theme: &GeneratedScenarioTheme,
-    prefills_database: bool,
-) -> Cluster {
+fn random_cluster_settings(seed: Seed, theme: &Theme, prefills_database: bool) -> Cluster {
     let mut random = seed.stream("cluster");
     let size = *[1, 1, 3, 3, 3, 5].choose(&mut random).unwrap_or(&3);
     let is_new = random.random_bool(0.3) || theme.is_recent;
@@ -143,7 +139,7 @@ fn random_cluster_settings(
 /// last steps. In between come up to three random cluster changes under faults.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
-    theme: &GeneratedScenarioTheme,
+    theme: &Theme,
     random: &mut SmallRng,
 ) -> Vec<Step> {
     let mut steps = (theme.begin)(generator);
@@ -209,11 +205,8 @@ mod tests {
             let made = scenario(seed, &Fault::one_of_each_kind());
             let read = parse(&made.to_string());
             assert_eq!(read.as_ref(), Ok(&made), "seed {seed}:\n{made}");
-            assert_eq!(
-                fairness::check_correct_operator_can_pass(&made),
-                Ok(()),
-                "seed {seed}:\n{made}"
-            );
+            let fair = fairness::check_correct_operator_can_pass(&made);
+            assert_eq!(fair, Ok(()), "seed {seed}:\n{made}");
         }
     }
 

@@ -121,6 +121,13 @@ impl FuzzRunResult {
         }
     }
 
+    /// Builds the result of a failed run from its message alone.
+    fn from_message(seed: u64, verdict: Verdict, reason: &str) -> Self {
+        let symptom = FailureSymptom { verdict: verdict.to_string(), what: reason.to_owned() };
+        let cause = FailureCause::from_message(verdict, reason);
+        Self { seed, symptom, reason: Some(reason.to_owned()), cause, ..Self::default() }
+    }
+
     #[must_use]
     pub fn passed(&self) -> bool {
         self.verdict() == Verdict::Pass

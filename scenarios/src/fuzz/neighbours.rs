@@ -34,24 +34,21 @@ pub(super) fn maybe_add_other_tenant_clusters(mut scenario: Scenario, seed: Seed
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
     if !random.random_bool(FAULTY_NEIGHBOUR_CLUSTERS_PROBABILITY)
-        || scenario.instructions().any(is_fault_that_installs_older_crd)
+        || scenario.has_fault_with_damage(FaultDamageKind::Schema)
     {
         return scenario;
     }
-    let lines =
-        match random.random_range(0..4) {
-            0 => vec![CREATE_INVALID_NEIGHBOUR_CLUSTERS.to_instruction()],
-            1 => vec![CREATE_NEIGHBOUR_WITH_NESTED_SPEC.to_instruction()],
-            // The members of a deleted cluster have no EtcdCluster that could withhold its consent.
-            2 if !scenario.instructions().any(deletes_cluster) => {
-                instructions_for_join_attempt(scenario.unscripted, &mut random)
-            }
-            _ => {
-                vec![CREATE_CLUSTERS_WITH_HANGING_JOIN.to_instruction_with_args([
-                    SlotValue::Number(CLUSTERS_WITH_HANGING_JOIN_COUNT),
-                ])]
-            }
-        };
+    let lines = match random.random_range(0..4) {
+        0 => vec![CREATE_INVALID_NEIGHBOUR_CLUSTERS.to_instruction()],
+        1 => vec![CREATE_NEIGHBOUR_WITH_NESTED_SPEC.to_instruction()],
+        // The members of a deleted cluster have no EtcdCluster that could withhold its consent.
+        2 if !scenario.instructions().any(deletes_cluster) => {
+            instructions_for_join_attempt(scenario.unscripted, &mut random)
+        }
+        _ => {
+            vec![CREATE_CLUSTERS_WITH_HANGING_JOIN.with_number(CLUSTERS_WITH_HANGING_JOIN_COUNT)]
+        }
+    };
     if let Some(first) = scenario.steps.first_mut() {
         first.instructions.extend(lines);
     }
@@ -68,11 +65,6 @@ fn instructions_for_join_attempt(is_unscripted: bool, random: &mut SmallRng) -> 
         ANNOTATE_CLUSTER.to_instruction_with_args([key, SlotValue::Quoted(value.clone())])
     });
     consent.into_iter().chain([ATTEMPT_JOIN_FROM_OTHER_NAMESPACE.to_instruction()]).collect()
-}
-
-fn is_fault_that_installs_older_crd(line: &Instruction) -> bool {
-    matches!(line, Instruction::Do(Action::Strike(it))
-        if it.fault.definition().damage == Some(FaultDamageKind::Schema))
 }
 
 fn deletes_cluster(line: &Instruction) -> bool {

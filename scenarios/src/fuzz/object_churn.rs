@@ -29,10 +29,8 @@ pub fn describe_object_churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
     observed: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {
-    let (baseline, observed) =
-        (sum_by_name_ignoring_cluster_id(baseline), sum_by_name_ignoring_cluster_id(observed));
-    let (usually, in_all) =
-        (sum_churn_by_object_kind(&baseline), sum_churn_by_object_kind(&observed));
+    let (baseline, observed) = (sum_by_masked_name(baseline), sum_by_masked_name(observed));
+    let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&observed));
     let mut more = Vec::new();
     for (object, churn) in observed {
         let usual = baseline.get(&object).copied().unwrap_or_default();
@@ -52,7 +50,7 @@ pub fn describe_object_churn_above_baseline(
     more
 }
 
-fn sum_by_name_ignoring_cluster_id(churn: &CreateDeleteCountsByName) -> CreateDeleteCountsByName {
+fn sum_by_masked_name(churn: &CreateDeleteCountsByName) -> CreateDeleteCountsByName {
     sum_by_key(churn, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
         let counts = KINDS_CHECKED_FOR_CHURN.contains(&kind);
@@ -60,7 +58,7 @@ fn sum_by_name_ignoring_cluster_id(churn: &CreateDeleteCountsByName) -> CreateDe
     })
 }
 
-fn sum_churn_by_object_kind(churn: &CreateDeleteCountsByName) -> CreateDeleteCountsByName {
+fn sum_by_kind(churn: &CreateDeleteCountsByName) -> CreateDeleteCountsByName {
     sum_by_key(churn, |object| Some(kind_from_object_description(object).to_owned()))
 }
 
@@ -111,10 +109,7 @@ mod tests {
             "pods default/demo-1 deleted 1 times instead of 0",
         ];
         assert_eq!(describe_object_churn_above_baseline(&baseline, &now), expected);
-        assert_eq!(
-            describe_object_churn_above_baseline(&baseline, &baseline),
-            Vec::<String>::new()
-        );
+        assert!(describe_object_churn_above_baseline(&baseline, &baseline).is_empty());
         assert_eq!(describe_object_churn_above_baseline(&now, &baseline), Vec::<String>::new());
     }
 

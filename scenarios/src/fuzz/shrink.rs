@@ -74,7 +74,7 @@ impl Shrinker<'_> {
         fails
     }
 
-    fn keep_edit_if_still_failing(&mut self, change: impl FnOnce(&mut Scenario)) -> bool {
+    fn try_edit(&mut self, change: impl FnOnce(&mut Scenario)) -> bool {
         let mut candidate = self.best.clone();
         change(&mut candidate);
         candidate.steps.retain(|step| !step.instructions.is_empty());
@@ -85,16 +85,14 @@ impl Shrinker<'_> {
     /// These come first in shrinking, because they make all later runs faster.
     fn try_dropping_steps_faults_and_traffic(&mut self) {
         for step in (1..self.best.steps.len()).rev() {
-            if self.keep_edit_if_still_failing(|scenario| {
-                collapse_earlier_steps_into_create_step(scenario, step)
-            }) {
+            if self.try_edit(|scenario| collapse_earlier_steps_into_create_step(scenario, step)) {
                 break;
             }
         }
         let is_fault =
             |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal));
-        self.keep_edit_if_still_failing(|scenario| remove_instructions_if(scenario, is_fault));
-        self.keep_edit_if_still_failing(|scenario| {
+        self.try_edit(|scenario| remove_instructions_if(scenario, is_fault));
+        self.try_edit(|scenario| {
             scenario.traffic = None;
             scenario.finally.retain(|it| *it != Expectation::WritesReadable);
             remove_instructions_if(scenario, |it| {
@@ -106,7 +104,7 @@ impl Shrinker<'_> {
     /// Tries to remove each step. Starts with the last, because steps after the failure are the easiest to remove.
     fn remove_steps(&mut self) {
         for index in (0..self.best.steps.len()).rev() {
-            self.keep_edit_if_still_failing(|scenario| drop(scenario.steps.remove(index)));
+            self.try_edit(|scenario| drop(scenario.steps.remove(index)));
         }
     }
 
@@ -119,9 +117,7 @@ impl Shrinker<'_> {
             let mut end = instruction_count(&self.best);
             while end > 0 {
                 let begin = end.saturating_sub(width);
-                self.keep_edit_if_still_failing(|scenario| {
-                    remove_instruction_range(scenario, begin..end)
-                });
+                self.try_edit(|scenario| remove_instruction_range(scenario, begin..end));
                 end = begin;
             }
             width /= 2;
@@ -139,21 +135,17 @@ impl Shrinker<'_> {
     fn try_simplify_instruction(&mut self, step: usize, index: usize) -> bool {
         let Some(instruction) = self.best.steps[step].instructions.get(index) else { return false };
         simpler_variants_of_instruction(instruction).into_iter().any(|simpler| {
-            self.keep_edit_if_still_failing(|scenario| {
-                scenario.steps[step].instructions[index] = simpler
-            })
+            self.try_edit(|scenario| scenario.steps[step].instructions[index] = simpler)
         })
     }
 
     fn simplify_setup(&mut self) {
-        self.keep_edit_if_still_failing(|scenario| scenario.finally.clear());
-        self.keep_edit_if_still_failing(|scenario| scenario.traffic = None);
-        self.keep_edit_if_still_failing(|scenario| {
-            scenario.surroundings = KubernetesSetup::default()
-        });
+        self.try_edit(|scenario| scenario.finally.clear());
+        self.try_edit(|scenario| scenario.traffic = None);
+        self.try_edit(|scenario| scenario.surroundings = KubernetesSetup::default());
         for size in [1, 3] {
             if size < self.best.cluster.size {
-                self.keep_edit_if_still_failing(|scenario| set_initial_size(scenario, size));
+                self.try_edit(|scenario| set_initial_size(scenario, size));
             }
         }
     }
@@ -197,18 +189,12 @@ fn remove_instruction_range(scenario: &mut Scenario, range: Range<usize>) {
 /// Sets the cluster's initial size. Also updates the member count in each expectation that comes before the first
 /// resize or deletion of the cluster.
 fn set_initial_size(scenario: &mut Scenario, size: u32) {
+    use EffectOnClusterData::{Ends, Moves};
     use Expectation::{Members, Stays};
     scenario.cluster.size = size;
     for instruction in scenario.steps.iter_mut().flat_map(|it| &mut it.instructions) {
         match instruction {
-            Instruction::Do(Action::User(action))
-                if matches!(
-                    action.row.data,
-                    EffectOnClusterData::Moves | EffectOnClusterData::Ends
-                ) =>
-            {
-                return;
-            }
+            Instruction::Do(Action::User(it)) if matches!(it.row.data, Moves | Ends) => return,
             Instruction::Expect(Members { count, .. } | Stays { count, .. }) => *count = size,
             _ => {}
         }
@@ -262,11 +248,7 @@ mod tests {
     use crate::fuzz::generate;
 
     fn scheduled_faults(scenario: &Scenario) -> Vec<ScheduledFault> {
-        let faults = scenario.instructions().filter_map(|it| match it {
-            Instruction::Do(Action::Strike(scheduled)) => Some(*scheduled),
-            _ => None,
-        });
-        faults.collect()
+        scenario.instructions().filter_map(Instruction::scheduled_fault).copied().collect()
     }
 
     /// A fake failure predicate: the scenario fails if it partitions the leader.

@@ -26,7 +26,7 @@ use crate::scenario::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum BackgroundActivityKind {
+pub(super) enum SideActivity {
     SwitchOfTls,
     Tenant,
     Drills,
@@ -133,10 +133,10 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
     // Other steps delete the cluster or depend on a specific backup.
     let fits = |step: &Step| is_titled_change_with_number(step) && expects_running_members(step);
     let Some((step, _)) = pick_step_and_heal_index(steps, random, fits) else { return };
-    let schedule = SCHEDULE_BACKUPS.to_instruction_with_args([SlotValue::Span(every)]);
+    let schedule = SCHEDULE_BACKUPS.with_duration(every);
     let mut before = vec![CREATE_USER_SERVICE.to_instruction(), schedule];
     if random.random_bool(CONTINUOUS_BACKUP_PROBABILITY) {
-        before.push(ENABLE_CONTINUOUS_BACKUP.to_instruction_with_args([SlotValue::Span(stored)]));
+        before.push(ENABLE_CONTINUOUS_BACKUP.with_duration(stored));
     }
     step.instructions.splice(0..0, before);
     // The second drill checks that the first one cleaned up, and runs with an older backup in the store.
@@ -180,15 +180,11 @@ pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
 pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     let [create, _, .., _] = steps else { return };
     expect_second_cluster_size_after_heal(create, 1);
-    create
-        .instructions
-        .insert(0, CREATE_SECOND_CLUSTER.to_instruction_with_args([SlotValue::Number(1)]));
+    create.instructions.insert(0, CREATE_SECOND_CLUSTER.with_number(1));
     let Some((change, _)) = pick_step_and_heal_index(steps, random, |_| true) else { return };
     let Some(healed) = expect_second_cluster_size_after_heal(change, 2) else { return };
     let at = random.random_range(0..=healed);
-    change
-        .instructions
-        .insert(at, SCALE_SECOND_CLUSTER.to_instruction_with_args([SlotValue::Number(2)]));
+    change.instructions.insert(at, SCALE_SECOND_CLUSTER.with_number(2));
 }
 
 /// Inserts an expectation that the second cluster has `member_count` members, right after the step's first `heal

@@ -70,7 +70,7 @@ impl SoakStepGenerator for SoakEpisodeGenerator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::{Action, actions::cluster::SCALE, parse};
+    use crate::scenario::{actions::cluster::SCALE, parse};
 
     #[test]
     fn no_episode_leaves_the_cluster_at_size_zero() {
@@ -85,12 +85,7 @@ mod tests {
             fills_up: false,
             goes_back: false,
         };
-        let size = |line: &Instruction| match line {
-            Instruction::Do(Action::User(it)) if it.matches_definition(&SCALE) => {
-                Some(it.number_arg())
-            }
-            _ => None,
-        };
+        let size = |line: &Instruction| Some(line.action_of(&SCALE)?.number_arg());
         let sizes = |step: Step| step.instructions.iter().filter_map(size).collect();
         let sizes: Vec<Vec<u32>> = episodes.of(&cluster).take(200).map(sizes).collect();
         assert!(sizes.iter().any(|it| it.contains(&0)));

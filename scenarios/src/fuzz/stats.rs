@@ -105,10 +105,8 @@ impl CampaignStats {
             let left = max_runs.saturating_sub(self.runs);
             elapsed.mul_f64(left as f64 / self.runs.max(1) as f64)
         });
-        let left = for_all
-            .into_iter()
-            .chain(time_limit.map(|time_limit| time_limit.saturating_sub(elapsed)))
-            .min();
+        let until_limit = time_limit.map(|time_limit| time_limit.saturating_sub(elapsed));
+        let left = for_all.into_iter().chain(until_limit).min();
         let reached =
             self.coverage_target_count() - self.coverage_targets_with_too_few_hits(1).len();
         format!(
@@ -165,11 +163,8 @@ mod tests {
     fn the_rate_is_in_cpu_time_summed_over_the_shards() {
         let mut tally = CampaignStats::default();
         for cpu_ms in [20_000, 40_000] {
-            tally.add_stats_from_shard(&CampaignStats {
-                runs: 15,
-                cpu_ms,
-                ..CampaignStats::default()
-            });
+            let shard = CampaignStats { runs: 15, cpu_ms, ..CampaignStats::default() };
+            tally.add_stats_from_shard(&shard);
         }
         assert!((tally.runs_per_cpu_minute(Duration::from_secs(3600), 8) - 30.0).abs() < 1e-9);
     }

@@ -6,11 +6,11 @@
 use rand::seq::SliceRandom;
 use simulator::determinism::Seed;
 
-use super::{generator::ScenarioGenerator, side_activity::BackgroundActivityKind};
+use super::{generator::ScenarioGenerator, side_activity::SideActivity};
 use crate::scenario::{Step, VolumeRetention};
 
 /// The operator feature that a generated scenario focuses on: the steps that test it and the cluster it needs.
-pub(super) struct GeneratedScenarioTheme {
+pub(super) struct Theme {
     /// Generates the steps that precede the random changes.
     pub begin: fn(&mut ScenarioGenerator) -> Vec<Step>,
     /// Generates the theme's step for the middle of the scenario, after the random scaling and spec edits. Returns
@@ -20,7 +20,7 @@ pub(super) struct GeneratedScenarioTheme {
     pub end: fn(&mut ScenarioGenerator) -> Vec<Step>,
     /// An activity, such as a TLS change, that is inserted into a random step of the scenario. A theme that sets this
     /// field needs no step of its own from `middle`.
-    pub aside: Option<BackgroundActivityKind>,
+    pub aside: Option<SideActivity>,
     /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
     /// The initial cluster size; `None` picks it at random.
@@ -46,7 +46,7 @@ pub(super) struct GeneratedScenarioTheme {
     pub waits_long: bool,
 }
 
-const SCENARIO_THEME_DEFAULTS: GeneratedScenarioTheme = GeneratedScenarioTheme {
+const DEFAULTS: Theme = Theme {
     begin: |generator| vec![generator.creation_step()],
     middle: |_| None,
     end: |generator| vec![generator.generate_final_step()],
@@ -65,41 +65,38 @@ const SCENARIO_THEME_DEFAULTS: GeneratedScenarioTheme = GeneratedScenarioTheme {
     waits_long: false,
 };
 
-const DEFAULTS_FOR_RESTORE_THEMES: GeneratedScenarioTheme =
-    GeneratedScenarioTheme { restores: true, may_be_filled: false, ..SCENARIO_THEME_DEFAULTS };
-const DEFAULT_THEME_WITH_TLS: GeneratedScenarioTheme =
-    GeneratedScenarioTheme { tls: Some(true), may_switch_tls: false, ..SCENARIO_THEME_DEFAULTS };
-const BASE_PLAINTEXT_THEME: GeneratedScenarioTheme =
-    GeneratedScenarioTheme { tls: Some(false), may_switch_tls: false, ..SCENARIO_THEME_DEFAULTS };
+const RESTORE_DEFAULTS: Theme = Theme { restores: true, may_be_filled: false, ..DEFAULTS };
+const TLS_DEFAULTS: Theme = Theme { tls: Some(true), may_switch_tls: false, ..DEFAULTS };
+const PLAINTEXT_DEFAULTS: Theme = Theme { tls: Some(false), may_switch_tls: false, ..DEFAULTS };
 
-/// The number of [`GeneratedScenarioTheme`]s. Seeds are split into blocks of this size, and each block uses every theme once.
+/// The number of [`Theme`]s. Seeds are split into blocks of this size, and each block uses every theme once.
 pub(super) const THEME_COUNT: usize = 16;
 
-static THEMES: [GeneratedScenarioTheme; THEME_COUNT] = [
+static THEMES: [Theme; THEME_COUNT] = [
     // In-place restore from a backup.
-    GeneratedScenarioTheme {
+    Theme {
         middle: |generator| {
             generator.can_add_restore_step().then(|| generator.in_place_restore_step())
         },
-        ..DEFAULTS_FOR_RESTORE_THEMES
+        ..RESTORE_DEFAULTS
     },
     // Point-in-time recovery to a target between two backups.
-    GeneratedScenarioTheme {
+    Theme {
         middle: |generator| {
             generator.can_add_restore_step().then(|| generator.point_in_time_recovery_step())
         },
         waits_long: true,
-        ..DEFAULTS_FOR_RESTORE_THEMES
+        ..RESTORE_DEFAULTS
     },
     // Restore to a revision that occurred twice, before and after a quorum recovery.
-    GeneratedScenarioTheme {
+    Theme {
         end: ScenarioGenerator::steps_to_restore_after_quorum_loss,
         fewest_members: 3,
         loses_quorum: true,
-        ..DEFAULTS_FOR_RESTORE_THEMES
+        ..RESTORE_DEFAULTS
     },
     // Back up, delete, and recreate from the backup, with the original etcd version.
-    GeneratedScenarioTheme {
+    Theme {
         end: |generator| {
             let lost =
                 generator.can_add_restore_step().then(|| generator.delete_and_restore_step());
@@ -107,16 +104,16 @@ static THEMES: [GeneratedScenarioTheme; THEME_COUNT] = [
         },
         fewest_members: 3,
         may_upgrade: false,
-        ..DEFAULTS_FOR_RESTORE_THEMES
+        ..RESTORE_DEFAULTS
     },
     // Delete and recreate while the old PVCs are retained.
-    GeneratedScenarioTheme {
+    Theme {
         end: |generator| vec![generator.step_to_recreate_with_retained_pvcs()],
         volumes: VolumeRetention::Kept,
-        ..BASE_PLAINTEXT_THEME
+        ..PLAINTEXT_DEFAULTS
     },
     // The database reaches its quota.
-    GeneratedScenarioTheme {
+    Theme {
         begin: |generator| {
             generator.fills_up = true;
             vec![generator.creation_step()]
@@ -127,76 +124,58 @@ static THEMES: [GeneratedScenarioTheme; THEME_COUNT] = [
         quota_follows: Some(true),
         is_recent: true,
         may_be_filled: false,
-        ..SCENARIO_THEME_DEFAULTS
+        ..DEFAULTS
     },
     // An edit waits for the PodDisruptionBudget. With three members, each has its own node.
-    GeneratedScenarioTheme {
+    Theme {
         begin: |generator| {
             let create = generator.creation_step();
             [create].into_iter().chain(generator.step_with_eviction_blocked_by_pdb()).collect()
         },
         size: Some(3),
-        ..SCENARIO_THEME_DEFAULTS
+        ..DEFAULTS
     },
     // Join an external etcd cluster.
-    GeneratedScenarioTheme {
+    Theme {
         begin: |generator| vec![generator.step_to_join_external_cluster()],
         fewest_members: 0,
         may_switch_tls: true,
         may_be_filled: false,
-        ..BASE_PLAINTEXT_THEME
+        ..PLAINTEXT_DEFAULTS
     },
     // Migrate to external members, which run the original etcd version, and back.
-    GeneratedScenarioTheme {
+    Theme {
         middle: |generator| Some(generator.migrate_to_external_etcd_and_back_step()),
         may_upgrade: false,
         may_be_filled: false,
-        ..BASE_PLAINTEXT_THEME
+        ..PLAINTEXT_DEFAULTS
     },
     // Change the client TLS mode.
-    GeneratedScenarioTheme {
-        aside: Some(BackgroundActivityKind::SwitchOfTls),
-        fewest_members: 0,
-        ..SCENARIO_THEME_DEFAULTS
-    },
+    Theme { aside: Some(SideActivity::SwitchOfTls), fewest_members: 0, ..DEFAULTS },
     // Rotate the CA.
-    GeneratedScenarioTheme {
+    Theme {
         end: |generator| vec![generator.ca_rotation_step(), generator.generate_final_step()],
         fewest_members: 3,
         waits_long: true,
-        ..DEFAULT_THEME_WITH_TLS
+        ..TLS_DEFAULTS
     },
     // An EtcdUser gives an application its own client certificate.
-    GeneratedScenarioTheme {
-        aside: Some(BackgroundActivityKind::Tenant),
-        quota_follows: Some(false),
-        ..DEFAULT_THEME_WITH_TLS
-    },
+    Theme { aside: Some(SideActivity::Tenant), quota_follows: Some(false), ..TLS_DEFAULTS },
     // Scheduled backups and restore drills, with a user's Service that selects pods by a custom label.
-    GeneratedScenarioTheme {
-        aside: Some(BackgroundActivityKind::Drills),
-        waits_long: true,
-        ..SCENARIO_THEME_DEFAULTS
-    },
+    Theme { aside: Some(SideActivity::Drills), waits_long: true, ..DEFAULTS },
     // Pause the cluster for longer than in-flight work may take.
-    GeneratedScenarioTheme {
+    Theme {
         middle: |generator| Some(generator.generate_pause_and_resume_step()),
         fewest_members: 0,
-        ..SCENARIO_THEME_DEFAULTS
+        ..DEFAULTS
     },
     // Hold restarts for approval for longer than in-flight work may take.
-    GeneratedScenarioTheme {
-        middle: |generator| Some(generator.step_testing_restart_approval()),
-        ..SCENARIO_THEME_DEFAULTS
-    },
+    Theme { middle: |generator| Some(generator.step_testing_restart_approval()), ..DEFAULTS },
     // The user deletes all PVCs while their pods run.
-    GeneratedScenarioTheme {
-        middle: |generator| Some(generator.user_mistake_step(true)),
-        ..SCENARIO_THEME_DEFAULTS
-    },
+    Theme { middle: |generator| Some(generator.user_mistake_step(true)), ..DEFAULTS },
 ];
 
-impl GeneratedScenarioTheme {
+impl Theme {
     pub(super) fn for_seed(seed: u64) -> &'static Self {
         &THEMES[theme_index_for_seed(seed)]
     }

@@ -56,12 +56,8 @@ pub fn shrink_with_limits(
             return false;
         }
         let running = worker.take().map_or_else(|| Worker::spawn(worker_args), Ok);
-        let mut running = match running {
-            Ok(running) => running,
-            Err(error) => {
-                spawn_error = Some(error);
-                return false;
-            }
+        let Ok(mut running) = running.map_err(|error| spawn_error = Some(error)) else {
+            return false;
         };
         tried += 1;
         on_progress(tried, &smallest);

@@ -16,8 +16,7 @@ use std::{
 use parking_lot::Mutex;
 
 use super::{
-    FailureSymptom, FuzzRunResult,
-    cause::FailureCause,
+    FuzzRunResult,
     worker::{FuzzWorkerTask, POLL_INTERVAL, Worker, WorkerError, WorkerTaskResult},
 };
 use crate::report::Verdict;
@@ -99,19 +98,8 @@ impl WorkerPool {
 }
 
 fn result_for_crashed_worker(task: &FuzzWorkerTask, reason: &str) -> WorkerTaskResult {
-    let attempt = FuzzRunResult {
-        seed: task.seed,
-        symptom: FailureSymptom { verdict: Verdict::Crash.to_string(), what: reason.to_owned() },
-        reason: Some(reason.to_owned()),
-        cause: FailureCause::from_message(Verdict::Crash, reason),
-        lost: true,
-        ..FuzzRunResult::default()
-    };
-    WorkerTaskResult {
-        attempt,
-        page: None,
-        is_remembered: task.is_remembered,
-        tag: task.tag,
-        cpu_ms: 0,
-    }
+    let crash = FuzzRunResult::from_message(task.seed, Verdict::Crash, reason);
+    let attempt = FuzzRunResult { lost: true, ..crash };
+    let FuzzWorkerTask { is_remembered, tag, .. } = *task;
+    WorkerTaskResult { attempt, page: None, is_remembered, tag, cpu_ms: 0 }
 }

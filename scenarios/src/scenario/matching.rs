@@ -24,15 +24,14 @@ pub struct SentencePatternMismatch {
     pub reason: Option<String>,
 }
 
+type ParseResult<T> = Result<T, SentencePatternMismatch>;
+
 /// Parses a tokenised line into a statement.
 ///
 /// # Errors
 ///
 /// When the line matches no pattern that is allowed in `section`.
-pub fn parse_statement(
-    words: &[Word],
-    section: ScenarioFileSection,
-) -> Result<Statement, SentencePatternMismatch> {
+pub fn parse_statement(words: &[Word], section: ScenarioFileSection) -> ParseResult<Statement> {
     parse_with_current_or_older_patterns(words, |sentence| sentence.places.contains(&section))
 }
 
@@ -40,7 +39,7 @@ pub fn parse_statement(
 fn parse_with_current_or_older_patterns(
     words: &[Word],
     is_allowed: impl Fn(&Sentence) -> bool,
-) -> Result<Statement, SentencePatternMismatch> {
+) -> ParseResult<Statement> {
     let allowed = canonical_sentence_patterns().filter(|it| is_allowed(it));
     let aliases = sentence_patterns_with_older_wording().filter(|it| is_allowed(it));
     parse_with_first_matching_pattern(words, allowed).or_else(|canonical| {
@@ -56,7 +55,7 @@ fn parse_with_current_or_older_patterns(
 fn parse_with_first_matching_pattern(
     words: &[Word],
     sentences: impl Iterator<Item = &'static Sentence>,
-) -> Result<Statement, SentencePatternMismatch> {
+) -> ParseResult<Statement> {
     let mut best =
         SentencePatternMismatch { at: 0, expected: Vec::new(), literals: Vec::new(), reason: None };
     for sentence in sentences {
@@ -98,10 +97,7 @@ pub fn matching_prefix_len(words: &[Word], sentence: &'static Sentence) -> usize
     match_sentence(words, sentence).map_or_else(|mismatch| mismatch.at, |_| words.len())
 }
 
-fn match_sentence(
-    words: &[Word],
-    sentence: &'static Sentence,
-) -> Result<Vec<SlotValue>, SentencePatternMismatch> {
+fn match_sentence(words: &[Word], sentence: &'static Sentence) -> ParseResult<Vec<SlotValue>> {
     let mut values = Vec::new();
     let mut at = 0;
     for part in sentence.form.split(' ') {
@@ -113,18 +109,14 @@ fn match_sentence(
             }
             let width = count_placeholder_words(slot, &words[at.min(words.len())..]);
             let taken = words.get(at..words.len().min(at + width));
-            let filled =
-                taken.filter(|taken| !taken.is_empty()).map(|it| parse_placeholder_value(slot, it));
-            match filled {
-                Some(Ok(value)) => {
-                    values.push(value);
-                    at += width - 1;
-                }
+            match taken.filter(|it| !it.is_empty()).map(|it| parse_placeholder_value(slot, it)) {
+                Some(Ok(value)) => values.push(value),
                 other => {
                     let reason = other.and_then(Result::err);
                     return Err(invalid_placeholder_error(slot, words, at, reason));
                 }
             }
+            at += width - 1;
         } else if !word.is_some_and(|word| {
             !word.quoted && part.split('|').any(|p| p.eq_ignore_ascii_case(&word.text))
         }) {
@@ -165,7 +157,7 @@ fn invalid_placeholder_error(
     }
 }
 
-fn parse_fault(words: &[Word], word_index: usize) -> Result<SlotValue, SentencePatternMismatch> {
+fn parse_fault(words: &[Word], word_index: usize) -> ParseResult<SlotValue> {
     let rest = words.get(word_index..).unwrap_or_default();
     match parse_with_current_or_older_patterns(rest, Sentence::is_fault_without_trigger) {
         Ok(Statement::Do(Action::Strike(scheduled))) => Ok(SlotValue::Fault(scheduled.fault)),
@@ -182,10 +174,7 @@ mod tests {
         lexer::split_words,
     };
 
-    fn parse_sample(
-        form: &str,
-        place: ScenarioFileSection,
-    ) -> Result<Statement, SentencePatternMismatch> {
+    fn parse_sample(form: &str, place: ScenarioFileSection) -> ParseResult<Statement> {
         let samples = [
             ("<name>", "demo"),
             ("<size>", "2"),
@@ -204,10 +193,8 @@ mod tests {
     fn each_alias_names_a_sentence_with_the_same_slots() {
         let slots = |form: &'static str| form.split(' ').filter(|word| word.starts_with('<'));
         for (form, alias) in current_and_legacy_syntax_pairs() {
-            assert!(
-                canonical_sentence_patterns().any(|it| it.form == form),
-                "no sentence `{form}`"
-            );
+            let is_known = canonical_sentence_patterns().any(|it| it.form == form);
+            assert!(is_known, "no sentence `{form}`");
             assert!(slots(alias).eq(slots(form)), "{alias}");
         }
     }

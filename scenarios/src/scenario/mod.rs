@@ -33,7 +33,7 @@ use std::time::Duration;
 
 pub use actions::UserAction;
 pub use chaos::Span;
-use chaos::faults::ScheduledFault;
+use chaos::{faults::ScheduledFault, targeting::FaultDamageKind};
 pub use condition::Condition;
 pub use diagnostic::{Diagnostic, InvalidScenario};
 pub use environment::{EnvironmentSetting, ScenarioInfrastructure};
@@ -79,18 +79,17 @@ impl Scenario {
         self.steps.iter().flat_map(|step| &step.instructions)
     }
 
+    pub(crate) fn has_fault_with_damage(&self, damage: FaultDamageKind) -> bool {
+        let mut faults = self.instructions().filter_map(Instruction::scheduled_fault);
+        faults.any(|it| it.fault.definition().damage == Some(damage))
+    }
+
     /// Whether the scenario needs a larger etcd backend quota than the usual 1 GiB. It does if its `fill the database`
     /// lines write more than 512 MiB in total.
     pub(crate) fn needs_large_backend_quota(&self) -> bool {
-        let mebibytes = self.instructions().map(|it| match it {
-            Instruction::Do(Action::User(it))
-                if it.matches_definition(&actions::data::FILL_DATABASE) =>
-            {
-                it.number_arg().into()
-            }
-            _ => 0,
-        });
-        mebibytes.sum::<u64>() > 512
+        let fills =
+            self.instructions().filter_map(|it| it.action_of(&actions::data::FILL_DATABASE));
+        fills.map(|it| u64::from(it.number_arg())).sum::<u64>() > 512
     }
 }
 
@@ -118,6 +117,21 @@ pub struct Step {
 pub enum Instruction {
     Do(Action),
     Expect(Expectation),
+}
+
+impl Instruction {
+    pub(crate) fn user_action(&self) -> Option<&UserAction> {
+        if let Self::Do(Action::User(action)) = self { Some(action) } else { None }
+    }
+
+    /// Returns the user action of this line, if it is of the kind that `definition` defines.
+    pub(crate) fn action_of(&self, definition: &actions::ActionDefinition) -> Option<&UserAction> {
+        self.user_action().filter(|action| action.matches_definition(definition))
+    }
+
+    pub(crate) fn scheduled_fault(&self) -> Option<&ScheduledFault> {
+        if let Self::Do(Action::Strike(scheduled)) = self { Some(scheduled) } else { None }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -160,11 +160,9 @@ impl<'a> ScenarioParser<'a> {
             Statement::VolumesIn(reach) => {
                 let known = std::mem::replace(&mut self.surroundings.places.volumes, reach);
                 if known != VolumeTopology::default() {
-                    self.add_line_error(
-                        line,
-                        "a scenario can have only one `volumes are \
-                        node-local` or `volumes in zones` line",
-                    );
+                    let why = "a scenario can have only one `volumes are node-local` or \
+                        `volumes in zones` line";
+                    self.add_line_error(line, why);
                 }
             }
             Statement::Unscripted => self.unscripted = true,

@@ -99,16 +99,13 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
     match slot {
         "size" | "ordinal" => parse_number(text, 0, MAX_CLUSTER_SIZE),
         "seed" => {
-            let seed = text.parse().map(SlotValue::Seed);
-            seed.map_err(|_| {
-                format!("`{text}` is not a valid seed: use an unsigned 64-bit integer")
-            })
+            let why = |_| format!("`{text}` is not a valid seed: use an unsigned 64-bit integer");
+            text.parse().map(SlotValue::Seed).map_err(why)
         }
         "rate" | "count" => parse_number(text, 0, 10_000),
-        "keys" => parse_number(text, 1, 10_000),
+        "keys" | "times" => parse_number(text, 1, 10_000),
         "mebibytes" => parse_number(text, 1, 65_536),
         "gibibytes" => parse_number(text, 1, 1024),
-        "times" => parse_number(text, 1, 10_000),
         "factor" => parse_number(text, 2, 100),
         "nodes" => parse_number(text, 2, MAX_CLUSTER_SIZE),
         "duration" | "delay" => {
@@ -203,12 +200,8 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
         }
         ["member", ordinal] => FaultTarget::Ordinal(parse_in_range(ordinal, 0, MAX_CLUSTER_SIZE)?),
         _ => {
-            let expected = describe_expected_value("member");
-            return Err(format!(
-                "`{}` is not a valid fault target. Use {}",
-                texts.join(" "),
-                expected
-            ));
+            let (found, expected) = (texts.join(" "), describe_expected_value("member"));
+            return Err(format!("`{found}` is not a valid fault target. Use {expected}"));
         }
     };
     Ok(SlotValue::Member(target))

@@ -10,9 +10,6 @@ use super::{
     Action, Cluster, EtcdVersion, Expectation, Instruction, UserOwnedObject, VolumeRetention,
 };
 
-const NO_ETCD_USER_ERROR: &str =
-    "there is no EtcdUser at this point: add `create an EtcdUser` first";
-
 pub(super) fn require_condition(condition: bool, message: &str) -> Result<(), String> {
     if condition { Ok(()) } else { Err(message.to_owned()) }
 }
@@ -117,7 +114,7 @@ impl ScenarioState {
         match instruction {
             Instruction::Do(Action::User(action)) => (action.row.tell)(self, action),
             Instruction::Do(Action::Strike(it)) if it.fault.target().is_some() => {
-                self.require_cluster_and_get_size().map(drop)
+                self.require_cluster()
             }
             Instruction::Do(Action::Strike(it))
                 if it.fault.client_traffic_multiplier().is_some() =>
@@ -168,6 +165,10 @@ impl ScenarioState {
         })
     }
 
+    pub(super) fn require_cluster(&self) -> Result<(), String> {
+        self.require_cluster_and_get_size().map(drop)
+    }
+
     pub(super) fn require_no_cluster(&self) -> Result<(), String> {
         let why = "the cluster already exists at this point. This line is valid only before the \
              cluster is created or after it is deleted";
@@ -197,7 +198,8 @@ impl ScenarioState {
     }
 
     pub(super) fn require_etcd_user(&self) -> Result<(), String> {
-        require_condition(self.tenant == Some(true), NO_ETCD_USER_ERROR)
+        let why = "there is no EtcdUser at this point: add `create an EtcdUser` first";
+        require_condition(self.tenant == Some(true), why)
     }
 
     fn apply_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
@@ -218,19 +220,17 @@ impl ScenarioState {
             }
             Stays { count, .. } => self.check_size_expectation_is_valid(*count),
             Tenant { admitted, .. } => {
-                self.require_cluster_and_get_size()?;
+                self.require_cluster()?;
                 if *admitted || self.tenant.is_none() {
                     return self.require_etcd_user();
                 }
                 let why = "the EtcdUser still exists: add `delete the EtcdUser` first";
                 require_condition(self.tenant == Some(false), why)
             }
-            Oracle { .. } => {
-                self.require_unscripted_mode().and(self.require_cluster_and_get_size().map(drop))
-            }
+            Oracle { .. } => self.require_unscripted_mode().and(self.require_cluster()),
             NothingLeft { .. } => self.require_cluster_deleted(VolumeRetention::Deleted),
             OnlyVolumesLeft { .. } => self.require_cluster_deleted(VolumeRetention::Kept),
-            Condition { .. } | StatusNames { .. } => self.require_cluster_and_get_size().map(drop),
+            Condition { .. } | StatusNames { .. } => self.require_cluster(),
             BackedUp { .. }
             | BackupNames { .. }
             | BackupReadable
@@ -263,32 +263,26 @@ impl ScenarioState {
                 let fix = "add `back up the cluster` first";
                 Err(format!("no backup was requested before this point: {fix}"))
             }
-            BackupReadable => self.require_cluster_and_get_size().map(drop),
+            BackupReadable => self.require_cluster(),
             Drilled { .. } => {
                 let size = self.require_cluster_and_get_size()?;
-                require_condition(
-                    size > 0,
-                    "this line waits for a drill (restore test), but nothing is backed up while \
-                    the cluster is at size 0. Scale the cluster up first",
-                )?;
+                let why = "this line waits for a drill (restore test), but nothing is backed up \
+                    while the cluster is at size 0. Scale the cluster up first";
+                require_condition(size > 0, why)?;
                 let why = "no drills (restore tests) are scheduled at this point: add `schedule \
                      backups and drills every 2m` first";
                 require_condition(self.has_drills, why)
             }
             MomentStored { .. } => {
-                self.require_cluster_and_get_size()?;
+                self.require_cluster()?;
                 let why = "no earlier line records a point in time to restore to: add `record a \
                     restore target` first";
-                require_condition(
-                    self.moment >= Some(PointInTimeRestorePreparationStage::Noted),
-                    why,
-                )?;
+                let has_target = self.moment >= Some(PointInTimeRestorePreparationStage::Noted);
+                require_condition(has_target, why)?;
                 self.moment = Some(PointInTimeRestorePreparationStage::Stored);
                 Ok(())
             }
-            MomentReadable => {
-                self.require_cluster_and_get_size().and(self.require_archived_restore_target())
-            }
+            MomentReadable => self.require_cluster().and(self.require_archived_restore_target()),
             Restored { .. } => {
                 let why = "no restore was requested before this point: add `restore the cluster \
                            in place` first";

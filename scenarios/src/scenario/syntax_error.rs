@@ -85,11 +85,8 @@ fn explain_unknown_keyword(
     });
     let here = canonical_sentence_patterns().filter(|sentence| sentence.places.contains(&section));
     let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));
-    diagnostic.allowed = here
-        .map(|it| format_pattern_for_help(&it.form))
-        .filter(is_meant)
-        .take(MAX_SUGGESTIONS)
-        .collect();
+    let lines = here.map(|it| format_pattern_for_help(&it.form));
+    diagnostic.allowed = lines.filter(is_meant).take(MAX_SUGGESTIONS).collect();
 }
 
 fn join_alternatives(expected: &[String]) -> String {

@@ -12,8 +12,7 @@ use chaos::{
 use rand::Rng;
 
 use super::{
-    ScenarioGenerator, condition_expectation, expect_within_convergence_timeout,
-    push_heal_all_instruction, wait_instruction,
+    ScenarioGenerator, condition_expectation, expect_in_time, push_heal, wait_instruction,
 };
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Step,
@@ -58,27 +57,23 @@ impl ScenarioGenerator {
     /// the pods run. Otherwise the user force-applies a manifest that is either invalid or the outdated original.
     pub(in crate::fuzz) fn user_mistake_step(&mut self, deletes_pvcs: bool) -> Step {
         let (version, volume) = (self.state.version, self.state.volume);
+        let upgrade = UPGRADE.to_instruction_with_args([SlotValue::Version(version)]);
         let mut instructions = Vec::new();
         if deletes_pvcs {
             self.push_action(&mut instructions, DELETE_PVCS.to_instruction());
         } else if self.random.random_bool(0.5) {
             self.push_action(&mut instructions, FORCE_APPLY_INVALID_MANIFEST.to_instruction());
             instructions.extend(wait_instruction(5_000));
-            self.push_action(
-                &mut instructions,
-                UPGRADE.to_instruction_with_args([SlotValue::Version(version)]),
-            );
+            self.push_action(&mut instructions, upgrade);
         } else {
             self.push_action(&mut instructions, FORCE_APPLY_ORIGINAL_MANIFEST.to_instruction());
             instructions.extend(wait_instruction(5_000));
             // Upgrades and volume expansions cannot be undone, so the user requests them again.
             if self.state.version != version {
-                let upgrade = UPGRADE.to_instruction_with_args([SlotValue::Version(version)]);
                 self.push_action(&mut instructions, upgrade);
             }
             if self.state.volume != volume {
-                let grow = GROW_VOLUMES.to_instruction_with_args([SlotValue::Number(volume)]);
-                self.push_action(&mut instructions, grow);
+                self.push_action(&mut instructions, GROW_VOLUMES.with_number(volume));
             }
         }
         instructions.extend(wait_instruction(20_000));
@@ -91,9 +86,7 @@ impl ScenarioGenerator {
     pub(in crate::fuzz) fn delete_and_restore_step(&mut self) -> Step {
         let mut instructions = self.instructions_for_backup_under_faults();
         self.push_action(&mut instructions, DELETE.to_instruction());
-        instructions.extend(expect_within_convergence_timeout(|within| Expectation::NothingLeft {
-            within,
-        }));
+        instructions.extend(expect_in_time(|within| Expectation::NothingLeft { within }));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), false, false));
         self.push_action(&mut instructions, CREATE_CLUSTER_FROM_BACKUP.to_instruction());
         self.push_convergence_checks(&mut instructions, true);
@@ -101,9 +94,7 @@ impl ScenarioGenerator {
         if self.random.random_bool(REPEAT_RESTORE_PROBABILITY) {
             // Reapplies the manifest of the first restore, as GitOps would.
             self.push_action(&mut instructions, DELETE.to_instruction());
-            instructions.extend(expect_within_convergence_timeout(|within| {
-                Expectation::NothingLeft { within }
-            }));
+            instructions.extend(expect_in_time(|within| Expectation::NothingLeft { within }));
             self.push_action(&mut instructions, RECREATE_FROM_MANIFEST.to_instruction());
             self.push_convergence_checks(&mut instructions, false);
             instructions.push(Instruction::Expect(Expectation::BackupReadable));
@@ -116,13 +107,11 @@ impl ScenarioGenerator {
     pub(in crate::fuzz) fn step_to_recreate_with_retained_pvcs(&mut self) -> Step {
         let mut instructions = vec![Instruction::Expect(Expectation::WritesReadable)];
         self.push_action(&mut instructions, DELETE.to_instruction());
-        instructions.extend(expect_within_convergence_timeout(|within| {
-            Expectation::OnlyVolumesLeft { within }
-        }));
+        instructions.extend(expect_in_time(|within| Expectation::OnlyVolumesLeft { within }));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(5), false, false));
         self.push_action(&mut instructions, CREATE.to_instruction());
         self.push_short_wait(&mut instructions);
-        push_heal_all_instruction(&mut instructions);
+        push_heal(&mut instructions);
         // The status must keep reporting this, not only at first.
         instructions.extend(wait_instruction(20_000));
         instructions.extend(expect_status_contains("EarlierClusterKept"));
@@ -133,19 +122,15 @@ impl ScenarioGenerator {
         let mut instructions = self.instructions_for_backup_under_faults();
         if self.random.random_bool(BACKUP_STATUS_LOSS_PROBABILITY) {
             self.push_action(&mut instructions, RECREATE_BACKUP_OBJECTS.to_instruction());
-            instructions.extend(expect_within_convergence_timeout(|within| {
-                Expectation::BackedUp { within }
-            }));
+            instructions.extend(expect_in_time(|within| Expectation::BackedUp { within }));
         }
         let again = self.random.random_bool(REPEAT_RESTORE_PROBABILITY);
         for _ in 0..=u32::from(again) {
             instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
             self.push_action(&mut instructions, RESTORE_IN_PLACE.to_instruction());
             instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
-            push_heal_all_instruction(&mut instructions);
-            instructions.extend(expect_within_convergence_timeout(|within| {
-                Expectation::Restored { within }
-            }));
+            push_heal(&mut instructions);
+            instructions.extend(expect_in_time(|within| Expectation::Restored { within }));
             self.push_convergence_checks(&mut instructions, false);
             instructions.push(Instruction::Expect(Expectation::BackupReadable));
         }
@@ -161,7 +146,7 @@ impl ScenarioGenerator {
         self.push_action(&mut instructions, RECORD_RESTORE_TARGET.to_instruction());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), true, false));
         instructions.extend(wait_instruction(self.random.random_range(3..=24) * 5_000));
-        push_heal_all_instruction(&mut instructions);
+        push_heal(&mut instructions);
         let stored = Span::from_millis(LOG_ARCHIVING_TIMEOUT_MS)
             .map(|within| Expectation::MomentStored { within });
         instructions.extend(stored.map(Instruction::Expect));
@@ -169,9 +154,8 @@ impl ScenarioGenerator {
         self.state.moment = Some(PointInTimeRestorePreparationStage::Stored);
         self.push_action(&mut instructions, RESTORE_TO_TARGET.to_instruction());
         instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
-        push_heal_all_instruction(&mut instructions);
-        instructions
-            .extend(expect_within_convergence_timeout(|within| Expectation::Restored { within }));
+        push_heal(&mut instructions);
+        instructions.extend(expect_in_time(|within| Expectation::Restored { within }));
         self.push_convergence_checks(&mut instructions, false);
         Step { title: "point-in-time recovery".to_owned(), instructions }
     }
@@ -188,18 +172,14 @@ impl ScenarioGenerator {
         let mut instructions = Vec::new();
         self.push_action_to_enable_continuous_backup(&mut instructions);
         let survivors = self.desired_size() / 2 + 1..self.desired_size();
-        instructions.extend(
-            survivors.filter_map(|ordinal| {
-                self.instruction_for_lasting_member_fault("cut off", ordinal)
-            }),
-        );
+        instructions.extend(survivors.filter_map(|it| self.lasting_member_fault("cut off", it)));
         instructions.extend(wait_instruction(3_000));
-        instructions.push(FILL_DATABASE.to_instruction_with_args([SlotValue::Number(1)]));
+        instructions.push(FILL_DATABASE.with_number(1));
         self.push_action(&mut instructions, RECORD_RESTORE_TARGET.to_instruction());
         instructions.extend(wait_instruction(15_000));
         instructions.extend(self.faults_that_destroy_majority());
         instructions.extend(wait_instruction(POD_TERMINATION_DELAY_MS));
-        push_heal_all_instruction(&mut instructions);
+        push_heal(&mut instructions);
         self.push_quorum_recovery(&mut instructions);
         let recovery =
             Step { title: "recover quorum using a lagging member".to_owned(), instructions };
@@ -208,8 +188,7 @@ impl ScenarioGenerator {
 
     fn push_action_to_enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
         if let (None, Some(span)) = (self.state.moment, Span::from_millis(10_000)) {
-            let enable = ENABLE_CONTINUOUS_BACKUP.to_instruction_with_args([SlotValue::Span(span)]);
-            self.push_action(instructions, enable);
+            self.push_action(instructions, ENABLE_CONTINUOUS_BACKUP.with_duration(span));
             // Only points in time after the first full backup can be restored.
             instructions.extend(expect_status_contains("Continuous"));
         }
@@ -221,10 +200,7 @@ impl ScenarioGenerator {
         if self.desired_size() < 3 || !self.random.random_bool(LAGGING_MEMBER_PROBABILITY) {
             return Vec::new();
         }
-        self.instruction_for_lasting_member_fault("cut off", 2)
-            .into_iter()
-            .chain(wait_instruction(3_000))
-            .collect()
+        self.lasting_member_fault("cut off", 2).into_iter().chain(wait_instruction(3_000)).collect()
     }
 
     fn instructions_for_backup_under_faults(&mut self) -> Vec<Instruction> {
@@ -241,9 +217,8 @@ impl ScenarioGenerator {
         if fits {
             self.push_action(&mut instructions, REMOVE_POD_QUOTA.to_instruction());
         }
-        push_heal_all_instruction(&mut instructions);
-        instructions
-            .extend(expect_within_convergence_timeout(|within| Expectation::BackedUp { within }));
+        push_heal(&mut instructions);
+        instructions.extend(expect_in_time(|within| Expectation::BackedUp { within }));
         instructions
     }
 
@@ -275,12 +250,10 @@ impl ScenarioGenerator {
     /// then injects faults.
     pub(in crate::fuzz) fn database_quota_exhaustion_step(&mut self) -> Step {
         let quota = (self.state.volume * 1024 - 512) / 2;
-        let mut instructions =
-            vec![FILL_DATABASE.to_instruction_with_args([SlotValue::Number(quota)])];
+        let mut instructions = vec![FILL_DATABASE.with_number(quota)];
         instructions.extend(wait_instruction(3_000));
         if self.can_expand_volumes() && self.random.random_bool(0.5) {
-            let larger = SlotValue::Number(self.state.volume + 1);
-            self.push_action(&mut instructions, GROW_VOLUMES.to_instruction_with_args([larger]));
+            self.push_volume_expansion(&mut instructions);
         } else {
             instructions.push(DELETE_FILLER_DATA.to_instruction());
         }
@@ -294,8 +267,5 @@ impl ScenarioGenerator {
 }
 
 pub(super) fn expect_status_contains(text: &str) -> Option<Instruction> {
-    expect_within_convergence_timeout(|within| Expectation::StatusNames {
-        text: text.to_owned(),
-        within,
-    })
+    expect_in_time(|within| Expectation::StatusNames { text: text.to_owned(), within })
 }

@@ -37,10 +37,7 @@ impl ScenarioGenerator {
     }
 
     pub(super) fn push_volume_expansion(&mut self, edits: &mut Vec<Instruction>) {
-        self.push_action(
-            edits,
-            GROW_VOLUMES.to_instruction_with_args([SlotValue::Number(self.state.volume + 1)]),
-        );
+        self.push_action(edits, GROW_VOLUMES.with_number(self.state.volume + 1));
     }
 
     fn can_upgrade(&self) -> bool {
@@ -63,7 +60,7 @@ impl ScenarioGenerator {
         let may_be = |it: &u32| *it != self.desired_size() && *it >= self.fewest;
         let candidates: Vec<u32> = sizes.into_iter().filter(may_be).collect();
         if let Some(size) = candidates.choose(&mut self.random) {
-            self.push_action(edits, SCALE.to_instruction_with_args([SlotValue::Number(*size)]));
+            self.push_action(edits, SCALE.with_number(*size));
         }
     }
 }

@@ -10,8 +10,8 @@ use chaos::invariants::pause_is_respected::PAUSE_GRACE_PERIOD;
 use rand::Rng;
 
 use super::{
-    ScenarioGenerator, disasters::expect_status_contains, expect_within_convergence_timeout,
-    push_heal_all_instruction, wait_instruction,
+    ScenarioGenerator, disasters::expect_status_contains, expect_in_time, push_heal,
+    wait_instruction,
 };
 use crate::scenario::{
     Expectation, Instruction, Step,
@@ -20,7 +20,6 @@ use crate::scenario::{
         maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESUME},
         manual_changes::DELETE_CA_SECRET,
     },
-    slot::SlotValue,
 };
 
 /// Milliseconds that a scenario waits during a CA rotation before it injects faults. The delay makes the faults hit
@@ -57,7 +56,7 @@ impl ScenarioGenerator {
         let mut instructions = vec![REQUIRE_RESTART_APPROVAL.to_instruction()];
         instructions.extend(instruction_to_wait_for_pause());
         // No other edit uses this value, so it always changes the spec.
-        instructions.push(LIMIT_MEMORY.to_instruction_with_args([SlotValue::Number(768)]));
+        instructions.push(LIMIT_MEMORY.with_number(768));
         instructions.extend(self.random_wait_instruction());
         instructions.push(APPROVE_RESTARTS.to_instruction());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
@@ -74,13 +73,9 @@ impl ScenarioGenerator {
     ///
     /// The kubelet stays stopped, so the next step must heal that fault.
     pub(in crate::fuzz) fn step_with_eviction_blocked_by_pdb(&mut self) -> Option<Step> {
-        let mut instructions =
-            vec![self.instruction_for_lasting_member_fault("stop the kubelet of", 0)?];
+        let mut instructions = vec![self.lasting_member_fault("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));
-        self.push_action(
-            &mut instructions,
-            LIMIT_MEMORY.to_instruction_with_args([SlotValue::Number(768)]),
-        );
+        self.push_action(&mut instructions, LIMIT_MEMORY.with_number(768));
         // The status must keep reporting this, not only at first.
         instructions.extend(wait_instruction(20_000));
         instructions.extend(expect_status_contains("DisruptionBudgetSpent"));
@@ -94,22 +89,17 @@ impl ScenarioGenerator {
         let mut instructions = self.pick_random_faults(2, Duration::from_secs(20), true, false);
         self.push_action(&mut instructions, DELETE_CA_SECRET.to_instruction());
         instructions.extend(self.random_wait_instruction());
-        push_heal_all_instruction(&mut instructions);
-        let forgets = self
-            .random
-            .random_bool(WAIT_FOR_OLD_CA_REMOVAL_PROBABILITY)
-            .then_some(OLD_CA_REMOVAL_DELAY_MS);
+        push_heal(&mut instructions);
+        let waits_for_removal = self.random.random_bool(WAIT_FOR_OLD_CA_REMOVAL_PROBABILITY);
+        let forgets = waits_for_removal.then_some(OLD_CA_REMOVAL_DELAY_MS);
         for soon in [CA_ROTATION_FAULT_DELAY_MS].into_iter().chain(forgets) {
             instructions.extend(wait_instruction(soon));
             instructions.extend(self.pick_random_faults(2, Duration::from_secs(40), true, false));
             instructions.extend(wait_instruction(40_000));
-            push_heal_all_instruction(&mut instructions);
+            push_heal(&mut instructions);
         }
         let count = self.desired_size();
-        instructions.extend(expect_within_convergence_timeout(|within| Expectation::Members {
-            count,
-            within,
-        }));
+        instructions.extend(expect_in_time(|within| Expectation::Members { count, within }));
         Step { title: "CA rotation".to_owned(), instructions }
     }
 

@@ -7,11 +7,11 @@ use std::time::Duration;
 use rand::{Rng, rngs::SmallRng};
 
 use super::{
-    ScenarioGenerator, disasters::expect_status_contains, push_heal_all_instruction,
+    ScenarioGenerator, disasters::expect_status_contains, push_heal,
     remove_stable_size_expectations, wait_instruction,
 };
 use crate::scenario::{
-    Action, Expectation, Instruction, Step,
+    Expectation, Instruction, Step,
     actions::{
         ActionDefinition,
         cluster::SCALE,
@@ -25,15 +25,13 @@ use crate::scenario::{
             RUN_EXTERNAL_TLS_CLUSTER,
         },
     },
-    slot::SlotValue,
 };
 
 impl ScenarioGenerator {
     /// Generates a step in which the cluster joins an external etcd cluster under faults and then replaces its members.
     pub(in crate::fuzz) fn step_to_join_external_cluster(&mut self) -> Step {
         let hosts = if self.random.random_bool(0.3) { 1 } else { 3 };
-        let mut instructions =
-            vec![START_EXTERNAL_CLUSTER.to_instruction_with_args([SlotValue::Number(hosts)])];
+        let mut instructions = vec![START_EXTERNAL_CLUSTER.with_number(hosts)];
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
         instructions.push(JOIN_EXTERNAL_CLUSTER.to_instruction());
         self.push_external_member_removal(&mut instructions);
@@ -44,19 +42,15 @@ impl ScenarioGenerator {
     /// external members, scales the EtcdCluster to 0, scales it up again, and removes the external members.
     pub(in crate::fuzz) fn migrate_to_external_etcd_and_back_step(&mut self) -> Step {
         let size = self.desired_size();
-        let mut instructions =
-            vec![ADD_EXTERNAL_MEMBERS.to_instruction_with_args([SlotValue::Number(size)])];
+        let mut instructions = vec![ADD_EXTERNAL_MEMBERS.with_number(size)];
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
-        self.push_action(&mut instructions, SCALE.to_instruction_with_args([SlotValue::Number(0)]));
+        self.push_action(&mut instructions, SCALE.with_number(0));
         instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));
-        push_heal_all_instruction(&mut instructions);
+        push_heal(&mut instructions);
         instructions.extend(expect_status_contains("MovedOut"));
         instructions.push(Instruction::Expect(Expectation::WritesReadable));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
-        self.push_action(
-            &mut instructions,
-            SCALE.to_instruction_with_args([SlotValue::Number(size)]),
-        );
+        self.push_action(&mut instructions, SCALE.with_number(size));
         self.push_external_member_removal(&mut instructions);
         Step { title: "migrate out and back".to_owned(), instructions }
     }
@@ -66,7 +60,7 @@ impl ScenarioGenerator {
     fn push_external_member_removal(&mut self, instructions: &mut Vec<Instruction>) {
         self.has_moved = true;
         instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));
-        push_heal_all_instruction(instructions);
+        push_heal(instructions);
         instructions.extend(expect_status_contains("OthersStay"));
         instructions.push(APPROVE_EXTERNAL_MEMBER_REMOVAL.to_instruction());
         instructions.extend(self.pick_random_faults(1, Duration::from_secs(5), true, false));
@@ -82,10 +76,8 @@ impl ScenarioGenerator {
 /// Returns whether the join now needs a Secret with credentials. If so, the scenario must not change the TLS mode.
 pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut SmallRng) -> bool {
     let Some(lines) = steps.first_mut().map(|it| &mut it.instructions) else { return false };
-    let (Some((start, size)), Some((approval, _))) = (
-        find_action_index_and_number_arg(lines, &START_EXTERNAL_CLUSTER),
-        find_action_index_and_number_arg(lines, &APPROVE_EXTERNAL_MEMBER_REMOVAL),
-    ) else {
+    let Some((start, size)) = find_action(lines, &START_EXTERNAL_CLUSTER) else { return false };
+    let Some((approval, _)) = find_action(lines, &APPROVE_EXTERNAL_MEMBER_REMOVAL) else {
         return false;
     };
     let (has_tls, has_password) = (random.random_bool(0.5), random.random_bool(0.35));
@@ -107,21 +99,14 @@ pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut 
         lines.insert(start + 1, ENABLE_PASSWORD_ON_EXTERNAL_CLUSTER.to_instruction());
     }
     if has_tls {
-        lines[start] = RUN_EXTERNAL_TLS_CLUSTER.to_instruction_with_args([SlotValue::Number(size)]);
+        lines[start] = RUN_EXTERNAL_TLS_CLUSTER.with_number(size);
         // The members restart some minutes after the join, when they stop trusting the external cluster's peer CA.
         remove_stable_size_expectations(steps);
     }
     has_tls || has_password
 }
 
-fn find_action_index_and_number_arg(
-    lines: &[Instruction],
-    kind: &'static ActionDefinition,
-) -> Option<(usize, u32)> {
-    lines.iter().enumerate().find_map(|(at, line)| match line {
-        Instruction::Do(Action::User(action)) if action.matches_definition(kind) => {
-            Some((at, action.number_arg()))
-        }
-        _ => None,
-    })
+/// Returns the index and the numeric argument of the first action of this kind.
+fn find_action(lines: &[Instruction], kind: &ActionDefinition) -> Option<(usize, u32)> {
+    lines.iter().enumerate().find_map(|(at, line)| Some((at, line.action_of(kind)?.number_arg())))
 }

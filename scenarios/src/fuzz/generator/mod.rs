@@ -20,7 +20,7 @@ use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
 pub(super) use self::migration::randomize_join_settings;
-use self::triggers::{ClusterResizeDirection, FAULT_WITH_UNLIKELY_TRIGGER_PROBABILITY};
+use self::triggers::{FAULT_WITH_UNLIKELY_TRIGGER_PROBABILITY, ResizeDirection};
 use super::swarm::FaultGenerator;
 use crate::scenario::{
     Action, Cluster, Condition, EtcdVersion, Expectation, Instruction, Step,
@@ -28,7 +28,6 @@ use crate::scenario::{
         cluster::{CREATE, DELETE, SCALE},
         data::FILL_DATABASE,
     },
-    slot::SlotValue,
     state::ScenarioState,
 };
 
@@ -49,7 +48,7 @@ pub const UPGRADE_TARGET_VERSIONS: [EtcdVersion; 2] =
 /// Generates random scenario steps, and tracks the cluster state that they lead to.
 pub struct ScenarioGenerator {
     /// Whether the current step adds or removes members. Some faults can trigger only during such a change.
-    resizes: ClusterResizeDirection,
+    resizes: ResizeDirection,
     random: SmallRng,
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
@@ -87,7 +86,7 @@ impl ScenarioGenerator {
         // Every generated step assumes that the cluster exists or is being created.
         let _ = state.apply_instruction(&CREATE.to_instruction());
         Self {
-            resizes: ClusterResizeDirection::default(),
+            resizes: ResizeDirection::default(),
             random,
             swarm,
             state,
@@ -141,8 +140,7 @@ impl ScenarioGenerator {
         self.push_convergence_checks(&mut instructions, count > 0);
         if self.fills && self.desired_size() > 0 {
             let mebibytes = self.random.random_range(1..=10) * 200;
-            instructions
-                .push(FILL_DATABASE.to_instruction_with_args([SlotValue::Number(mebibytes)]));
+            instructions.push(FILL_DATABASE.with_number(mebibytes));
         }
         Step { title: "create".to_owned(), instructions }
     }
@@ -162,19 +160,14 @@ impl ScenarioGenerator {
         if (6..9).contains(&what) {
             self.push_random_edit(&mut edits);
         }
-        let sizes = edits.iter().filter_map(|edit| match edit {
-            Instruction::Do(Action::User(action)) if action.matches_definition(&SCALE) => {
-                Some(action.number_arg())
-            }
-            _ => None,
-        });
+        let sizes = edits.iter().filter_map(|edit| Some(edit.action_of(&SCALE)?.number_arg()));
         let least = sizes.clone().chain([before]).min().unwrap_or(0);
         self.resizes =
-            ClusterResizeDirection { grows: sizes.max() > Some(before), shrinks: least < before };
+            ResizeDirection { grows: sizes.max() > Some(before), shrinks: least < before };
         let count = self.random.random_range(1..=4);
         let mut instructions =
             self.pick_random_faults(count, Duration::from_secs(20), true, least >= 3);
-        self.resizes = ClusterResizeDirection::default();
+        self.resizes = ResizeDirection::default();
         instructions.extend(edits);
         self.push_convergence_checks(&mut instructions, true);
         Step { title: format!("change {step_number}"), instructions }
@@ -221,11 +214,9 @@ impl ScenarioGenerator {
             self.push_action(&mut instructions, DELETE.to_instruction());
             if has_faults {
                 instructions.extend(wait_instruction(10_000));
-                push_heal_all_instruction(&mut instructions);
+                push_heal(&mut instructions);
             }
-            instructions.extend(expect_within_convergence_timeout(|within| {
-                Expectation::NothingLeft { within }
-            }));
+            instructions.extend(expect_in_time(|within| Expectation::NothingLeft { within }));
         }
         if instructions.is_empty() {
             instructions.extend(wait_instruction(1_000));
@@ -281,11 +272,7 @@ impl ScenarioGenerator {
 
     /// Returns an instruction that injects fault `kind` into member `ordinal`, to last until the next `heal
     /// everything`. Returns `None` if `kind` is disabled.
-    fn instruction_for_lasting_member_fault(
-        &self,
-        kind: &str,
-        ordinal: u32,
-    ) -> Option<Instruction> {
+    fn lasting_member_fault(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
         let fault =
             self.swarm.find_allowed_fault_kind(kind)?.with_target(FaultTarget::Ordinal(ordinal));
         let fault = fault.with_duration(Span::from_millis(1_200_000)?);
@@ -298,7 +285,7 @@ impl ScenarioGenerator {
         if has_faults {
             let time = self.random.random_range(3..=25);
             instructions.extend(wait_instruction(time * 1_000));
-            push_heal_all_instruction(instructions);
+            push_heal(instructions);
         }
         let count = self.desired_size();
         // The stability check is slow, so only some steps include it.
@@ -308,10 +295,7 @@ impl ScenarioGenerator {
             instructions.extend(condition_expectation(Condition::Ready));
         }
         self.runs_version |= count > 0;
-        instructions.extend(expect_within_convergence_timeout(|within| Expectation::Members {
-            count,
-            within,
-        }));
+        instructions.extend(expect_in_time(|within| Expectation::Members { count, within }));
         if let Some(lasting) = Span::from_millis(REQUIRED_STABLE_PERIOD_MS).filter(|_| stays) {
             instructions.push(Instruction::Expect(Expectation::Stays { count, lasting }));
         }
@@ -326,19 +310,17 @@ pub(super) fn remove_stable_size_expectations(steps: &mut [Step]) {
     }
 }
 
-fn expect_within_convergence_timeout(
-    expectation_with_timeout: impl FnOnce(Span) -> Expectation,
-) -> Option<Instruction> {
-    Span::from_millis(CONVERGE_TIMEOUT_MS).map(expectation_with_timeout).map(Instruction::Expect)
+fn expect_in_time(expectation: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
+    Span::from_millis(CONVERGE_TIMEOUT_MS).map(expectation).map(Instruction::Expect)
 }
 
 fn condition_expectation(kind: Condition) -> Option<Instruction> {
-    expect_within_convergence_timeout(|within| Expectation::Condition { kind, holds: true, within })
+    expect_in_time(|within| Expectation::Condition { kind, holds: true, within })
 }
 
 /// Appends a `heal everything` instruction. If delayed faults have yet to fire, first appends a wait for them, because
 /// healing would cancel them.
-fn push_heal_all_instruction(instructions: &mut Vec<Instruction>) {
+fn push_heal(instructions: &mut Vec<Instruction>) {
     let heal = Instruction::Do(Action::Heal);
     let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);
     let mut left = Duration::ZERO;

@@ -13,12 +13,12 @@ use chaos::{
 pub(super) const FAULT_WITH_UNLIKELY_TRIGGER_PROBABILITY: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct ClusterResizeDirection {
+pub(super) struct ResizeDirection {
     pub(super) grows: bool,
     pub(super) shrinks: bool,
 }
 
-impl ClusterResizeDirection {
+impl ResizeDirection {
     /// Whether the event that the fault `scheduled` waits for, such as a `MemberAdd` call, occurs during this resize.
     pub(super) fn will_trigger_fault(self, scheduled: &ScheduledFault) -> bool {
         let has_situation = match scheduled.trigger {
@@ -54,11 +54,7 @@ mod tests {
         let fault = Fault::from_name("kill").expect("a kind of fault");
         let scheduled =
             ScheduledFault { trigger: FaultTrigger::When(AwaitedClusterState::Learner), fault };
-        assert!(
-            ClusterResizeDirection { grows: true, shrinks: false }.will_trigger_fault(&scheduled)
-        );
-        assert!(
-            !ClusterResizeDirection { grows: false, shrinks: true }.will_trigger_fault(&scheduled)
-        );
+        assert!(ResizeDirection { grows: true, shrinks: false }.will_trigger_fault(&scheduled));
+        assert!(!ResizeDirection { grows: false, shrinks: true }.will_trigger_fault(&scheduled));
     }
 }

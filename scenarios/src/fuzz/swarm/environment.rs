@@ -11,33 +11,27 @@ use crate::scenario::{ScenarioInfrastructure, Span};
 pub(crate) fn random_environment(seed: Seed) -> ScenarioInfrastructure {
     let seed = seed.derive("environment");
     let span = |dimension, millis: &[u64]| {
-        choose_value_half_the_time(seed, dimension, millis).and_then(Span::from_millis)
+        maybe_choose(seed, dimension, millis).and_then(Span::from_millis)
     };
     let default = ScenarioInfrastructure::default();
     ScenarioInfrastructure {
         // Large factors are rare, because they make a run several times as expensive.
-        kubernetes_slowdown: choose_value_half_the_time(
-            seed,
-            "timings",
-            &[2, 2, 3, 3, 5, 5, 10, 20, 50],
-        )
-        .unwrap_or(default.kubernetes_slowdown),
+        kubernetes_slowdown: maybe_choose(seed, "timings", &[2, 2, 3, 3, 5, 5, 10, 20, 50])
+            .unwrap_or(default.kubernetes_slowdown),
         dns_cache: span("DNS cache", &[1_000, 5_000, 30_000]),
         latency: span("latency", &[2, 5, 10, 25]),
-        nodes: choose_value_half_the_time(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
+        nodes: maybe_choose(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
         // Taints are rare, because every spec then needs a toleration.
-        tainted: choose_value_half_the_time(seed, "taint", &[true, false, false])
-            .unwrap_or(default.tainted),
+        tainted: maybe_choose(seed, "taint", &[true, false, false]).unwrap_or(default.tainted),
         clock_skew: span("clock skew", &[1_000, 5_000, 30_000, 120_000]),
         snapshot_transfer: span("store", &[1_000, 5_000, 20_000, 90_000]),
-        two_operators: choose_value_half_the_time(seed, "operators", &[true])
-            .unwrap_or(default.two_operators),
+        two_operators: maybe_choose(seed, "operators", &[true]).unwrap_or(default.two_operators),
     }
 }
 
 /// Picks one of `values` at random, or `None` with a probability of 50%. The choice is determined by `seed` and
 /// `stream_label`.
-fn choose_value_half_the_time<T: Copy>(seed: Seed, stream_label: &str, values: &[T]) -> Option<T> {
+fn maybe_choose<T: Copy>(seed: Seed, stream_label: &str, values: &[T]) -> Option<T> {
     let mut random = seed.stream(stream_label);
     values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))
 }
@@ -101,20 +95,13 @@ mod tests {
     #[test]
     fn deadlines_grow_only_in_a_slow_environment() {
         let default = ScenarioInfrastructure::default();
-        assert_eq!(
-            ScenarioInfrastructure { nodes: 6, tainted: true, ..default }
-                .scenario_timeout_multiplier(),
-            1
-        );
-        assert_eq!(
-            ScenarioInfrastructure { kubernetes_slowdown: 50, ..default }
-                .scenario_timeout_multiplier(),
-            8
-        );
         let dns_cache = Span::from_millis(30_000);
-        assert_eq!(
-            ScenarioInfrastructure { dns_cache, ..default }.scenario_timeout_multiplier(),
-            3
-        );
+        for (environment, multiplier) in [
+            (ScenarioInfrastructure { nodes: 6, tainted: true, ..default }, 1),
+            (ScenarioInfrastructure { kubernetes_slowdown: 50, ..default }, 8),
+            (ScenarioInfrastructure { dns_cache, ..default }, 3),
+        ] {
+            assert_eq!(environment.scenario_timeout_multiplier(), multiplier);
+        }
     }
 }

@@ -87,11 +87,8 @@ impl FaultGenerator {
             let (_, situation) = *AwaitedClusterState::ALL.choose(&mut self.random)?;
             FaultTrigger::When(situation)
         } else {
-            FaultTrigger::In(draw_log_uniform(
-                &mut self.random,
-                Duration::from_millis(1),
-                max_delay,
-            )?)
+            let shortest = Duration::from_millis(1);
+            FaultTrigger::In(draw_log_uniform(&mut self.random, shortest, max_delay)?)
         };
         Some(ScheduledFault { trigger, fault })
     }

@@ -3,7 +3,7 @@
 use chaos::targeting::FaultDamageKind;
 use rand::Rng;
 
-use super::{UnscriptedScenarioGenerator, span_from_secs};
+use super::{UnscriptedGenerator, span_from_secs};
 use crate::{
     inputs::INPUT_TABLE,
     scenario::{
@@ -12,7 +12,6 @@ use crate::{
             generic::{FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_STATUS_ADVICE},
             manual_changes::REMOVE_POD_QUOTA,
         },
-        slot::SlotValue,
     },
 };
 
@@ -23,21 +22,19 @@ const CONVERGE_TIMEOUT_SECS: u64 = 20 * 60;
 /// Seconds allowed for a backup, or for a new cluster to start.
 const BACKUP_OR_STARTUP_TIMEOUT_SECS: u64 = 6 * 60;
 
-impl UnscriptedScenarioGenerator {
+impl UnscriptedGenerator {
     /// Appends instructions that heal all faults, remove blocking annotations and quotas, and expect the cluster to
     /// recover.
     pub(super) fn push_recovery_phase(&mut self) {
         self.push_if_valid(Instruction::Do(Action::Heal));
         // The user does not approve maintenance here: the operator must make repairs without that approval.
-        self.push_if_valid(
-            FOLLOW_URGENT_STATUS_ADVICE.to_instruction_with_args([SlotValue::Span(Span::SECOND)]),
-        );
+        self.push_if_valid(FOLLOW_URGENT_STATUS_ADVICE.with_duration(Span::SECOND));
         self.push_if_valid(REMOVE_POD_QUOTA.to_instruction());
         let patch = self.spec.patch_to_let_cluster_converge();
-        self.try_add_spec_patch_to_scenario(patch);
+        self.try_push_patch(patch);
         // An older CRD may have pruned fields.
         if self.damages.contains(&FaultDamageKind::Schema) {
-            self.try_add_spec_patch_to_scenario(Some(self.spec.patch_rewriting_whole_spec()));
+            self.try_push_patch(Some(self.spec.patch_rewriting_whole_spec()));
         }
         let is_blocking = |key: &&&str| INPUT_TABLE.annotations[**key].blocks;
         let blocking: Vec<&str> = self.annotations.iter().filter(is_blocking).copied().collect();
@@ -57,9 +54,7 @@ impl UnscriptedScenarioGenerator {
     }
 
     pub(super) fn append_convergence_steps(&mut self) {
-        self.push_if_valid(
-            FOLLOW_ALL_STATUS_ADVICE.to_instruction_with_args([SlotValue::Span(Span::SECOND)]),
-        );
+        self.push_if_valid(FOLLOW_ALL_STATUS_ADVICE.with_duration(Span::SECOND));
         self.push_oracle_expectation(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
         if INPUT_TABLE.has_simulated_backup_store(self.spec.valid_spec()) {
             // A cluster runs one backup at a time, and all requested backups may still be queued.

@@ -91,20 +91,11 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
     }
 
     fn check_oracle_can_be_satisfied(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
-        let reaction = self.done.iter().rev().find_map(|line| match line {
-            Instruction::Do(Action::User(action)) => {
-                let policies = [
-                    &FOLLOW_ALL_STATUS_ADVICE,
-                    &FOLLOW_URGENT_STATUS_ADVICE,
-                    &IGNORE_STATUS_ADVICE,
-                ];
-                policies
-                    .into_iter()
-                    .any(|policy| action.matches_definition(policy))
-                    .then_some(action)
-            }
-            _ => None,
-        });
+        let policies =
+            [&FOLLOW_ALL_STATUS_ADVICE, &FOLLOW_URGENT_STATUS_ADVICE, &IGNORE_STATUS_ADVICE];
+        let mut actions = self.done.iter().filter_map(|line| line.user_action());
+        let reaction =
+            actions.rfind(|it| policies.iter().any(|policy| it.matches_definition(policy)));
         let follows = |earlier: Oracle| {
             let mut checks = self.done.iter().rev();
             checks.any(|it| matches!(it, Instruction::Expect(Expectation::Oracle { oracle, .. }) if *oracle == earlier))

@@ -49,19 +49,14 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
     let environment = environment::random_environment(seed);
     let mut surroundings =
         KubernetesSetup { environment, ..generate::random_kubernetes_setup(seed, false) };
-    let mut generator = UnscriptedScenarioGenerator::new(seed, kinds, &surroundings);
+    let mut generator = UnscriptedGenerator::new(seed, kinds, &surroundings);
     let mut steps = vec![
-        generator.build_step("create", UnscriptedScenarioGenerator::push_cluster_creation_phase),
+        generator.build_step("create", UnscriptedGenerator::push_cluster_creation_phase),
+        generator.build_step("overlapping operations", UnscriptedGenerator::push_random_operations),
+        generator.build_step("heal and recover", UnscriptedGenerator::push_recovery_phase),
     ];
-    let push_operations = UnscriptedScenarioGenerator::push_random_operations;
-    steps.push(generator.build_step("overlapping operations", push_operations));
-    steps.push(
-        generator.build_step("heal and recover", UnscriptedScenarioGenerator::push_recovery_phase),
-    );
     if !generator.is_safety_only {
-        steps.push(
-            generator.build_step("converge", UnscriptedScenarioGenerator::append_convergence_steps),
-        );
+        steps.push(generator.build_step("converge", UnscriptedGenerator::append_convergence_steps));
     }
     // A restore pod mounts the backup volume and a member's, so both have to be on one node.
     if generator.spec.has_field("backup.store.volume") {
@@ -80,7 +75,7 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
     maybe_add_other_tenant_clusters(scenario, seed)
 }
 
-struct UnscriptedScenarioGenerator {
+struct UnscriptedGenerator {
     random: SmallRng,
     swarm: FaultGenerator,
     /// The kinds of faults that the command line allows.
@@ -107,7 +102,7 @@ struct UnscriptedScenarioGenerator {
     lines: Vec<Instruction>,
 }
 
-impl UnscriptedScenarioGenerator {
+impl UnscriptedGenerator {
     fn new(seed: Seed, kinds: &[Fault], surroundings: &KubernetesSetup) -> Self {
         let mut random = seed.stream("operations");
         let is_tainted = surroundings.environment.tainted;
@@ -122,6 +117,7 @@ impl UnscriptedScenarioGenerator {
         let cluster = spec.declared_cluster_for_scenario();
         let mut state = ScenarioState::new(&cluster, true, &surroundings.own);
         state.unscripted = true;
+        let snapshot_transfer = surroundings.environment.snapshot_transfer;
         Self {
             is_safety_only: random.random_bool(SKIP_FINAL_CHECKS_PROBABILITY),
             is_narrow,
@@ -133,10 +129,7 @@ impl UnscriptedScenarioGenerator {
             swarm: FaultGenerator::new(seed, kinds),
             kinds: kinds.to_vec(),
             slowdown: surroundings.environment.scenario_timeout_multiplier().into(),
-            snapshot_transfer_secs: surroundings
-                .environment
-                .snapshot_transfer
-                .map_or(0, |it| it.duration().as_secs()),
+            snapshot_transfer_secs: snapshot_transfer.map_or(0, |it| it.duration().as_secs()),
             requested_backups: 0,
             damages: Vec::new(),
             cluster,
@@ -231,6 +224,5 @@ fn span_from_secs(count: u64) -> Span {
 }
 
 fn requests_backup(line: &Instruction) -> bool {
-    let Instruction::Do(Action::User(action)) = line else { return false };
-    action.yaml_argument().value()["kind"] == "EtcdBackup"
+    line.user_action().is_some_and(|it| it.yaml_argument().value()["kind"] == "EtcdBackup")
 }

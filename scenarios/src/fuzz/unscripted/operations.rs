@@ -7,8 +7,7 @@ use chaos::{
 use rand::{Rng, seq::IndexedRandom};
 
 use super::{
-    UnscriptedScenarioGenerator, choose_weighted, choose_weighted_subset, requests_backup,
-    span_from_secs,
+    UnscriptedGenerator, choose_weighted, choose_weighted_subset, requests_backup, span_from_secs,
 };
 use crate::{
     inputs::{AnnotationTestInputs, INPUT_TABLE, WhenInputCanBeSet, YamlFlowMapping},
@@ -20,7 +19,7 @@ use crate::{
 };
 
 #[derive(Clone, Copy, Debug)]
-enum RandomOperationKind {
+enum Operation {
     Edit,
     /// An edit that the user reverts, often while the operator is still carrying it out.
     EditAndUndo,
@@ -41,21 +40,21 @@ enum RandomOperationKind {
 
 /// The random operations that do not come from `inputs/table.yaml`, as `(operation, probability, weight)`. A scenario
 /// enables each operation with its probability, then picks among the enabled ones by weight.
-const BUILT_IN_OPERATIONS: [(RandomOperationKind, f64, u32); 9] = [
-    (RandomOperationKind::Edit, 0.9, 6),
-    (RandomOperationKind::EditAndUndo, 0.4, 2),
-    (RandomOperationKind::Mistake, 0.2, 1),
-    (RandomOperationKind::Fault, 0.85, 6),
-    (RandomOperationKind::LoseData, 0.6, 2),
-    (RandomOperationKind::Damage, 0.35, 2),
-    (RandomOperationKind::Recreate, 0.4, 2),
-    (RandomOperationKind::ChangeReaction, 0.3, 1),
-    (RandomOperationKind::RepeatAdvice, 0.3, 1),
+const BUILT_IN_OPERATIONS: [(Operation, f64, u32); 9] = [
+    (Operation::Edit, 0.9, 6),
+    (Operation::EditAndUndo, 0.4, 2),
+    (Operation::Mistake, 0.2, 1),
+    (Operation::Fault, 0.85, 6),
+    (Operation::LoseData, 0.6, 2),
+    (Operation::Damage, 0.35, 2),
+    (Operation::Recreate, 0.4, 2),
+    (Operation::ChangeReaction, 0.3, 1),
+    (Operation::RepeatAdvice, 0.3, 1),
 ];
 
 const WEIGHT_OF_OPERATIONS_FROM_YAML: u32 = 2;
 
-impl UnscriptedScenarioGenerator {
+impl UnscriptedGenerator {
     pub(super) fn push_cluster_creation_phase(&mut self) {
         self.create_objects_referenced_by_spec();
         self.push_create_cluster();
@@ -74,7 +73,7 @@ impl UnscriptedScenarioGenerator {
         for _ in 0..100 {
             let chosen = choose_weighted(&mut self.random, &operations, |it| it.1.into());
             let Some((operation, _)) = chosen else { break };
-            if left > 0 && self.try_append_operation_to_scenario(operation) {
+            if left > 0 && self.try_push_operation(operation) {
                 left -= 1;
                 self.push_random_wait();
             }
@@ -82,8 +81,8 @@ impl UnscriptedScenarioGenerator {
         self.push_wait_instruction(1_000);
     }
 
-    fn choose_operation_kinds_with_weights(&mut self) -> Vec<(RandomOperationKind, u32)> {
-        use RandomOperationKind::{Annotate, Other};
+    fn choose_operation_kinds_with_weights(&mut self) -> Vec<(Operation, u32)> {
+        use Operation::{Annotate, Other};
         let weight = WEIGHT_OF_OPERATIONS_FROM_YAML;
         let annotations =
             INPUT_TABLE.annotations.iter().filter(|(_, it)| it.when == WhenInputCanBeSet::Always);
@@ -102,9 +101,9 @@ impl UnscriptedScenarioGenerator {
     /// allows. Returns each operation with its weight for random selection.
     fn choose_small_operation_set(
         &mut self,
-        mut candidates: Vec<(RandomOperationKind, f64, u32)>,
-    ) -> Vec<(RandomOperationKind, u32)> {
-        use RandomOperationKind::*;
+        mut candidates: Vec<(Operation, f64, u32)>,
+    ) -> Vec<(Operation, u32)> {
+        use Operation::*;
         candidates.retain(|(operation, ..)| match operation {
             Edit | EditAndUndo | Mistake | ChangeReaction | RepeatAdvice => false,
             Annotate(_, row) => self.spec_has_all_fields(&row.needs),
@@ -119,33 +118,32 @@ impl UnscriptedScenarioGenerator {
     }
 
     /// Appends the instructions for `operation`. Returns false if it is impossible in the current state.
-    fn try_append_operation_to_scenario(&mut self, operation: RandomOperationKind) -> bool {
-        use RandomOperationKind::*;
+    fn try_push_operation(&mut self, operation: Operation) -> bool {
+        use Operation::*;
         match operation {
             Edit => {
                 let patch = self.spec.random_edit(&mut self.random);
-                self.try_add_spec_patch_to_scenario(patch)
+                self.try_push_patch(patch)
             }
             EditAndUndo => {
-                self.try_append_operation_to_scenario(Edit) && {
+                self.try_push_operation(Edit) && {
                     self.push_random_wait();
                     let patch = self.spec.undo_last_edit();
-                    self.try_add_spec_patch_to_scenario(patch);
+                    self.try_push_patch(patch);
                     true
                 }
             }
             Mistake => {
                 let patch = self.spec.set_random_field_to_invalid_value(&mut self.random);
-                self.try_add_spec_patch_to_scenario(patch)
+                self.try_push_patch(patch)
             }
             Annotate(key, row) => self.try_push_annotation_instruction(key, row),
             Other(lines, needs) => {
                 self.spec_has_all_fields(needs) && self.try_append_random_instruction(lines)
             }
-            Fault => self
-                .swarm
-                .draw_unscripted_fault()
-                .is_some_and(|fault| self.try_add_fault_to_scenario(fault)),
+            Fault => {
+                self.swarm.draw_unscripted_fault().is_some_and(|fault| self.try_push_fault(fault))
+            }
             LoseData => self.try_push_data_loss_fault(),
             Damage => self.try_push_corruption_fault(|_| true),
             Recreate => self.try_push_cluster_recreation(),
@@ -166,15 +164,11 @@ impl UnscriptedScenarioGenerator {
 
     fn push_create_cluster(&mut self) {
         let patch = self.spec.diff_from_declared_spec(&self.cluster);
-        self.push_if_valid(
-            generic::CREATE_WITH_SPEC.to_instruction_with_args([SlotValue::Yaml(patch)]),
-        );
+        let create = generic::CREATE_WITH_SPEC.to_instruction_with_args([SlotValue::Yaml(patch)]);
+        self.push_if_valid(create);
     }
 
-    pub(super) fn try_add_spec_patch_to_scenario(
-        &mut self,
-        patch: Option<YamlFlowMapping>,
-    ) -> bool {
+    pub(super) fn try_push_patch(&mut self, patch: Option<YamlFlowMapping>) -> bool {
         self.create_objects_referenced_by_spec();
         let Some(patch) = patch else { return false };
         self.push_if_valid(generic::PATCH_SPEC.to_instruction_with_args([SlotValue::Yaml(patch)]))
@@ -208,12 +202,11 @@ impl UnscriptedScenarioGenerator {
 
     pub(super) fn try_push_annotation_removal(&mut self, key: &str) -> bool {
         self.annotations.remove(key);
-        self.push_if_valid(
-            generic::REMOVE_ANNOTATION.to_instruction_with_args([SlotValue::Text(key.to_owned())]),
-        )
+        let key = SlotValue::Text(key.to_owned());
+        self.push_if_valid(generic::REMOVE_ANNOTATION.to_instruction_with_args([key]))
     }
 
-    pub(super) fn try_add_fault_to_scenario(&mut self, fault: Fault) -> bool {
+    pub(super) fn try_push_fault(&mut self, fault: Fault) -> bool {
         let damage = fault.definition().damage;
         let has_victim = match damage {
             Some(FaultDamageKind::StoreObject) => {
@@ -222,11 +215,7 @@ impl UnscriptedScenarioGenerator {
             }
             Some(FaultDamageKind::Rollback) => self.spec.cluster_size() >= 3,
             // Two simulated bit flips give the same hash, and would outvote the healthy member.
-            Some(FaultDamageKind::Database)
-                if self.damages.contains(&FaultDamageKind::Database) =>
-            {
-                false
-            }
+            Some(kind @ FaultDamageKind::Database) if self.damages.contains(&kind) => false,
             _ => {
                 let members =
                     u64::from(fault.target().is_some()) + u64::from(fault.peer().is_some());
@@ -247,9 +236,7 @@ impl UnscriptedScenarioGenerator {
         let target =
             if hits_any { FaultTarget::Any } else { FaultTarget::OrAny(TargetRole::Leader) };
         let lasts = span_from_secs(self.random.random_range(5..=120));
-        kind.is_some_and(|kind| {
-            self.try_add_fault_to_scenario(kind.with_target(target).with_duration(lasts))
-        })
+        kind.is_some_and(|kind| self.try_push_fault(kind.with_target(target).with_duration(lasts)))
     }
 
     /// Damages an object in the backup store, with a probability of 50%. Called only before operations that read the
@@ -275,9 +262,8 @@ impl UnscriptedScenarioGenerator {
         if loses_all && !self.may_have_backup() && self.random.random_bool(0.7) {
             return false;
         }
-        fault.zip(target).is_some_and(|(fault, target)| {
-            self.try_add_fault_to_scenario(fault.with_target(target))
-        })
+        let fault = fault.zip(target).map(|(fault, target)| fault.with_target(target));
+        fault.is_some_and(|fault| self.try_push_fault(fault))
     }
 
     /// Deletes the cluster and creates one of the same name: empty, from a backup, or on the retained volumes.

@@ -4,7 +4,7 @@
 use chaos::faults::Fault;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
-use super::{UnscriptedScenarioGenerator, spec::SpecGenerator};
+use super::{UnscriptedGenerator, spec::SpecGenerator};
 use crate::{
     inputs::{INPUT_TABLE, ScenarioOpeningLines, WhenInputCanBeSet},
     scenario::{Action, Instruction, actions::generic::PATCH_SPEC, parse::parse_instruction},
@@ -26,30 +26,24 @@ pub(super) fn maybe_choose_scenario_prefix(
     let prefix = INPUT_TABLE.prefixes.choose(random);
     let prefix = prefix.filter(|_| random.random_bool(OPENING_SEQUENCE_PROBABILITY))?;
     // A cluster that joins another one has no members of its own at first.
-    let fits = instructions_of_scenario_prefix(prefix).all(is_allowed)
-        && !spec.has_field("bootstrap.join");
+    let fits = prefix_instructions(prefix).all(is_allowed) && !spec.has_field("bootstrap.join");
     (fits && spec.apply_merge_patch_if_allowed(&prefix.spec, WhenInputCanBeSet::FirstCreation))
         .then_some(prefix)
 }
 
-fn instructions_of_scenario_prefix(
-    prefix: &ScenarioOpeningLines,
-) -> impl Iterator<Item = Instruction> {
+fn prefix_instructions(prefix: &ScenarioOpeningLines) -> impl Iterator<Item = Instruction> {
     prefix.lines.iter().filter_map(|line| parse_instruction(line))
 }
 
-impl UnscriptedScenarioGenerator {
+impl UnscriptedGenerator {
     pub(super) fn push_prefix_instructions(&mut self, prefix: &ScenarioOpeningLines) {
-        for line in instructions_of_scenario_prefix(prefix) {
+        for line in prefix_instructions(prefix) {
             match &line {
-                Instruction::Do(Action::Strike(scheduled)) => {
-                    self.try_add_fault_to_scenario(scheduled.fault)
-                }
+                Instruction::Do(Action::Strike(scheduled)) => self.try_push_fault(scheduled.fault),
                 Instruction::Do(Action::User(action)) if action.matches_definition(&PATCH_SPEC) => {
-                    self.spec.apply_merge_patch_if_allowed(
-                        action.yaml_argument().value(),
-                        WhenInputCanBeSet::Always,
-                    ) && self.push_if_valid(line)
+                    let patch = action.yaml_argument().value();
+                    self.spec.apply_merge_patch_if_allowed(patch, WhenInputCanBeSet::Always)
+                        && self.push_if_valid(line)
                 }
                 _ => self.push_if_valid(line),
             };

@@ -8,12 +8,14 @@ use serde_json::{Value, json};
 use super::{choose_weighted, choose_weighted_subset};
 use crate::{
     inputs::{
-        INPUT_TABLE, SpecValidity, TestValuesForSpecField, WhenInputCanBeSet, YamlFlowMapping,
+        INPUT_TABLE, SpecValidity, TestValuesForSpecField,
+        WhenInputCanBeSet::{self, Always, FirstCreation, Recreation},
+        YamlFlowMapping,
     },
     scenario::{Cluster, VolumeRetention, parse_version},
 };
 
-type FieldPathAndInputs = (&'static String, &'static TestValuesForSpecField);
+type FieldRow = (&'static String, &'static TestValuesForSpecField);
 
 /// Returns the probability that `field` is already set when the cluster is created.
 ///
@@ -39,7 +41,7 @@ pub(super) struct SpecGenerator {
     /// The valid spec before the last edit.
     previous: Value,
     /// The spec fields that this scenario's random edits may change.
-    rows: Vec<FieldPathAndInputs>,
+    rows: Vec<FieldRow>,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
     needs_toleration: bool,
     was_recreated: bool,
@@ -61,31 +63,23 @@ impl SpecGenerator {
         };
         for path in ["size", "version", "storage.retentionPolicy"] {
             let field = INPUT_TABLE.fields_under(path).take(1).collect();
-            spec.try_set_fields_to_random_values(field, WhenInputCanBeSet::FirstCreation, random);
+            spec.try_set_random_values(field, FirstCreation, random);
         }
         if needs_toleration {
-            let tolerating: Vec<FieldPathAndInputs> =
+            let tolerating: Vec<FieldRow> =
                 INPUT_TABLE.fields.iter().filter(|(_, it)| it.tolerates).collect();
             let row = tolerating.choose(random).copied();
-            spec.try_set_fields_to_random_values(
-                row.into_iter().collect(),
-                WhenInputCanBeSet::FirstCreation,
-                random,
-            );
+            spec.try_set_random_values(row.into_iter().collect(), FirstCreation, random);
             spec.needs_toleration = true;
         }
         for row in spec.rows.clone() {
             // External etcd members have no tolerations.
-            let is_first = row.1.when == WhenInputCanBeSet::FirstCreation && !needs_toleration;
+            let is_first = row.1.when == FirstCreation && !needs_toleration;
             let is_chosen = is_first
-                || row.1.when == WhenInputCanBeSet::Always
+                || row.1.when == Always
                     && random.random_bool(probability_field_is_set_at_creation(row.1));
             if is_chosen && !spec.has_field(row.0) {
-                spec.try_set_fields_to_random_values(
-                    vec![row],
-                    WhenInputCanBeSet::FirstCreation,
-                    random,
-                );
+                spec.try_set_random_values(vec![row], FirstCreation, random);
             }
         }
         spec
@@ -95,9 +89,9 @@ impl SpecGenerator {
     /// effect is delayed, such as a backup schedule.
     pub(super) fn restrict_edits_to_one_or_two_fields(&mut self, random: &mut SmallRng) {
         let fields = INPUT_TABLE.fields.iter();
-        let rows = fields.filter(|(_, it)| !it.latent && it.when == WhenInputCanBeSet::Always);
+        let rows = fields.filter(|(_, it)| !it.latent && it.when == Always);
         let count = random.random_range(1..=2);
-        let weight = |(_, field): &FieldPathAndInputs| field.probability_of_use().powi(2);
+        let weight = |(_, field): &FieldRow| field.probability_of_use().powi(2);
         self.rows = choose_weighted_subset(random, rows.collect(), count, weight);
     }
 
@@ -149,10 +143,7 @@ impl SpecGenerator {
 
     /// Edits the spec: first removes any invalid value that an earlier edit set on purpose, then applies `change`.
     /// Returns a merge patch with both changes, or `None` if the spec is unchanged.
-    fn edit_spec_and_build_patch(
-        &mut self,
-        change: impl FnOnce(&mut Self),
-    ) -> Option<YamlFlowMapping> {
+    fn edit_as_patch(&mut self, change: impl FnOnce(&mut Self)) -> Option<YamlFlowMapping> {
         let before = self.spec_as_submitted();
         self.mistake = None;
         change(self);
@@ -163,19 +154,15 @@ impl SpecGenerator {
     /// Sets, changes or removes one of the spec fields enabled for this scenario. Returns the merge patch, if any.
     pub(super) fn random_edit(&mut self, random: &mut SmallRng) -> Option<YamlFlowMapping> {
         self.previous = self.valid.clone();
-        self.edit_spec_and_build_patch(|spec| {
+        self.edit_as_patch(|spec| {
             for _ in 0..MAX_EDIT_ATTEMPTS {
-                let weight = |(_, field): &FieldPathAndInputs| {
+                let weight = |(_, field): &FieldRow| {
                     BASE_WEIGHT_FOR_EDITING_FIELD + field.probability_of_use()
                 };
                 let Some(row) = choose_weighted(random, &spec.rows, weight) else { return };
                 let is_changed = match spec.has_field(row.0) && random.random_bool(0.25) {
                     true => spec.try_remove_field(row.0),
-                    false => spec.try_set_fields_to_random_values(
-                        vec![row],
-                        WhenInputCanBeSet::Always,
-                        random,
-                    ),
+                    false => spec.try_set_random_values(vec![row], Always, random),
                 };
                 if is_changed {
                     return;
@@ -187,9 +174,7 @@ impl SpecGenerator {
     /// Returns a patch that reverts the last edit, or `None` if reverting is not allowed, as for an immutable field.
     pub(super) fn undo_last_edit(&mut self) -> Option<YamlFlowMapping> {
         let previous = self.previous.clone();
-        self.edit_spec_and_build_patch(|spec| {
-            _ = spec.replace_valid_spec_if_allowed(previous, WhenInputCanBeSet::Always)
-        })
+        self.edit_as_patch(|spec| _ = spec.replace_valid_spec_if_allowed(previous, Always))
     }
 
     /// Merges `patch` into the spec and returns true. If that change is not allowed, keeps the spec and returns false.
@@ -207,11 +192,11 @@ impl SpecGenerator {
         &mut self,
         random: &mut SmallRng,
     ) -> Option<YamlFlowMapping> {
-        let rows: Vec<FieldPathAndInputs> =
+        let rows: Vec<FieldRow> =
             INPUT_TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
         let (path, field) = *rows.choose(random)?;
         let value = field.invalid.choose(random)?.clone();
-        self.edit_spec_and_build_patch(|spec| spec.mistake = Some((path, value)))
+        self.edit_as_patch(|spec| spec.mistake = Some((path, value)))
     }
 
     /// Makes a random spec edit and returns its patch. Picks only edits that a correct operator applies to the
@@ -220,8 +205,7 @@ impl SpecGenerator {
         &mut self,
         random: &mut SmallRng,
     ) -> Option<YamlFlowMapping> {
-        let rows: Vec<FieldPathAndInputs> =
-            INPUT_TABLE.fields.iter().filter(|(_, it)| !it.latent).collect();
+        let rows: Vec<FieldRow> = INPUT_TABLE.fields.iter().filter(|(_, it)| !it.latent).collect();
         (0..MAX_EDIT_ATTEMPTS).find_map(|_| {
             let row = *rows.choose(random)?;
             let mut candidate = self.valid.clone();
@@ -233,8 +217,8 @@ impl SpecGenerator {
             let is_visible = !replaces_section
                 && !row.1.permanent
                 && candidate["size"] != 0
-                && self.is_change_allowed(&candidate, WhenInputCanBeSet::Always);
-            is_visible.then(|| self.edit_spec_and_build_patch(|spec| spec.valid = candidate))?
+                && self.is_change_allowed(&candidate, Always);
+            is_visible.then(|| self.edit_as_patch(|spec| spec.valid = candidate))?
         })
     }
 
@@ -242,7 +226,7 @@ impl SpecGenerator {
     /// invalid value, and scales a cluster of size 0 back up. A recreated cluster gets the largest volume size, because
     /// the operator does not shrink the volumes that it adopts.
     pub(super) fn patch_to_let_cluster_converge(&mut self) -> Option<YamlFlowMapping> {
-        self.edit_spec_and_build_patch(|spec| {
+        self.edit_as_patch(|spec| {
             if spec.cluster_size() == 0 {
                 spec.valid["size"] = json!(3);
             }
@@ -268,21 +252,17 @@ impl SpecGenerator {
         json_path::remove(&mut self.valid, "bootstrap");
         let may_restore = may_restore && self.has_field("backup.store");
         let rows = INPUT_TABLE.fields.iter().filter(|_| may_restore);
-        for row in rows.filter(|(_, it)| it.when == WhenInputCanBeSet::Recreation) {
+        for row in rows.filter(|(_, it)| it.when == Recreation) {
             if random.random_bool(row.1.probability_of_use()) && !self.has_field(row.0) {
-                self.try_set_fields_to_random_values(
-                    vec![row],
-                    WhenInputCanBeSet::Recreation,
-                    random,
-                );
+                self.try_set_random_values(vec![row], Recreation, random);
             }
         }
     }
 
     /// Sets `fields`, and the fields that they require, to random valid values. Returns whether the spec changed.
-    fn try_set_fields_to_random_values(
+    fn try_set_random_values(
         &mut self,
-        fields: Vec<FieldPathAndInputs>,
+        fields: Vec<FieldRow>,
         when: WhenInputCanBeSet,
         random: &mut SmallRng,
     ) -> bool {
@@ -294,7 +274,7 @@ impl SpecGenerator {
     fn try_remove_field(&mut self, path: &str) -> bool {
         let mut candidate = self.valid.clone();
         json_path::remove(&mut candidate, path);
-        self.replace_valid_spec_if_allowed(candidate, WhenInputCanBeSet::Always)
+        self.replace_valid_spec_if_allowed(candidate, Always)
     }
 
     fn replace_valid_spec_if_allowed(&mut self, candidate: Value, when: WhenInputCanBeSet) -> bool {
@@ -312,10 +292,9 @@ impl SpecGenerator {
             let (before, after) =
                 (json_path::get(&self.valid, path), json_path::get(candidate, path));
             let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
-            let is_new =
-                before.is_none() && (when != WhenInputCanBeSet::Always || !self.has_field(parent));
+            let is_new = before.is_none() && (when != Always || !self.has_field(parent));
             before == after
-                || (field.when == WhenInputCanBeSet::Always || field.when == when)
+                || (field.when == Always || field.when == when)
                     && (!field.permanent || is_new)
                     && (!field.required || after.is_some())
         };
@@ -326,7 +305,7 @@ impl SpecGenerator {
 }
 
 /// Sets each field in `fields` to one of its valid values, then sets the required fields that `spec` still lacks.
-fn set_random_values(spec: &mut Value, mut fields: Vec<FieldPathAndInputs>, random: &mut SmallRng) {
+fn set_random_values(spec: &mut Value, mut fields: Vec<FieldRow>, random: &mut SmallRng) {
     // The loop is bounded, so it ends even if no field in the table satisfies a requirement.
     for _ in 0..INPUT_TABLE.fields.len() {
         let next = fields.pop().or_else(|| pick_missing_required_field(spec, random));
@@ -342,10 +321,10 @@ fn set_random_values(spec: &mut Value, mut fields: Vec<FieldPathAndInputs>, rand
 
 /// Returns a field that is missing from `spec` although another field requires it, or `None` if there is none. If a
 /// whole section is missing, returns a random field of that section.
-fn pick_missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldPathAndInputs> {
+fn pick_missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldRow> {
     let mut needs = INPUT_TABLE.fields_set_in_spec(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| json_path::get(spec, path).is_none())?;
-    let rows: Vec<FieldPathAndInputs> = INPUT_TABLE.fields_under(need).collect();
+    let rows: Vec<FieldRow> = INPUT_TABLE.fields_under(need).collect();
     match rows[..] {
         [only] => Some(only),
         _ => choose_weighted(random, &rows, |(_, field)| field.probability_of_use()),

@@ -19,10 +19,7 @@ static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
 });
 
 fn user_actions(scenario: &Scenario) -> impl Iterator<Item = &UserAction> {
-    scenario.instructions().filter_map(|line| match line {
-        Instruction::Do(Action::User(action)) => Some(action),
-        _ => None,
-    })
+    scenario.instructions().filter_map(Instruction::user_action)
 }
 
 #[test]
@@ -69,11 +66,8 @@ fn every_generated_spec_has_known_validity() {
                 spec = made.cluster.to_etcd_cluster_spec();
             }
             json_patch::merge(&mut spec, action.yaml_argument().value());
-            assert_ne!(
-                INPUT_TABLE.validity_of_spec(&spec),
-                SpecValidity::Unknown,
-                "{spec}\n{made}"
-            );
+            let validity = INPUT_TABLE.validity_of_spec(&spec);
+            assert_ne!(validity, SpecValidity::Unknown, "{spec}\n{made}");
         }
     }
 }
@@ -106,11 +100,9 @@ fn a_scenario_that_no_operator_could_pass_is_unfair() {
 fn the_final_backup_has_time_to_wait_for_all_queued_backups() {
     let mut setup = KubernetesSetup::default();
     setup.environment.snapshot_transfer = Some(span_from_secs(90));
-    let mut generators =
-        (1..100).map(|seed| UnscriptedScenarioGenerator::new(Seed(seed), &[], &setup));
-    let has_store = |it: &UnscriptedScenarioGenerator| {
-        INPUT_TABLE.has_simulated_backup_store(it.spec.valid_spec())
-    };
+    let mut generators = (1..100).map(|seed| UnscriptedGenerator::new(Seed(seed), &[], &setup));
+    let has_store =
+        |it: &UnscriptedGenerator| INPUT_TABLE.has_simulated_backup_store(it.spec.valid_spec());
     let mut generator = generators.find(has_store).expect("a spec with a backup store");
     let backup = "apply {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdBackup, metadata: {name: b}}";
     for line in ["create the cluster"].into_iter().chain([backup; 20]) {

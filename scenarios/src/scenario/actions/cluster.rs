@@ -34,12 +34,10 @@ pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
     meaning: "the user recreates the deleted cluster from the same manifest as last time. If that \
         manifest restores a backup, the restore runs again",
     tell: |state, _| {
-        let is_first = state.require_no_cluster().is_ok() && !state.was_cluster_ever_created();
-        if is_first {
-            state.require_cluster_and_get_size().map(drop)
-        } else {
-            state.create_cluster()
+        if !state.was_cluster_ever_created() {
+            state.require_cluster()?;
         }
+        state.create_cluster()
     },
     data: EffectOnClusterData::BeginsAgain,
     act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.original_bootstrap_spec())),
@@ -67,7 +65,7 @@ pub static UPGRADE: ActionDefinition = ActionDefinition {
     words: "upgrade to <version>",
     meaning: "the user sets the etcd version",
     tell: |state, it| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.version = it.version_arg().unwrap_or(state.version);
         Ok(())
     },
@@ -92,7 +90,7 @@ pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
     words: "grow volumes to <gibibytes> GiB",
     meaning: "the user sets the size of the members' volumes",
     tell: |state, it| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.volume = it.number_arg();
         Ok(())
     },
@@ -153,7 +151,7 @@ pub static DELETE: ActionDefinition = ActionDefinition {
     words: "delete the cluster",
     meaning: "the clients stop, then the user deletes the cluster",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.size = None;
         Ok(())
     },

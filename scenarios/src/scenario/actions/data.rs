@@ -28,7 +28,7 @@ pub static BACK_UP: ActionDefinition = ActionDefinition {
     meaning: "the user requests a backup to a PVC. A test key is written first, so that later \
               checks can recognize the backup's data",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.backed_up = true;
         Ok(())
     },
@@ -41,7 +41,7 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
     meaning: "the user schedules backups and drills (restore tests of the latest backup) at this \
          interval",
     tell: |state, it| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.has_drills = true;
         cron_schedule(it.duration_arg()).map(drop)
     },
@@ -90,7 +90,7 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
     meaning: "the user enables continuous backup, which copies each write to the backup store \
         within the given duration (1s to 5m)",
     tell: |state, it| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         let seconds = it.duration_arg().duration().as_secs();
         require_condition((1..=300).contains(&seconds), "the duration must be between 1s and 5m")?;
         state.moment = state.moment.max(Some(PointInTimeRestorePreparationStage::Followed));
@@ -105,7 +105,7 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
     meaning: "the user notes etcd's current revision, in order to restore to it later. A copy of \
          all keys is saved to verify that restore",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         let why = "continuous backup is not enabled: add `enable continuous backup every 5s` first";
         state.moment.ok_or(why)?;
         state.moment = Some(PointInTimeRestorePreparationStage::Noted);
@@ -162,7 +162,7 @@ static SAVE_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
     meaning: "the user copies the `kubectl annotate` command that a status condition asks for, \
          but does not run it yet",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.noted = true;
         Ok(())
     },
@@ -176,7 +176,7 @@ static RUN_SAVED_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
               command` copied from the status, such as the approval of a quorum recovery. The \
               command runs even if the status no longer asks for it",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         let first = "add `save the approval command` first";
         require_condition(state.noted, &format!("no approval was saved before this point: {first}"))
     },

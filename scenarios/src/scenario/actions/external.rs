@@ -43,16 +43,13 @@ pub static DELETE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     words: "delete the <kind> named <name>",
     meaning: "the user deletes an object that was created with `a KIND named NAME exists`",
     tell: |state, it| {
-        let found =
-            state.own.iter().position(|own| it.argument_as_user_object().as_ref() == Some(own));
-        let own = it.argument_as_user_object().map_or_else(String::new, |own| own.to_string());
-        let why = || {
-            format!(
-                "the scenario has no {own} to delete at this point: add `a {own} \
-             exists` first"
-            )
-        };
-        state.own.remove(found.ok_or_else(why)?);
+        let own = it.argument_as_user_object();
+        let found = state.own.iter().position(|it| Some(it) == own.as_ref());
+        let own = own.map_or_else(String::new, |own| own.to_string());
+        let why = format!(
+            "the scenario has no {own} to delete at this point: add `a {own} exists` first"
+        );
+        state.own.remove(found.ok_or(why)?);
         Ok(())
     },
     act: |user, _, it| Box::pin(user.delete_user_object(it.argument_as_user_object())),
@@ -64,7 +61,7 @@ pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
     meaning: "the user creates an EtcdUser, which gives an application a client certificate for \
          the keys under `tenant/`",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         require_condition(state.tenant != Some(true), "an EtcdUser already exists at this point")?;
         state.tenant = Some(true);
         Ok(())
@@ -90,7 +87,7 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
 /// trusted.
 pub(super) const CA_CHANGE_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.awaits_signer = true;
         Ok(())
     },
@@ -157,9 +154,8 @@ pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
         }
     },
     act: |user, cluster, it| {
-        Box::pin(
-            async move { user.scale(&second_cluster_name(&cluster.name), it.number_arg()).await },
-        )
+        let name = second_cluster_name(&cluster.name);
+        Box::pin(async move { user.scale(&name, it.number_arg()).await })
     },
     ..ACTION_DEFAULTS
 };
@@ -202,7 +198,7 @@ pub static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition 
     meaning: "the user lets the operator remove the external members from etcd. Their pods are \
         first detached from their StatefulSet, so that they are not recreated",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         let why = "there are no external members to remove at this point, because the cluster \
             has not joined an external etcd cluster";
         require_condition(state.guest, why)?;
@@ -220,7 +216,7 @@ pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     meaning: "the user adds etcd members that the operator does not manage, one at a time, and \
          waits until the EtcdCluster status lists them",
     tell: |state, it| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         require_condition(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
         state.elsewhere = Some(it.number_arg());
         Ok(())

@@ -1,11 +1,12 @@
 //! Generic user actions: set any spec field or annotation, apply any manifest, or run the commands that the cluster's
 //! status conditions recommend.
 
-use chaos::json_path;
+use chaos::{json_path, world::WorldResult};
 use serde_json::Value;
 
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData, UserAction};
 use crate::{
+    client::User,
     oracles::advice::StatusAdviceFollowingPolicy,
     scenario::{
         MAX_CLUSTER_SIZE,
@@ -33,7 +34,7 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         state.create_cluster()?;
         state.guest |= json_path::get(it.yaml_argument().value(), "bootstrap.join").is_some();
-        validate_patch_and_track_cluster_size(state, it)
+        track_patch(state, it)
     },
     data: EffectOnClusterData::Begins,
     act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml_argument())),
@@ -43,17 +44,15 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
 pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
     words: "patch the spec with <yaml>",
     meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
-    tell: validate_patch_and_track_cluster_size,
+    tell: track_patch,
     data: EffectOnClusterData::Moves,
     act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
-fn validate_patch_and_track_cluster_size(
-    state: &mut ScenarioState,
-    action: &UserAction,
-) -> Result<(), String> {
-    state.require_cluster_and_get_size()?;
+/// Validates the patch, and records the cluster size that it sets.
+fn track_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
+    state.require_cluster()?;
     let why = "this YAML is merged into the spec, so leave out the `spec` key. Write `{size: 3}`, \
         not `{spec: {size: 3}}`";
     require_condition(action.yaml_argument().value().get("spec").is_none(), why)?;
@@ -105,15 +104,13 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
     meaning: "the user applies this manifest, as with `kubectl apply --server-side \
         --force-conflicts`. The object can be of any kind",
-    tell: validate_manifest_and_track_cluster_size,
+    tell: track_manifest,
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
-fn validate_manifest_and_track_cluster_size(
-    state: &mut ScenarioState,
-    action: &UserAction,
-) -> Result<(), String> {
+/// Validates the manifest, and records the cluster size that it sets.
+fn track_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
     let manifest = action.yaml_argument().value();
     let text = |path: &str| json_path::get(manifest, path).and_then(Value::as_str);
     for field in ["apiVersion", "kind", "metadata.name"] {
@@ -124,7 +121,7 @@ fn validate_manifest_and_track_cluster_size(
         return Err(format!("`{name}` is not a valid Kubernetes object name"));
     }
     if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(state.cluster_name()) {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         update_size_from_spec(state, &manifest["spec"]);
     }
     Ok(())
@@ -137,19 +134,21 @@ fn validate_manifest_and_track_cluster_size(
 const UNSCRIPTED_ONLY_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted_mode(), ..ACTION_DEFAULTS };
 
+async fn follow_advice(
+    user: &User,
+    action: &UserAction,
+    approves_maintenance: bool,
+) -> WorldResult {
+    let delay = action.duration_arg().duration();
+    let policy = Some(StatusAdviceFollowingPolicy { delay, approves_maintenance });
+    user.configure_recommended_command_scheduler(move |reader| reader.set_policy(policy)).await
+}
+
 pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow all advice after <duration>",
     meaning: "from now on, whenever a status condition recommends a command, the user runs it after \
          this delay",
-    act: |user, _, it| {
-        let delay = it.duration_arg().duration();
-        let policy = StatusAdviceFollowingPolicy { delay, approves_maintenance: true };
-        Box::pin(
-            user.configure_recommended_command_scheduler(move |reader| {
-                reader.set_policy(Some(policy))
-            }),
-        )
-    },
+    act: |user, _, it| Box::pin(follow_advice(user, it, true)),
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
@@ -157,15 +156,7 @@ pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefiniti
     words: "follow urgent advice after <duration>",
     meaning: "like `follow all advice`, but the user never runs the command that approves member \
               restarts outside a maintenance window",
-    act: |user, _, it| {
-        let delay = it.duration_arg().duration();
-        let policy = StatusAdviceFollowingPolicy { delay, approves_maintenance: false };
-        Box::pin(
-            user.configure_recommended_command_scheduler(move |reader| {
-                reader.set_policy(Some(policy))
-            }),
-        )
-    },
+    act: |user, _, it| Box::pin(follow_advice(user, it, false)),
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 

@@ -13,7 +13,7 @@ pub static PAUSE: ActionDefinition = ActionDefinition {
     words: "pause the cluster",
     meaning: "the user pauses reconciliation, so the operator leaves the members unchanged",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.paused = true;
         Ok(())
     },
@@ -27,7 +27,7 @@ pub static RESUME: ActionDefinition = ActionDefinition {
     words: "resume the cluster",
     meaning: "the user resumes reconciliation",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         let was_paused = std::mem::replace(&mut state.paused, false);
         let why = "the cluster is not paused at this point: add `pause the cluster` first";
         require_condition(was_paused, why)

@@ -6,6 +6,9 @@ use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
 use crate::client::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
 use crate::scenario::state::require_condition;
 
+const MANUAL_EDIT_DEFAULTS: ActionDefinition =
+    ActionDefinition { is_manual_edit: true, ..ACTION_DEFAULTS };
+
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &FORCE_APPLY_ORIGINAL_MANIFEST,
     &FORCE_APPLY_INVALID_MANIFEST,
@@ -15,73 +18,62 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_USER_SERVICE,
     &ActionDefinition {
         words: "set the StatefulSet to <size> replicas by hand",
-        is_manual_edit: true,
         meaning: "the user scales the StatefulSet directly, bypassing the EtcdCluster",
         act: |user, cluster, it| {
             let replicas = json!({"spec": {"replicas": it.number_arg()}});
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, STATEFUL_SETS, Some(replicas)))
         },
-        ..ACTION_DEFAULTS
+        ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
         words: "delete the StatefulSet by hand",
-        is_manual_edit: true,
         meaning: "the user deletes the StatefulSet and its pods",
         act: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, STATEFUL_SETS, None))
         },
-        ..ACTION_DEFAULTS
+        ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
         words: "delete the ConfigMap by hand",
-        is_manual_edit: true,
         meaning: "the user deletes the ConfigMap that holds the members' configuration",
         act: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, CONFIG_MAPS, None))
         },
-        ..ACTION_DEFAULTS
+        ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
         words: "empty the ConfigMap by hand",
-        is_manual_edit: true,
         meaning: "the user removes all data from the members' ConfigMap",
         act: |user, cluster, it| {
-            Box::pin(user.patch_or_delete_owned_objects(
-                cluster,
-                it,
-                CONFIG_MAPS,
-                Some(json!({"data": null})),
-            ))
+            let no_data = json!({"data": null});
+            Box::pin(user.patch_or_delete_owned_objects(cluster, it, CONFIG_MAPS, Some(no_data)))
         },
-        ..ACTION_DEFAULTS
+        ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
         words: "delete the Services by hand",
-        is_manual_edit: true,
         meaning: "the user deletes the Services, so member and cluster DNS names stop resolving",
         act: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, SERVICES, None))
         },
-        ..ACTION_DEFAULTS
+        ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
         words: "delete the PodDisruptionBudget by hand",
-        is_manual_edit: true,
         meaning: "the user deletes the PodDisruptionBudget, so a drain can evict any number of members",
         act: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, DISRUPTION_BUDGETS, None))
         },
-        ..ACTION_DEFAULTS
+        ..MANUAL_EDIT_DEFAULTS
     },
     &DELETE_CA_SECRET,
     &ActionDefinition {
         words: "delete the Secrets by hand",
-        is_manual_edit: true,
         meaning: "the user deletes the cluster's certificates and CA keys",
         act: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, SECRETS, None))
         },
-        ..ACTION_DEFAULTS
+        ..MANUAL_EDIT_DEFAULTS
     },
     &DELETE_PVCS,
 ];
@@ -99,7 +91,7 @@ pub static FORCE_APPLY_ORIGINAL_MANIFEST: ActionDefinition = ActionDefinition {
     meaning: "the user reapplies the original EtcdCluster manifest. If the API server rejects the \
         update, the EtcdCluster is deleted and recreated, as with `kubectl apply --force`",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.reset_spec();
         Ok(())
     },
@@ -130,7 +122,7 @@ pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
     words: "set a pod quota equal to the cluster size",
     meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         require_condition(!state.fits, "a pod quota already exists at this point")?;
         state.fits = true;
         Ok(())
@@ -167,7 +159,7 @@ pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
     meaning: "the user deletes the PVCs of running pods. Each PVC stays Terminating until its pod \
         is deleted",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.claims_go = true;
         Ok(())
     },

@@ -80,7 +80,7 @@ const ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     words: "",
     also: None,
     meaning: "",
-    tell: |state, _| state.require_cluster_and_get_size().map(drop),
+    tell: |state, _| state.require_cluster(),
     data: EffectOnClusterData::Stays,
     is_manual_edit: false,
     act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
@@ -93,11 +93,11 @@ pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
         external::ACTIONS,
         maintenance::ACTIONS,
         manual_changes::ACTIONS,
+        neighbours::ACTIONS,
+        secure_join::ACTIONS,
+        generic::ACTIONS,
     ];
-    all.into_iter()
-        .chain([neighbours::ACTIONS, secure_join::ACTIONS, generic::ACTIONS])
-        .flatten()
-        .copied()
+    all.into_iter().flatten().copied()
 }
 
 #[derive(Clone, Debug)]
@@ -120,6 +120,14 @@ impl ActionDefinition {
         values: impl Into<Vec<SlotValue>>,
     ) -> Instruction {
         Instruction::Do(Action::User(self.to_user_action(values)))
+    }
+
+    pub(crate) fn with_number(&'static self, number: u32) -> Instruction {
+        self.to_instruction_with_args([SlotValue::Number(number)])
+    }
+
+    pub(crate) fn with_duration(&'static self, span: Span) -> Instruction {
+        self.to_instruction_with_args([SlotValue::Span(span)])
     }
 
     pub(crate) fn to_user_action(&'static self, values: impl Into<Vec<SlotValue>>) -> UserAction {

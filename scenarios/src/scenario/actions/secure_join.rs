@@ -64,7 +64,7 @@ pub(crate) static MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA: ActionDefinition = Action
     meaning: "the user configures the external members to also trust the EtcdCluster's peer CA, \
         and restarts those members one at a time",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         require_external_cluster_with_tls(state)
     },
     act: |user, cluster, _| Box::pin(user.make_external_members_trust_peer_ca(&cluster.name)),
@@ -75,7 +75,6 @@ pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
     words: "delete the join settings",
     meaning: "the user deletes the settings with which the EtcdCluster joined an existing etcd \
               cluster: `spec.bootstrap`, and the Secret with the credentials for that cluster",
-    tell: |state, _| state.require_cluster_and_get_size().map(drop),
     act: |user, cluster, _| Box::pin(user.remove_join_config_and_secret(&cluster.name)),
     ..ACTION_DEFAULTS
 };
@@ -86,7 +85,7 @@ static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
         sets `spec.tls.trustJoinedCAForClients` to false, so members reject client certificates \
         from the external cluster's CA",
     tell: |state, _| {
-        state.require_cluster_and_get_size()?;
+        state.require_cluster()?;
         state.awaits_signer = true;
         require_external_cluster_with_tls(state)
     },
@@ -97,7 +96,6 @@ static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
 pub(crate) static CONFIGURE_BACKUP_STORE: ActionDefinition = ActionDefinition {
     words: "configure a backup store",
     meaning: "the user sets `spec.backup.store` to a PVC, without a schedule",
-    tell: |state, _| state.require_cluster_and_get_size().map(drop),
     act: |user, cluster, _| Box::pin(user.configure_backup_store(cluster)),
     ..ACTION_DEFAULTS
 };

@@ -1,7 +1,8 @@
 //! The `expect` sentences. Each produces one [`Expectation`].
 
 use super::{
-    ScenarioFileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument,
+    ScenarioFileSection::{End, Step},
+    Sentence, Statement, StatementBuilder, sole_duration,
 };
 use crate::scenario::{
     Expectation, Oracle,
@@ -9,18 +10,13 @@ use crate::scenario::{
 };
 
 pub(super) static SENTENCES: &[Sentence] = &[
-    expectation_sentence_with_args(
+    with_args(
         "expect <size> members|member within <duration>",
         "the cluster has this many healthy voting members, and they agree on the member list. The \
          EtcdCluster status must match that list",
-        |values| {
-            build_member_count_expectation(values, |count, within| Expectation::Members {
-                count,
-                within,
-            })
-        },
+        |values| from_count(values, |count, within| Expectation::Members { count, within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect <size> members|member",
         "same as `expect SIZE members within 5m`",
         |values| {
@@ -28,129 +24,90 @@ pub(super) static SENTENCES: &[Sentence] = &[
             Some(Expectation::Members { count: *count, within: chaos::Span::from_millis(300_000)? })
         },
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect <size> members|member for <duration>",
         "the cluster has this many healthy voting members and stays unchanged for the whole \
          duration",
-        |values| {
-            build_member_count_expectation(values, |count, lasting| Expectation::Stays {
-                count,
-                lasting,
-            })
-        },
+        |values| from_count(values, |count, lasting| Expectation::Stays { count, lasting }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the second cluster at size <size> within <duration>",
         "the second EtcdCluster that the scenario created has this many healthy voting members, \
          and its status lists them",
-        |values| {
-            build_member_count_expectation(values, |count, within| Expectation::Beside {
-                count,
-                within,
-            })
-        },
+        |values| from_count(values, |count, within| Expectation::Beside { count, within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect nothing is left within <duration>",
         "the cluster and all its objects are deleted, including its volumes",
-        |values| {
-            extract_single_duration_argument(values)
-                .map(|within| Expectation::NothingLeft { within })
-        },
+        |values| sole_duration(values).map(|within| Expectation::NothingLeft { within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect only volumes are left within <duration>",
         "the cluster and all its objects are deleted, except its volumes",
-        |values| {
-            extract_single_duration_argument(values)
-                .map(|within| Expectation::OnlyVolumesLeft { within })
-        },
+        |values| sole_duration(values).map(|within| Expectation::OnlyVolumesLeft { within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect <condition> is <truth> within <duration>",
         "the status condition CONDITION has the value TRUTH, which is `true` or `false`",
         parse_condition,
     ),
-    expectation_sentence_with_args(
-        "expect <condition> within <duration>",
-        "the status condition is True",
-        |values| {
-            let [Condition(kind), Span(within)] = values else { return None };
-            Some(Expectation::Condition { kind: *kind, holds: true, within: *within })
-        },
-    ),
-    expectation_sentence_with_args(
+    with_args("expect <condition> within <duration>", "the status condition is True", |values| {
+        let [Condition(kind), Span(within)] = values else { return None };
+        Some(Expectation::Condition { kind: *kind, holds: true, within: *within })
+    }),
+    with_args(
         "expect a complete backup within <duration>",
         "the most recently requested backup is in the backup store",
-        |values| {
-            extract_single_duration_argument(values).map(|within| Expectation::BackedUp { within })
-        },
+        |values| sole_duration(values).map(|within| Expectation::BackedUp { within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
         "the phase or status message of the most recently requested EtcdBackup contains TITLE, \
          which can be any text. Once the backup is complete, only the text \"the EtcdBackup is \
          complete\" is searched",
-        |values| {
-            build_status_text_expectation(values, |text, within| Expectation::BackupNames {
-                text,
-                within,
-            })
-        },
+        |values| from_text(values, |text, within| Expectation::BackupNames { text, within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the cluster is restored within <duration>",
         "the latest backup has replaced the cluster's data, and clients are served again",
-        |values| {
-            extract_single_duration_argument(values).map(|within| Expectation::Restored { within })
-        },
+        |values| sole_duration(values).map(|within| Expectation::Restored { within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the restore target is archived within <duration>",
         "the status shows that the continuous backup is running and covers the time of `record a \
          restore target`. The check passes no sooner than 45 s after that line, to leave time for \
          the upload",
-        |values| {
-            extract_single_duration_argument(values)
-                .map(|within| Expectation::MomentStored { within })
-        },
+        |values| sole_duration(values).map(|within| Expectation::MomentStored { within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect a drill passes within <duration>",
         "the EtcdCluster status reports that another drill (a scheduled test restore of a backup) \
          has succeeded. DURATION must be at least one minute longer than the time between drills",
-        |values| {
-            extract_single_duration_argument(values).map(|within| Expectation::Drilled { within })
-        },
+        |values| sole_duration(values).map(|within| Expectation::Drilled { within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the EtcdUser can access only its keys within <duration>",
         "etcd lets the EtcdUser write keys under `tenant/` and no others",
-        |values| parse_user_access_expectation(values, true),
+        |values| sole_duration(values).map(|within| Expectation::Tenant { admitted: true, within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the EtcdUser has no access within <duration>",
         "after `delete the EtcdUser`, etcd rejects all writes made with that user's certificate",
-        |values| parse_user_access_expectation(values, false),
+        |values| {
+            sole_duration(values).map(|within| Expectation::Tenant { admitted: false, within })
+        },
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the status mentions <title> within <duration>",
         "the reason or message of a status condition contains TITLE, which can be any text",
-        |values| {
-            build_status_text_expectation(values, |text, within| Expectation::StatusNames {
-                text,
-                within,
-            })
-        },
+        |values| from_text(values, |text, within| Expectation::StatusNames { text, within }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect no write stalled longer than <duration>",
         "in this step, the longest gap between acknowledged writes was at most DURATION",
-        |values| {
-            extract_single_duration_argument(values).map(|longest| Expectation::NoStall { longest })
-        },
+        |values| sole_duration(values).map(|longest| Expectation::NoStall { longest }),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect at most <count> failed requests|request",
         "at most this many client requests (reads, writes and connection attempts) failed \
          during this step",
@@ -159,71 +116,69 @@ pub(super) static SENTENCES: &[Sentence] = &[
             Some(Expectation::FailedRequests { most: *most })
         },
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the cluster recovers within <duration>",
         "all members agree on the member list, and a new client can write. The check is skipped \
          if recovery is impossible: all data is lost, or the operator rejected a restore",
-        |values| build_oracle_expectation(Oracle::Recovers, values),
+        |values| from_oracle(Oracle::Recovers, values),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the cluster converges within <duration>",
         "the cluster is Ready with its current spec. The check is skipped if the operator rejects \
          the spec",
-        |values| build_oracle_expectation(Oracle::Converges, values),
+        |values| from_oracle(Oracle::Converges, values),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect a new backup succeeds within <duration>",
         "a new EtcdBackup completes. The check is skipped unless `spec.backup.store` names an \
          existing store",
-        |values| build_oracle_expectation(Oracle::BackupSucceeds, values),
+        |values| from_oracle(Oracle::BackupSucceeds, values),
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the patch <yaml> has an effect within <duration>",
         "the user patches the spec. The operator must then either change a Kubernetes object or \
          reject the spec",
         |values| match values {
-            [Yaml(patch), rest @ ..] => {
-                build_oracle_expectation(Oracle::EditHasEffect(patch.clone()), rest)
-            }
+            [Yaml(patch), rest @ ..] => from_oracle(Oracle::EditHasEffect(patch.clone()), rest),
             _ => None,
         },
     ),
-    expectation_sentence_with_args(
+    with_args(
         "expect the same objects as a new cluster within <duration>",
         "checks that earlier edits left nothing behind. The user creates a new cluster from the \
          current spec. The two clusters' Kubernetes objects must match, apart from names and \
          other identifiers",
-        |values| build_oracle_expectation(Oracle::SameAsNew, values),
+        |values| from_oracle(Oracle::SameAsNew, values),
     ),
-    define_expect_line_without_args(
+    without_args(
         "expect every acknowledged write is readable",
         "every write that was acknowledged to a client can be read back",
         Expectation::WritesReadable,
     ),
-    define_expect_line_without_args(
+    without_args(
         "expect all members have the same data",
         "all members report the same hash of their keys and key history at the same revision",
         Expectation::SameData,
     ),
-    define_expect_line_without_args(
+    without_args(
         "expect the backed-up data is readable",
         "the cluster has the data of the latest backup. The check reads back a marker key that \
          was written just before that backup",
         Expectation::BackupReadable,
     ),
-    define_expect_line_without_args(
+    without_args(
         "expect the restore target is readable",
         "clients can read every key that existed at the step `record a restore target`. Each key \
          has the value it had then, unless a client has overwritten it since",
         Expectation::MomentReadable,
     ),
-    define_expect_line_without_args(
+    without_args(
         "expect the user's own objects are untouched",
         "nothing has modified, adopted or deleted the user's objects. A scenario creates such \
          objects with the line `a KIND named NAME exists`",
         Expectation::OwnUntouched,
     ),
-    define_expect_line_without_args(
+    without_args(
         "expect no invariant was violated",
         "none of the safety checks (invariants) that run throughout the scenario has failed so \
          far",
@@ -232,33 +187,28 @@ pub(super) static SENTENCES: &[Sentence] = &[
 ];
 
 /// Defines an `expect` line that has no arguments and no timeout. It is valid in a step and in the `finally` section.
-const fn define_expect_line_without_args(
+const fn without_args(
     pattern: &'static str,
     help_text: &'static str,
     expectation: Expectation,
 ) -> Sentence {
     let build = StatementBuilder::Always(Statement::Expect(expectation));
-    Sentence::new(pattern, &[ScenarioFileSection::Step, ScenarioFileSection::End], help_text, build)
+    Sentence::new(pattern, &[Step, End], help_text, build)
 }
 
-const fn expectation_sentence_with_args(
+const fn with_args(
     pattern: &'static str,
     help_text: &'static str,
     build: fn(&[SlotValue]) -> Option<Expectation>,
 ) -> Sentence {
-    Sentence::new(
-        pattern,
-        &[ScenarioFileSection::Step],
-        help_text,
-        StatementBuilder::Expectation(build),
-    )
+    Sentence::new(pattern, &[Step], help_text, StatementBuilder::Expectation(build))
 }
 
-fn build_oracle_expectation(oracle: Oracle, values: &[SlotValue]) -> Option<Expectation> {
-    extract_single_duration_argument(values).map(|within| Expectation::Oracle { oracle, within })
+fn from_oracle(oracle: Oracle, values: &[SlotValue]) -> Option<Expectation> {
+    sole_duration(values).map(|within| Expectation::Oracle { oracle, within })
 }
 
-fn build_member_count_expectation(
+fn from_count(
     values: &[SlotValue],
     build: fn(u32, chaos::Span) -> Expectation,
 ) -> Option<Expectation> {
@@ -270,12 +220,7 @@ fn parse_condition(values: &[SlotValue]) -> Option<Expectation> {
     Some(Expectation::Condition { kind: *kind, holds: *holds, within: *within })
 }
 
-fn parse_user_access_expectation(values: &[SlotValue], has_access: bool) -> Option<Expectation> {
-    extract_single_duration_argument(values)
-        .map(|within| Expectation::Tenant { admitted: has_access, within })
-}
-
-fn build_status_text_expectation(
+fn from_text(
     values: &[SlotValue],
     build: fn(String, chaos::Span) -> Expectation,
 ) -> Option<Expectation> {

@@ -34,15 +34,12 @@ fn sentence_for_fault(definition: &'static FaultDefinition) -> Sentence {
     Sentence::new(definition.words, &[ScenarioFileSection::Step], definition.cause, make)
 }
 
-pub(super) fn statement_for_immediate_fault(
-    template: Fault,
-    values: &[SlotValue],
-) -> Option<Statement> {
+pub(super) fn immediate_fault(template: Fault, values: &[SlotValue]) -> Option<Statement> {
     build_fault_from_template(template, values)
         .map(|fault| fault_statement(FaultTrigger::Now, fault))
 }
 
-pub(super) fn conditional_fault_statement(
+pub(super) fn conditional_fault(
     situation: AwaitedClusterState,
     values: &[SlotValue],
 ) -> Option<Statement> {

@@ -5,51 +5,44 @@
 
 use simulator::kubernetes::control_plane::VolumeTopology;
 
-use super::{
-    ScenarioFileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument,
-};
+use super::{ScenarioFileSection::Heading, Sentence, Statement, StatementBuilder, sole_duration};
 use crate::scenario::{
     Cluster, EnvironmentSetting, Span, Traffic, VolumeRetention, kubernetes_setup,
     slot::SlotValue::{self, Number, Seed, Text, Version},
 };
 
 pub(super) static HEADER_SENTENCES: &[Sentence] = &[
-    heading_sentence_with_args(
+    with_args(
         "cluster <name> : size <size> , version <version>",
         "declares the EtcdCluster under test. Deleting this cluster keeps its volumes",
         |values| parse_cluster(values, VolumeRetention::Kept),
     ),
-    heading_sentence_with_args(
+    with_args(
         "cluster <name> : size <size> , version <version> , volumes deleted with it",
         "declares the EtcdCluster under test. Deleting this cluster also deletes its volumes",
         |values| parse_cluster(values, VolumeRetention::Deleted),
     ),
-    heading_sentence_with_args(
+    with_args(
         "traffic : <rate> puts and <rate> reads per second over <keys> keys",
         "test clients send requests at these rates while the cluster exists",
         parse_traffic,
     ),
-    heading_sentence_with_args(
-        "seed <seed>",
-        "sets the random seed, unless the command line gives one",
-        |values| match values {
-            [Seed(seed)] => Some(Statement::Seed(*seed)),
-            _ => None,
-        },
-    ),
-    heading_sentence_with_args(
+    with_args("seed <seed>", "sets the random seed, unless the command line gives one", |values| {
+        if let [Seed(seed)] = values { Some(Statement::Seed(*seed)) } else { None }
+    }),
+    with_args(
         "inject the bug <name>",
         "injects this deliberate bug into the operator. To list the bug names, run `scenarios \
          planted`",
-        |values| extract_single_text_argument(values).map(Statement::Planted),
+        |values| sole_text(values).map(Statement::Planted),
     ),
-    heading_sentence_with_args(
+    with_args(
         "known to fail : <title>",
         "marks the scenario as expected to fail, so a failure is tolerated and a pass is an \
          error. TITLE says where the bug is tracked",
-        |values| extract_single_text_argument(values).map(Statement::Known),
+        |values| sole_text(values).map(Statement::Known),
     ),
-    header_sentence_without_args(
+    without_args(
         "unscripted",
         "allows user actions in any order, even overlapping, as in randomly generated scenarios. \
          An action that cannot run is skipped. The run checks general rules: for example, the \
@@ -57,86 +50,86 @@ pub(super) static HEADER_SENTENCES: &[Sentence] = &[
          consent",
         Statement::Unscripted,
     ),
-    header_sentence_without_args(
+    without_args(
         "clients connect over TLS",
         "the cluster is created with TLS enabled, and the test clients connect with certificates",
         Statement::Tls,
     ),
-    header_sentence_without_args(
+    without_args(
         "the quota follows the volumes",
         "the operator derives etcd's database quota from the volume size, such as 256 MiB for a 1 \
          GiB volume. Without this line, the spec sets a fixed quota of 1 or 2 GiB",
         Statement::QuotaFollows,
     ),
-    header_sentence_without_args(
+    without_args(
         "volumes are node-local",
         "a pod can run only on the node that has its volume. If the node is lost, so is the \
          volume",
         Statement::VolumesIn(VolumeTopology::Node),
     ),
-    header_sentence_without_args(
+    without_args(
         "volumes in zones",
         "nodes are spread over three zones. A pod can run only in its volume's zone",
         Statement::VolumesIn(VolumeTopology::Zone),
     ),
-    header_sentence_without_args(
+    without_args(
         kubernetes_setup::TAINTED_CONTROL_PLANE_SENTENCE,
         "adds a control plane node with a NoSchedule taint, so ordinary pods are not scheduled on \
          it",
         Statement::ControlPlane,
     ),
-    header_sentence_without_args(
+    without_args(
         kubernetes_setup::SERVICE_MESH_SENTENCE,
         "injects a sidecar container into new pods. Like an Istio or Linkerd proxy, the sidecar \
          never exits by itself",
         Statement::Mesh,
     ),
-    header_sentence_without_args(
+    without_args(
         kubernetes_setup::REJECT_OWNERLESS_PODS_SENTENCE,
         "adds a Kyverno-style admission policy that rejects pods without an ownerReference. \
          StatefulSet pods have one, so they are admitted",
         Statement::OwnedPodsOnly,
     ),
-    heading_sentence_with_args(
+    with_args(
         "there are <nodes> worker nodes",
         "sets the number of worker nodes, from 2 to 9 (default 3)",
-        |values| parse_number_setting(values, EnvironmentSetting::Nodes),
+        |values| number_setting(values, EnvironmentSetting::Nodes),
     ),
-    header_sentence_without_args(
+    without_args(
         "worker nodes have the taint dedicated=etcd : NoSchedule",
         "only pods that tolerate the taint are scheduled",
         Statement::Environment(EnvironmentSetting::Tainted),
     ),
-    heading_sentence_with_args(
+    with_args(
         "clock skew is up to <duration>",
         "each node's clock differs from the API server's clock by up to DURATION. This shifts the \
          timestamps that kubelets write in pod status",
-        |values| parse_duration_setting(values, EnvironmentSetting::ClockSkew),
+        |values| duration_setting(values, EnvironmentSetting::ClockSkew),
     ),
-    heading_sentence_with_args(
+    with_args(
         "Kubernetes is <factor> times slower",
         "controllers, the scheduler and kubelets take this many times longer to react. By \
          default, a pod starts in about a second",
-        |values| parse_number_setting(values, EnvironmentSetting::KubernetesSlowdown),
+        |values| number_setting(values, EnvironmentSetting::KubernetesSlowdown),
     ),
-    heading_sentence_with_args(
+    with_args(
         "DNS answers are cached for <duration>",
         "caches DNS answers, including NXDOMAIN, for this long. By default, nothing is cached",
-        |values| parse_duration_setting(values, EnvironmentSetting::DnsCache),
+        |values| duration_setting(values, EnvironmentSetting::DnsCache),
     ),
-    heading_sentence_with_args(
+    with_args(
         "network latency is up to <duration>",
         "each packet takes between 20% and 100% of DURATION to arrive. The default DURATION is \
          1ms",
-        |values| parse_duration_setting(values, EnvironmentSetting::Latency),
+        |values| duration_setting(values, EnvironmentSetting::Latency),
     ),
-    heading_sentence_with_args(
+    with_args(
         "the backup store takes <duration> per snapshot",
         "sets how long a snapshot takes to upload or download. Smaller backup files (metadata and \
          archived writes) each take 1% of that time",
-        |values| parse_duration_setting(values, EnvironmentSetting::SnapshotTransfer),
+        |values| duration_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
-    header_sentence_without_args(
+    without_args(
         "two operators share a Lease",
         "runs two operator replicas with leader election. Faults that kill or pause the operator \
          target the replica that holds the Lease",
@@ -144,30 +137,20 @@ pub(super) static HEADER_SENTENCES: &[Sentence] = &[
     ),
 ];
 
-const fn header_sentence_without_args(
+const fn without_args(
     pattern: &'static str,
     help_text: &'static str,
     statement: Statement,
 ) -> Sentence {
-    Sentence::new(
-        pattern,
-        &[ScenarioFileSection::Heading],
-        help_text,
-        StatementBuilder::Always(statement),
-    )
+    Sentence::new(pattern, &[Heading], help_text, StatementBuilder::Always(statement))
 }
 
-const fn heading_sentence_with_args(
+const fn with_args(
     pattern: &'static str,
     help_text: &'static str,
     build: fn(&[SlotValue]) -> Option<Statement>,
 ) -> Sentence {
-    Sentence::new(
-        pattern,
-        &[ScenarioFileSection::Heading],
-        help_text,
-        StatementBuilder::Statement(build),
-    )
+    Sentence::new(pattern, &[Heading], help_text, StatementBuilder::Statement(build))
 }
 
 fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<Statement> {
@@ -177,25 +160,22 @@ fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<State
     Some(Statement::Cluster(cluster))
 }
 
-fn parse_number_setting(
+fn number_setting(
     values: &[SlotValue],
     to_setting: fn(u32) -> EnvironmentSetting,
 ) -> Option<Statement> {
-    if let [Number(number)] = values {
-        Some(Statement::Environment(to_setting(*number)))
-    } else {
-        None
-    }
+    let [Number(number)] = values else { return None };
+    Some(Statement::Environment(to_setting(*number)))
 }
 
-fn parse_duration_setting(
+fn duration_setting(
     values: &[SlotValue],
     to_setting: fn(Span) -> EnvironmentSetting,
 ) -> Option<Statement> {
-    extract_single_duration_argument(values).map(to_setting).map(Statement::Environment)
+    sole_duration(values).map(to_setting).map(Statement::Environment)
 }
 
-fn extract_single_text_argument(values: &[SlotValue]) -> Option<String> {
+fn sole_text(values: &[SlotValue]) -> Option<String> {
     if let [Text(text)] = values { Some(text.clone()) } else { None }
 }
 

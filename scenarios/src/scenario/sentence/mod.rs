@@ -112,10 +112,8 @@ impl Sentence {
                 Some(Statement::Do(Action::User(row.to_user_action(values))))
             }
             StatementBuilder::Expectation(make) => make(values).map(Statement::Expect),
-            StatementBuilder::Fault(fault) => faults::statement_for_immediate_fault(*fault, values),
-            StatementBuilder::When(situation) => {
-                faults::conditional_fault_statement(*situation, values)
-            }
+            StatementBuilder::Fault(fault) => faults::immediate_fault(*fault, values),
+            StatementBuilder::When(situation) => faults::conditional_fault(*situation, values),
         }
     }
 }
@@ -157,7 +155,7 @@ pub(super) fn canonical_sentence_patterns() -> impl Iterator<Item = &'static Sen
     written.chain(faults::all_fault_sentences()).chain([&FINALLY_SENTENCE])
 }
 
-fn extract_single_duration_argument(values: &[SlotValue]) -> Option<Span> {
+fn sole_duration(values: &[SlotValue]) -> Option<Span> {
     if let [SlotValue::Span(span)] = values { Some(*span) } else { None }
 }
 
@@ -189,9 +187,7 @@ mod tests {
     fn a_colon_is_followed_by_a_space_except_in_a_taint() {
         let cluster = format_pattern_for_help("cluster <name> : size <size> , a|b");
         assert_eq!(cluster, "cluster NAME: size SIZE, a");
-        assert_eq!(
-            format_pattern_for_help("the taint a=b : NoSchedule"),
-            "the taint a=b:NoSchedule"
-        );
+        let taint = format_pattern_for_help("the taint a=b : NoSchedule");
+        assert_eq!(taint, "the taint a=b:NoSchedule");
     }
 }

@@ -6,7 +6,8 @@ use std::sync::LazyLock;
 use chaos::{faults::ScheduledFault, targeting::FaultTrigger};
 
 use super::{
-    ScenarioFileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument,
+    ScenarioFileSection::{self, Heading, Step},
+    Sentence, Statement, StatementBuilder, sole_duration,
 };
 use crate::scenario::{
     Action, actions,
@@ -17,48 +18,44 @@ use crate::scenario::{
 static BASIC_STEP_SENTENCES: &[Sentence] = &[
     Sentence::new(
         "step <title>",
-        &[ScenarioFileSection::Heading, ScenarioFileSection::Step],
+        &[Heading, Step],
         "starts a new step",
         StatementBuilder::Statement(parse_step),
     ),
     Sentence::new(
         "wait <duration>",
-        &[ScenarioFileSection::Step],
+        &[Step],
         "waits for the duration",
-        StatementBuilder::Action(|values| {
-            extract_single_duration_argument(values).map(Action::Wait)
-        }),
+        StatementBuilder::Action(|values| sole_duration(values).map(Action::Wait)),
     ),
     Sentence::new(
         "wait for <duration>",
-        &[ScenarioFileSection::Step],
+        &[Step],
         "same as `wait DURATION`",
-        StatementBuilder::Action(|values| {
-            extract_single_duration_argument(values).map(Action::Wait)
-        }),
+        StatementBuilder::Action(|values| sole_duration(values).map(Action::Wait)),
     ),
     Sentence::new(
         "in <duration> : <fault>",
-        &[ScenarioFileSection::Step],
+        &[Step],
         "injects the fault after the delay, while the scenario continues",
         StatementBuilder::Action(parse_delayed_fault),
     ),
     Sentence::new(
         "every <duration> : <fault>",
-        &[ScenarioFileSection::Step],
+        &[Step],
         "injects the fault at this interval while the scenario continues. The line `heal \
          everything` stops the repetition",
         StatementBuilder::Action(parse_repeated_fault),
     ),
     Sentence::new(
         "every <duration> , <times> times : <fault>",
-        &[ScenarioFileSection::Step],
+        &[Step],
         "injects the fault at this interval, the given number of times",
         StatementBuilder::Action(parse_repeated_fault),
     ),
     Sentence::new(
         "heal everything",
-        &[ScenarioFileSection::Step],
+        &[Step],
         "ends all active faults and cancels all scheduled ones",
         StatementBuilder::Always(Statement::Do(Action::Heal)),
     ),
@@ -79,11 +76,8 @@ fn sentence_for_user_action(
     pattern: &'static str,
 ) -> Sentence {
     // A user-owned object may exist before the cluster does, so the heading allows it too.
-    let places: &[ScenarioFileSection] = if definition.words == CREATE_UNMANAGED_OBJECT.words {
-        &[ScenarioFileSection::Heading, ScenarioFileSection::Step]
-    } else {
-        &[ScenarioFileSection::Step]
-    };
+    let places: &[ScenarioFileSection] =
+        if definition.words == CREATE_UNMANAGED_OBJECT.words { &[Heading, Step] } else { &[Step] };
     Sentence::new(pattern, places, definition.meaning, StatementBuilder::User(definition))
 }
 
