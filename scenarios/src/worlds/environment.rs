@@ -73,10 +73,8 @@ mod tests {
         let surroundings = parse(text).expect("a scenario").surroundings;
         let WorldOptions { nodes, timings, workers, .. } = world_options(&surroundings, Seed(1));
         let seconds = SignedDuration::from_secs;
-        assert_eq!(
-            (nodes, workers),
-            (6, WorkerNodeOptions { tainted: true, clock_skew: seconds(5) })
-        );
+        assert_eq!(nodes, 6);
+        assert_eq!(workers, WorkerNodeOptions { tainted: true, clock_skew: seconds(5) });
         assert_eq!((timings.mount.least, timings.dns_cache), (seconds(3), seconds(30)));
         assert_eq!(simulated_latency_range(&surroundings.environment).max.as_millis(), 10);
     }
@@ -89,11 +87,8 @@ mod tests {
 
     #[test]
     fn error_quotes_the_unsupported_setting() {
-        let environment = ScenarioInfrastructure {
-            nodes: 5,
-            two_operators: true,
-            ..ScenarioInfrastructure::default()
-        };
+        let default = ScenarioInfrastructure::default();
+        let environment = ScenarioInfrastructure { nodes: 5, two_operators: true, ..default };
         assert!(reject_unsupported_settings("process", &environment, true).is_ok());
         let error =
             reject_unsupported_settings("serve", &environment, false).expect_err("a refusal");

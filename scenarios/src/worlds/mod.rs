@@ -115,8 +115,7 @@ fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldS
 
 #[cfg(target_os = "linux")]
 fn prepare_process_world(etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
-    let program =
-        EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
+    let program = EtcdBinary::find(etcd_path).map_err(|it| WorldSetupError(it.to_string()))?;
     prepare_sandboxed_world(|enclosure| PreparedWorld::Process {
         enclosure,
         program,
@@ -141,8 +140,7 @@ pub fn prepare_world_for_third_party_operator(
     if kind != WorldKind::Process {
         return prepare_sandboxed_world(|enclosure| PreparedWorld::Serve { enclosure, foreign });
     }
-    let program =
-        EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
+    let program = EtcdBinary::find(etcd_path).map_err(|it| WorldSetupError(it.to_string()))?;
     let foreign = Some(foreign);
     prepare_sandboxed_world(|enclosure| PreparedWorld::Process { enclosure, program, foreign })
 }

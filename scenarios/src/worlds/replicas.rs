@@ -50,10 +50,9 @@ pub(super) fn start_replicated_operator(
     interceptor: Arc<dyn OutgoingCallInterceptor>,
 ) -> OperatorStartResult {
     let failed = |why| world_setup_error("start the operator", why);
-    let first =
-        world.start_intercepted_operator(options_for_operator_replica(0, 0), Some(interceptor));
+    let first = world.start_intercepted_operator(replica_options(0, 0), Some(interceptor));
     let first = first.map_err(failed)?;
-    let second = first.start_replica(options_for_operator_replica(1, 0)).map_err(failed)?;
+    let second = first.start_replica(replica_options(1, 0)).map_err(failed)?;
     let mut tasks = spawn_planted_bug_tasks(world, request, &first);
     let (world, operators) = (world.clone(), [first, second]);
     let deployment = Arc::new(OperatorDeployment { world, operators, state: Mutex::default() });
@@ -74,7 +73,7 @@ fn lease_identity(replica_index: usize, restarts: u32) -> String {
     format!("operator-{replica_index}-{restarts}")
 }
 
-fn options_for_operator_replica(replica_index: usize, restarts: u32) -> Options {
+fn replica_options(replica_index: usize, restarts: u32) -> Options {
     let leadership = LeaderElectionConfig {
         namespace: LEASE_NAMESPACE.to_owned(),
         name: LEASE_NAME.to_owned(),
@@ -88,7 +87,7 @@ impl OperatorDeployment {
         let (operator, mut state) = (&self.operators[replica], self.state.lock());
         if operator.exit_status() == Some(OperatorExit::Killed) && !state.is_scaled_to_zero {
             state.restarts[replica] += 1;
-            operator.restart(options_for_operator_replica(replica, state.restarts[replica]));
+            operator.restart(replica_options(replica, state.restarts[replica]));
         }
     }
 

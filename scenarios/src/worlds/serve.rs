@@ -40,10 +40,8 @@ pub(super) fn run_scenario_in_serve_world(
                 operator.busybox.as_ref().filter(|_| *behavior == NonEtcdImageBehavior::Busybox);
             let scripts =
                 busybox.map(|it| UnsimulatedImageBehavior::Prepares(it.image(sandbox, &sim.world)));
-            sim.pods.register_image_substitute(
-                image,
-                scripts.unwrap_or(UnsimulatedImageBehavior::Idles),
-            );
+            let substitute = scripts.unwrap_or(UnsimulatedImageBehavior::Idles);
+            sim.pods.register_image_substitute(image, substitute);
         }
         let pods = PodBackend::Simulated(SimPods::new(&sim, simulation.net.clone()));
         let start = async |interceptor| operator.start(&sim.world, interceptor).await;

@@ -45,7 +45,6 @@ use crate::{
         run::{EventSink, RunOutcomeWithTrace, RunRequest},
     },
     runner,
-    scenario::{Action, Instruction, Scenario},
 };
 
 /// The delay between attempts to bind the API server's port after its process was killed.
@@ -69,7 +68,8 @@ pub async fn run(
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     // Dropping the `JoinSet` aborts its tasks at the end of the run.
     let mut tasks = JoinSet::new();
-    if let Some(pods) = pods.simulated_pods().filter(|_| has_volume_rollback(&request.scenario)) {
+    let has_rollback = request.scenario.has_fault_with_damage(FaultDamageKind::Rollback);
+    if let Some(pods) = pods.simulated_pods().filter(|_| has_rollback) {
         tasks.spawn(pods.take_volume_snapshots());
     }
     let simulated = SimulatedWorld::start(world.clone(), pods, start_operator, request).await?;
@@ -78,13 +78,6 @@ pub async fn run(
     let outcome = runner::run_requested_scenario(&user, request, events).await;
     let trace = if request.keep_trace { format_trace(world) } else { Vec::new() };
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace, effort: None })
-}
-
-fn has_volume_rollback(scenario: &Scenario) -> bool {
-    scenario.instructions().any(|instruction| {
-        matches!(instruction, Instruction::Do(Action::Strike(injection))
-            if injection.fault.definition().damage == Some(FaultDamageKind::Rollback))
-    })
 }
 
 fn format_trace(world: &Kubernetes) -> Vec<String> {
@@ -109,11 +102,11 @@ struct SimulatedWorld {
     interceptor: Arc<OperatorInterceptor>,
     pods: PodBackend,
     recorder: Arc<CallRecorder>,
-    state: Arc<Mutex<ActiveApiAndNodeFaults>>,
+    state: Arc<Mutex<ActiveFaults>>,
 }
 
 #[derive(Default)]
-struct ActiveApiAndNodeFaults {
+struct ActiveFaults {
     api_frozen: bool,
     nodes: Vec<(String, NodePowerState)>,
 }
@@ -218,11 +211,8 @@ impl World for SimulatedWorld {
     }
 
     fn calls(&self) -> Option<ApiAndEtcdCallCounts> {
-        Some(
-            self.interceptor.without_calls_for_other_tenant(&ApiAndEtcdCallCounts::from(
-                self.operator.counter(),
-            )),
-        )
+        let calls = ApiAndEtcdCallCounts::from(self.operator.counter());
+        Some(self.interceptor.without_calls_for_other_tenant(&calls))
     }
 
     fn crashed(&self) -> Option<String> {
@@ -333,7 +323,7 @@ impl World for SimulatedWorld {
     }
 }
 
-fn effective_node_power_state(state: &Mutex<ActiveApiAndNodeFaults>, node: &str) -> NodePowerState {
+fn effective_node_power_state(state: &Mutex<ActiveFaults>, node: &str) -> NodePowerState {
     use NodePowerState::{KubeletDown, Off, OldFiles, On};
     let state = state.lock();
     let is_active =
@@ -341,10 +331,7 @@ fn effective_node_power_state(state: &Mutex<ActiveApiAndNodeFaults>, node: &str)
     [Off, KubeletDown, OldFiles].into_iter().find(is_active).unwrap_or(On)
 }
 
-async fn start_api_server(
-    kubernetes: Kubernetes,
-    state: Arc<Mutex<ActiveApiAndNodeFaults>>,
-) -> WorldResult {
+async fn start_api_server(kubernetes: Kubernetes, state: Arc<Mutex<ActiveFaults>>) -> WorldResult {
     let (net, host) = (kubernetes.net(), kubernetes.api_server_host());
     // A paused host cannot bind a port.
     net.resume(host);

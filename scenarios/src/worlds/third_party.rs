@@ -45,12 +45,8 @@ impl ThirdPartyOperator {
         let crds = adapter.load_crds(program.unwrap_or(Path::new("")));
         let crds = crds.map_err(|why| WorldSetupError(format!("failed to {why}")))?;
         check_cluster_kind_has_crd(adapter, &crds)?;
-        let busybox = adapter
-            .images
-            .values()
-            .any(|it| *it == NonEtcdImageBehavior::Busybox)
-            .then(Busybox::find);
-        let busybox = busybox.transpose().map_err(|why| {
+        let needs_busybox = adapter.images.values().any(|it| *it == NonEtcdImageBehavior::Busybox);
+        let busybox = needs_busybox.then(Busybox::find).transpose().map_err(|why| {
             WorldSetupError(format!(
                 "failed to run busybox: {why}. The adapter file needs busybox to run scripts in \
                  pods. Install it (on Debian, the package busybox-static)"

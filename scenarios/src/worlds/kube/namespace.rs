@@ -52,10 +52,8 @@ impl ScenarioNamespace {
             return Ok(namespace);
         }
         let doing = format!("list the PVCs in namespace {}", namespace.name);
-        let pvcs = namespace
-            .list_pvc_uids_and_names()
-            .await
-            .map_err(|error| kube_setup_error(&doing, &error))?;
+        let pvcs = namespace.pvc_uids_and_names().await;
+        let pvcs = pvcs.map_err(|error| kube_setup_error(&doing, &error))?;
         namespace.preexisting_pvc_uids = pvcs.into_iter().map(|(uid, _)| uid).collect();
         Ok(namespace)
     }
@@ -133,7 +131,7 @@ impl ScenarioNamespace {
             sleep(Duration::from_millis(500)).await;
         }
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
-        for (uid, name) in self.list_pvc_uids_and_names().await? {
+        for (uid, name) in self.pvc_uids_and_names().await? {
             // Other users of the namespace may have created PVCs during the run.
             let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
             if !self.preexisting_pvc_uids.contains(&uid)
@@ -145,7 +143,7 @@ impl ScenarioNamespace {
         Ok(())
     }
 
-    async fn list_pvc_uids_and_names(&self) -> Result<Vec<(String, String)>, kube::Error> {
+    async fn pvc_uids_and_names(&self) -> Result<Vec<(String, String)>, kube::Error> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
         let found = claims.list(&ListParams::default()).await?.into_iter();
         Ok(found.filter_map(|claim| Some((claim.metadata.uid?, claim.metadata.name?))).collect())

@@ -137,24 +137,15 @@ async fn set_up_world(
     let dialer = Arc::new(PodDialer::start(connection, namespace, options.reach));
     let interceptor = Arc::new(OperatorInterceptor::default());
     let (choice, calls) = (&options.operator, interceptor.clone());
-    let operator = RunningOperator::find_or_start(
-        choice,
-        connection,
-        namespace,
-        &dialer,
-        calls,
-        adapter.as_deref(),
-    )
-    .await?;
+    let foreign = adapter.as_deref();
+    let operator =
+        RunningOperator::find_or_start(choice, connection, namespace, &dialer, calls, foreign)
+            .await?;
     let cluster = &scenario.cluster.name;
+    let sampler =
+        ClusterStatusSampler::start(kube.clone(), namespace, cluster, clock, adapter.clone());
     let world = Arc::new(KubeWorld {
-        sampler: ClusterStatusSampler::start(
-            kube.clone(),
-            namespace,
-            cluster,
-            clock,
-            adapter.clone(),
-        ),
+        sampler,
         adapter: adapter.clone(),
         kube,
         namespace: namespace.to_owned(),
@@ -185,13 +176,13 @@ async fn run_scenario(
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
     log(events, format!("using namespace {} on {server} to test {operator}", namespace.name));
     let outcome = runner::run_requested_scenario(user, request, events).await;
-    log(events, describe_status_polling_and_pod_access(world));
+    log(events, describe_status_polling(world));
     log(events, describe_pod_access(world));
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
 
 /// Returns a timeline message about how often the EtcdCluster status was polled, and how accurate it was.
-fn describe_status_polling_and_pod_access(world: &KubeWorld) -> String {
+fn describe_status_polling(world: &KubeWorld) -> String {
     let found = world.sampler.results();
     format!(
         "polled the EtcdCluster status to check readyReplicas (successful reads: {}, failed \

@@ -70,7 +70,7 @@ async fn run_sampling_loop(
     adapter: Option<Arc<Adapter>>,
     results: Arc<Mutex<StatusSamplingResults>>,
 ) {
-    let mut checker = ReadyCountAccuracyChecker::default();
+    let mut checker = ReadyCountChecker::default();
     let mut ticks = interval(SAMPLE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -78,7 +78,7 @@ async fn run_sampling_loop(
         let read = read_sample(&kube, &namespace, &cluster, adapter.as_deref());
         let sample = timeout(STATUS_AND_PODS_READ_TIMEOUT, read).await.ok().and_then(Result::ok);
         let sample = sample.map(|sample| Observation { at: clock.elapsed(), ..sample });
-        checker.check_and_record_status_sample(sample.as_ref(), &mut results.lock());
+        checker.check_sample(sample.as_ref(), &mut results.lock());
     }
 }
 
@@ -96,17 +96,13 @@ async fn read_sample(
 }
 
 #[derive(Default)]
-struct ReadyCountAccuracyChecker {
+struct ReadyCountChecker {
     rule: ReadyCountIsAccurate,
     violated: bool,
 }
 
-impl ReadyCountAccuracyChecker {
-    fn check_and_record_status_sample(
-        &mut self,
-        sample: Option<&Observation>,
-        results: &mut StatusSamplingResults,
-    ) {
+impl ReadyCountChecker {
+    fn check_sample(&mut self, sample: Option<&Observation>, results: &mut StatusSamplingResults) {
         let Some(sample) = sample else {
             results.unanswered += 1;
             *self = Self::default();
@@ -142,9 +138,9 @@ mod tests {
 
     fn check_samples(samples: &[Option<Observation>]) -> StatusSamplingResults {
         let (mut checker, mut results) =
-            (ReadyCountAccuracyChecker::default(), StatusSamplingResults::default());
+            (ReadyCountChecker::default(), StatusSamplingResults::default());
         for sample in samples {
-            checker.check_and_record_status_sample(sample.as_ref(), &mut results);
+            checker.check_sample(sample.as_ref(), &mut results);
         }
         results
     }

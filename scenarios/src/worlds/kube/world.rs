@@ -61,7 +61,7 @@ pub(crate) struct KubeWorld {
 
 impl KubeWorld {
     /// Runs the shell command that starts a fault, and registers a second command to undo the fault when it ends.
-    async fn run_fault_command_with_undo(
+    async fn run_with_undo(
         &self,
         fault: &ActiveFault,
         (inject, undo): (HostFaultCommand, HostFaultCommand),
@@ -88,20 +88,17 @@ impl KubeWorld {
     }
 
     /// Returns the environment variables for a fault's shell command, including `POD` and `NODE` of the target pod.
-    async fn fault_command_env(
-        &self,
-        fault: &ActiveFault,
-    ) -> Result<CommandEnv, WorldOperationError> {
+    async fn target_env(&self, fault: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
         let pods: Api<Pod> = Api::namespaced(self.kube.clone(), &self.namespace);
         let pod = pods.get(&fault.victim.pod).await;
         let pod = pod
             .map_err(|error| kubernetes_error(&format!("read pod {}", fault.victim.pod), error))?;
-        let mut env = self.env_shared_by_fault_commands();
+        let mut env = self.shared_env();
         env.extend(pod_command_env(&pod));
         Ok(env)
     }
 
-    fn env_shared_by_fault_commands(&self) -> CommandEnv {
+    fn shared_env(&self) -> CommandEnv {
         let mut env = vec![
             ("NAMESPACE", self.namespace.clone()),
             ("NODES", self.dialer.node_names().join(" ")),
@@ -221,23 +218,22 @@ impl World for KubeWorld {
 
     async fn stop_api_server(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostFaultCommand::ApiKill, HostFaultCommand::ApiStart);
-        self.run_fault_command_with_undo(fault, commands, self.env_shared_by_fault_commands()).await
+        self.run_with_undo(fault, commands, self.shared_env()).await
     }
 
     async fn freeze_api_server(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostFaultCommand::ApiFreeze, HostFaultCommand::ApiThaw);
-        self.run_fault_command_with_undo(fault, commands, self.env_shared_by_fault_commands()).await
+        self.run_with_undo(fault, commands, self.shared_env()).await
     }
 
     async fn kill(&self, fault: &ActiveFault) -> WorldResult {
         self.commands.check_command_is_defined(HostFaultCommand::Kill)?;
-        self.commands.run(HostFaultCommand::Kill, &self.fault_command_env(fault).await?).await
+        self.commands.run(HostFaultCommand::Kill, &self.target_env(fault).await?).await
     }
 
     async fn freeze(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostFaultCommand::Pause, HostFaultCommand::Resume);
-        self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?)
-            .await
+        self.run_with_undo(fault, commands, self.target_env(fault).await?).await
     }
 
     /// Partitions the fault's target pod, like a failed overlay network. Probes from the pod's own node still pass.
@@ -249,15 +245,10 @@ impl World for KubeWorld {
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
             let pod = &fault.victim.pod;
             WorldOperationError::Etcd(format!(
-                "cannot partition pod {pod}, because the pod has no \
-                 IP address"
+                "cannot partition pod {pod}, because the pod has no IP address"
             ))
         })?;
-        self.register_undo_command(
-            fault,
-            HostFaultCommand::Heal,
-            self.env_shared_by_fault_commands(),
-        )?;
+        self.register_undo_command(fault, HostFaultCommand::Heal, self.shared_env())?;
         for other in self.ips_to_block_for_partition(own) {
             let has_address = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
             if fault.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
@@ -265,7 +256,7 @@ impl World for KubeWorld {
             }
             let directions = [(to, other, own), (from, own, other)].into_iter();
             for (_, from, to) in directions.filter(|(is_cut, ..)| *is_cut) {
-                let mut env = self.env_shared_by_fault_commands();
+                let mut env = self.shared_env();
                 env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
                 self.commands.run(HostFaultCommand::Cut, &env).await?;
             }
@@ -281,8 +272,7 @@ impl World for KubeWorld {
             }
             NodePowerState::OldFiles | NodePowerState::On => return Err(unsupported_error("")),
         };
-        self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?)
-            .await
+        self.run_with_undo(fault, commands, self.target_env(fault).await?).await
     }
 
     /// Powers off a node and deletes its Node object. At the end of the run, the node is powered on again and its

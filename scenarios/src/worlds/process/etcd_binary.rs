@@ -52,10 +52,10 @@ impl EtcdBinary {
     /// If there is none, or if its `--version` output is not etcd's.
     pub fn find(etcd_flag: Option<&Path>) -> Result<Self, FindEtcdError> {
         let (etcd_bin_env, search_path) = (env::var_os(ETCD_BIN_ENV), env::var_os("PATH"));
-        Self::find_from_flag_or_env(etcd_flag, etcd_bin_env.as_deref(), search_path.as_deref())
+        Self::find_in(etcd_flag, etcd_bin_env.as_deref(), search_path.as_deref())
     }
 
-    fn find_from_flag_or_env(
+    fn find_in(
         etcd_flag: Option<&Path>,
         etcd_bin_env: Option<&OsStr>,
         search_path: Option<&OsStr>,
@@ -72,12 +72,8 @@ impl EtcdBinary {
         Self::from_path(&path, "PATH")
     }
 
-    fn from_path(path: &Path, path_source: &'static str) -> Result<Self, FindEtcdError> {
-        let not_etcd = |reason: String| FindEtcdError::NotEtcd {
-            path: path.to_owned(),
-            named_by: path_source,
-            reason,
-        };
+    fn from_path(path: &Path, named_by: &'static str) -> Result<Self, FindEtcdError> {
+        let not_etcd = |reason| FindEtcdError::NotEtcd { path: path.to_owned(), named_by, reason };
         let found = fs::canonicalize(path).map_err(|error| not_etcd(error.to_string()))?;
         let text = run_version_command(&found).map_err(|error| not_etcd(error.to_string()))?;
         let version = parse_version_output(&text)
@@ -118,17 +114,17 @@ mod tests {
         let variable = write_fake_etcd(&dir, "two", "3.6.16");
         write_fake_etcd(&dir, "etcd", "3.4.0");
         let (variable, search) = (Some(variable.as_os_str()), Some(dir.as_os_str()));
-        let found = EtcdBinary::find_from_flag_or_env(Some(&option), variable, search).unwrap();
+        let found = EtcdBinary::find_in(Some(&option), variable, search).unwrap();
         assert_eq!(found, EtcdBinary { path: option, version: "3.5.21".into() });
-        let found = EtcdBinary::find_from_flag_or_env(None, variable, search).unwrap();
+        let found = EtcdBinary::find_in(None, variable, search).unwrap();
         assert_eq!(found.version, "3.6.16");
-        let found = EtcdBinary::find_from_flag_or_env(None, Some(OsStr::new("")), search).unwrap();
+        let found = EtcdBinary::find_in(None, Some(OsStr::new("")), search).unwrap();
         assert_eq!(found.version, "3.4.0", "an empty ETCD_BIN is ignored");
     }
 
     #[test]
     fn not_found_error_explains_how_to_get_etcd() {
-        let text = EtcdBinary::find_from_flag_or_env(None, None, None).unwrap_err().to_string();
+        let text = EtcdBinary::find_in(None, None, None).unwrap_err().to_string();
         for part in ["--etcd", "ETCD_BIN", "PATH", "etcd-io/etcd/releases", "etcd-server"] {
             assert!(text.contains(part), "{part} is missing in: {text}");
         }
@@ -139,11 +135,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         write_fake_etcd(dir.path(), "etcd", "3.6.16");
         let search = Some(dir.path().as_os_str());
-        let text = EtcdBinary::find_from_flag_or_env(Some(Path::new("/bin/true")), None, search)
-            .unwrap_err();
+        let text = EtcdBinary::find_in(Some(Path::new("/bin/true")), None, search).unwrap_err();
         assert!(text.to_string().contains("--version"), "{text}");
-        let text = EtcdBinary::find_from_flag_or_env(None, Some(OsStr::new("/no/such")), search)
-            .unwrap_err();
+        let text = EtcdBinary::find_in(None, Some(OsStr::new("/no/such")), search).unwrap_err();
         assert!(text.to_string().contains("ETCD_BIN"), "{text}");
     }
 }

@@ -39,13 +39,9 @@ const IMAGE_FILES: [(&str, &str); 3] = [
 ];
 
 #[derive(Debug)]
-pub(super) struct ImageRegistry(Vec<EtcdBinary>);
+pub(super) struct ImageRegistry(pub(super) Vec<EtcdBinary>);
 
 impl ImageRegistry {
-    pub(super) fn new(programs: Vec<EtcdBinary>) -> Self {
-        Self(programs)
-    }
-
     /// Returns the etcd executable for an image reference, or `ErrImagePull`.
     pub(super) fn pull(&self, reference: &str) -> Result<&EtcdBinary, StartFailed> {
         let failed = |message| StartFailed { reason: "ErrImagePull".into(), message };
@@ -119,7 +115,7 @@ mod tests {
     use super::*;
 
     fn images() -> ImageRegistry {
-        ImageRegistry::new(vec![EtcdBinary { path: "/bin/etcd".into(), version: "3.5.21".into() }])
+        ImageRegistry(vec![EtcdBinary { path: "/bin/etcd".into(), version: "3.5.21".into() }])
     }
 
     #[test]

@@ -23,7 +23,6 @@ mod operator_pod;
 mod operator_program;
 mod permission;
 mod probe;
-#[cfg(target_os = "linux")]
 pub(super) mod run;
 mod runtime;
 mod sandbox;

@@ -138,14 +138,9 @@ async fn bring_link_up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Er
     netlink.link().set(LinkUnspec::new_with_index(index).up().build()).execute().await
 }
 
-async fn add_pod_route(
-    netlink: &Handle,
-    interface_index: u32,
-    ip: Ipv4Addr,
-) -> Result<(), rtnetlink::Error> {
+async fn add_pod_route(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
     let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(ip, 32);
-    let route =
-        route.output_interface(interface_index).scope(RouteScope::Link).pref_source(POD_GATEWAY_IP);
+    let route = route.output_interface(index).scope(RouteScope::Link).pref_source(POD_GATEWAY_IP);
     netlink.route().add(route.build()).execute().await
 }
 

@@ -65,13 +65,8 @@ impl OperatorPod {
             fs::create_dir_all(folder)?;
             fs::write(&resolver, "")?;
         }
-        Ok(mount(
-            Some(POD_RESOLV_CONF_PATH),
-            &resolver,
-            None::<&str>,
-            MsFlags::MS_BIND,
-            None::<&str>,
-        )?)
+        let source = Some(POD_RESOLV_CONF_PATH);
+        Ok(mount(source, &resolver, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
     }
 
     fn kubeconfig(&self) -> String {

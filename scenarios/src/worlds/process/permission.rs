@@ -60,11 +60,11 @@ fn permission_advice(read_sysctl: impl Fn(&str) -> Option<String>) -> String {
          namespaces, such as user and network namespaces. The test tried to create such a \
          sandbox, but this user is not allowed to create one.",
     );
-    let mut found = false;
+    let mut advice = "Run the test as root. If you use a container, start it with --privileged";
     for (name, blocking, allowing) in USER_NAMESPACE_SYSCTLS {
         let path = format!("/proc/sys/{}", name.replace('.', "/"));
         if read_sysctl(&path).is_some_and(|value| value.trim() == blocking) {
-            found = true;
+            advice = "Alternatively, run the test as root";
             // Writing to a `String` cannot fail.
             let _ = write!(
                 text,
@@ -73,14 +73,7 @@ fn permission_advice(read_sysctl: impl Fn(&str) -> Option<String>) -> String {
             );
         }
     }
-    if found {
-        text.push_str("\n  Alternatively, run the test as root");
-    } else {
-        text.push_str(
-            "\n  Run the test as root. If you use a container, start it with --privileged",
-        );
-    }
-    text
+    format!("{text}\n  {advice}")
 }
 
 #[cfg(test)]

@@ -101,7 +101,7 @@ impl ProcessRuntime {
         };
         Self {
             pods: Arc::new(Mutex::new(pods)),
-            images: ImageRegistry::new(programs),
+            images: ImageRegistry(programs),
             queue: ContainerEventQueue { observations: Arc::default(), clock, trace, wake },
             executor: Handle::current(),
         }

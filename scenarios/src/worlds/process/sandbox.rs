@@ -64,12 +64,9 @@ impl NamespaceSandbox {
 
 /// Asks the kernel to kill this process when `supervisor`, its parent process outside the sandbox, dies.
 fn exit_when_supervisor_dies(supervisor: u32) -> Result<(), SandboxError> {
-    prctl::set_pdeathsig(Signal::SIGKILL).map_err(|errno| {
-        SandboxError::from_failed_step(
-            "make the test process exit when its parent does",
-            errno.into(),
-        )
-    })?;
+    let step = "make the test process exit when its parent does";
+    prctl::set_pdeathsig(Signal::SIGKILL)
+        .map_err(|errno| SandboxError::from_failed_step(step, errno.into()))?;
     // The supervisor may have died before the call above, which reparents this process. `getppid` does not work across
     // PID namespaces, so read the host's /proc, which is still mounted.
     let stat = fs::read_to_string("/proc/self/stat")

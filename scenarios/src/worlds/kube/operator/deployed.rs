@@ -118,11 +118,10 @@ impl DeployedOperator {
     pub(super) async fn kill(&self) -> WorldResult {
         let immediately = DeleteParams::default().grace_period(0);
         for pod in self.pods.state() {
-            let metadata = &pod.metadata;
-            let namespace = metadata.namespace.as_deref().unwrap_or_default();
+            let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
             let pods: Api<Pod> = Api::namespaced(self.kube.clone(), namespace);
-            let deleted =
-                pods.delete(metadata.name.as_deref().unwrap_or_default(), &immediately).await;
+            let name = pod.metadata.name.as_deref().unwrap_or_default();
+            let deleted = pods.delete(name, &immediately).await;
             deleted.map_err(|error| kubernetes_error("delete the operator's pod", error))?;
         }
         Ok(())
@@ -139,12 +138,8 @@ impl DeployedOperator {
             let namespace = deployment.metadata.namespace.unwrap_or_default();
             let current = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
             let key = format!("{namespace}/{name}");
-            let replicas = replicas_for_stop_or_restart(
-                &mut self.original_replicas.lock(),
-                key,
-                current,
-                scale_up,
-            );
+            let replicas =
+                next_replicas(&mut self.original_replicas.lock(), key, current, scale_up);
             let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
             let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
             let patched = api.patch(&name, &PatchParams::default(), &patch).await;
@@ -176,7 +171,7 @@ impl DeployedOperator {
 ///
 /// - Scaling down returns 0, and saves `current` in `saved_replicas`.
 /// - Scaling up returns the saved count.
-fn replicas_for_stop_or_restart(
+fn next_replicas(
     saved_replicas: &mut BTreeMap<String, i32>,
     deployment: String,
     current: i32,
@@ -222,9 +217,8 @@ mod tests {
     #[test]
     fn scaling_down_twice_keeps_the_count_to_restore() {
         let mut original = BTreeMap::new();
-        let mut scale = |current, up| {
-            replicas_for_stop_or_restart(&mut original, "sys/op".to_owned(), current, up)
-        };
+        let mut scale =
+            |current, up| next_replicas(&mut original, "sys/op".to_owned(), current, up);
         assert_eq!([scale(2, false), scale(0, false)], [0, 0]);
         assert_eq!([scale(0, true), scale(2, true)], [2, 2]);
     }

@@ -30,7 +30,7 @@ use crate::worlds::{
 };
 
 /// The same connection timeouts that the operator uses in production.
-const OPERATOR_CONNECTION_TIMEOUTS: ConnectionTimeouts =
+const OPERATOR_TIMEOUTS: ConnectionTimeouts =
     ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: KEEP_ALIVE_INTERVAL };
 
 pub(crate) struct InProcessOperator(Arc<InProcessOperatorState>);
@@ -181,8 +181,7 @@ impl Dial for InterceptingDialer {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let host = host.to_owned();
         Box::pin(async move {
-            let channel =
-                self.dialer.open_channel(&host, port, OPERATOR_CONNECTION_TIMEOUTS, None).await?;
+            let channel = self.dialer.open_channel(&host, port, OPERATOR_TIMEOUTS, None).await?;
             self.tap.wrap_etcd_channel(channel).await
         })
     }
@@ -195,10 +194,8 @@ impl Dial for InterceptingDialer {
     ) -> BoxFuture<'_, Result<Client, Error>> {
         let (host, tls) = (host.to_owned(), tls.clone());
         Box::pin(async move {
-            let channel = self
-                .dialer
-                .open_channel(&host, port, OPERATOR_CONNECTION_TIMEOUTS, Some(&tls))
-                .await?;
+            let channel =
+                self.dialer.open_channel(&host, port, OPERATOR_TIMEOUTS, Some(&tls)).await?;
             self.tap.wrap_etcd_channel(channel).await
         })
     }

@@ -209,11 +209,7 @@ async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
             sleep(Duration::from_millis(100)).await;
         }
     };
-    match timeout(CRD_ESTABLISHED_TIMEOUT, established).await {
-        Ok(result) => result.map_err(failed),
-        Err(_) => Err(world_setup_error(
-            &doing,
-            "timed out waiting for its Established condition to become True",
-        )),
-    }
+    let late = "timed out waiting for its Established condition to become True";
+    let result = timeout(CRD_ESTABLISHED_TIMEOUT, established).await;
+    result.map_err(|_| world_setup_error(&doing, late))?.map_err(failed)
 }
