@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chaos::adapter::ExpressionEvaluationSummary;
 
-use super::{CommandError, adapter_setup};
+use super::{CommandError, CommandResult, adapter_setup};
 use crate::{
     cli::AdapterCommandArgs,
     report::{
@@ -26,10 +26,8 @@ step \"create\"
   wait 2s
 ";
 
-pub(super) fn run_adapter_smoke_test(
-    options: &AdapterCommandArgs,
-) -> Result<Verdict, CommandError> {
-    let adapter = adapter_setup::load_operator_adapter_config(&options.adapter)?;
+pub(super) fn run_smoke_test(options: &AdapterCommandArgs) -> CommandResult<Verdict> {
+    let adapter = adapter_setup::load_adapter(&options.adapter)?;
     let entered = worlds::prepare_world_for_third_party_operator(
         WorldKind::Serve,
         None,

@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 
 use chaos::{adapter::Adapter, world::WorldSetupError};
 
-use super::{CommandError, bad_input_error};
+use super::{CommandError, CommandResult, bad_input_error};
 use crate::{
     cli::RunArgs,
     report::{
@@ -22,7 +22,7 @@ use crate::{
     },
 };
 
-pub(super) fn load_operator_adapter_config(path: &Path) -> Result<Arc<Adapter>, CommandError> {
+pub(super) fn load_adapter(path: &Path) -> CommandResult<Arc<Adapter>> {
     let adapter = Adapter::load(path).map_err(|why| bad_input_error(format!("failed to {why}")))?;
     if let Some(entry) = find_typo_in_unsupported_lines(&adapter) {
         let path = path.display();
@@ -36,7 +36,7 @@ pub(super) fn load_operator_adapter_config(path: &Path) -> Result<Arc<Adapter>, 
 }
 
 /// Loads the adapter passed to `scenarios run`, if any, and checks that the other options are compatible with it.
-pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>, CommandError> {
+pub(super) fn adapter_for_run(options: &RunArgs) -> CommandResult<Option<Arc<Adapter>>> {
     let Some(path) = &options.any.adapter else { return Ok(None) };
     let kube_args =
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
@@ -45,16 +45,14 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
             "--adapter runs the operator in real time, but `--world sim` uses virtual time. Remove \
              `--world sim`",
         )),
-        (WorldKind::Kube, OperatorChoice::Deployed, _) => {
-            load_operator_adapter_config(path).map(Some)
-        }
+        (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
         (WorldKind::Kube, ..) => Err(bad_input_error(
             "--operator cannot start an operator when you pass both --adapter and `--world \
              kube`. Remove --operator to test the operator that is already deployed in your \
              Kubernetes cluster",
         )),
         (_, _, Some(option)) => Err(bad_input_error(format!("{option} requires `--world kube`"))),
-        (_, OperatorChoice::Program(_), None) => load_operator_adapter_config(path).map(Some),
+        (_, OperatorChoice::Program(_), None) => load_adapter(path).map(Some),
         _ => Err(bad_input_error(
             "--adapter requires --operator with the command that starts your operator, for \
              example --operator './manager'",
@@ -66,7 +64,7 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
 pub(super) fn retain_supported_scenarios(
     adapter: Option<&Adapter>,
     entries: &mut Vec<NamedScenario>,
-) -> Result<Vec<String>, CommandError> {
+) -> CommandResult<Vec<String>> {
     let mut skipped = Vec::new();
     entries.retain(|entry| {
         let why = adapter
@@ -82,11 +80,11 @@ pub(super) fn retain_supported_scenarios(
 
 /// Removes the scenario lines that the third-party operator described by `adapter` does not support. Returns the
 /// remaining scenario and the removed lines. If `adapter` is `None`, nothing is removed.
-pub(super) fn adapt_scenario_to_operator(
+pub(super) fn adapt_scenario(
     options: &RunArgs,
     adapter: Option<&Adapter>,
     scenario: &Scenario,
-) -> Result<(Scenario, Vec<String>), CommandError> {
+) -> CommandResult<(Scenario, Vec<String>)> {
     let Some(adapter) = adapter else { return Ok((scenario.clone(), Vec::new())) };
     let offered = remove_unsupported_scenario_lines(adapter, scenario).map_err(bad_input_error)?;
     let scenario = if options.any.fair {
@@ -100,7 +98,7 @@ pub(super) fn adapt_scenario_to_operator(
 pub(super) fn prepare_world_for_run(
     options: &RunArgs,
     adapter: Option<&Arc<Adapter>>,
-) -> Result<PreparedWorld, CommandError> {
+) -> CommandResult<PreparedWorld> {
     let (world, etcd, operator) =
         (options.world, options.etcd.as_deref(), options.kube.operator.to_string());
     let commands = (operator.as_str(), options.any.beside.as_deref());
@@ -112,7 +110,7 @@ pub(super) fn prepare_world_for_run(
 
 pub(super) fn into_prepared_world(
     setup_result: Result<WorldSetupOutcome, WorldSetupError>,
-) -> Result<PreparedWorld, CommandError> {
+) -> CommandResult<PreparedWorld> {
     match setup_result {
         Ok(WorldSetupOutcome::Here(world)) => Ok(world),
         Ok(WorldSetupOutcome::Elsewhere(code)) => Err(CommandError::EndedElsewhere(code)),

@@ -19,8 +19,8 @@ use tokio::{
 };
 
 use super::{
-    CommandError, adapter_setup, bad_input_error, failed_operation_error, load_scenarios,
-    outputs::write_output_file,
+    CommandError, CommandResult, adapter_setup, bad_input_error, failed_operation_error,
+    load_scenarios, outputs::write_output_file,
 };
 use crate::{
     cli::{
@@ -47,14 +47,14 @@ const DELAY_BETWEEN_RUN_STARTS: Duration = Duration::from_millis(500);
 
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-struct PlannedScoreCardRun {
+struct PlannedRun {
     card: usize,
     args: Vec<String>,
     page: Option<PathBuf>,
     scored: ScoredRun,
 }
 
-pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> Result<Verdict, CommandError> {
+pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> CommandResult<Verdict> {
     let (mut cards, runs) = plan_runs(options, &select_scenarios(options)?)?;
     let all = runs.len();
     // Keep the previous page until there is a run to show.
@@ -68,7 +68,7 @@ pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> Result<Verdict, C
     if left == all && ended.is_err() {
         return ended.map(|()| Verdict::Crash);
     }
-    let setting = describe_score_card_setup(options, left);
+    let setting = describe_setup(options, left);
     if options.json {
         println!("{:#}", json!({"setting": setting, "cards": cards}));
     } else {
@@ -90,7 +90,7 @@ fn spawn_error(error: io::Error) -> CommandError {
     failed_operation_error(format!("start a run: {error}"))
 }
 
-fn select_scenarios(options: &cli::ScoreCardArgs) -> Result<Vec<NamedScenario>, CommandError> {
+fn select_scenarios(options: &cli::ScoreCardArgs) -> CommandResult<Vec<NamedScenario>> {
     let mut found = load_scenarios(&options.scenarios)?;
     found.retain(|it| !options.scenarios.is_empty() || is_on_score_card_by_default(&it.scenario));
     Ok(found)
@@ -99,13 +99,13 @@ fn select_scenarios(options: &cli::ScoreCardArgs) -> Result<Vec<NamedScenario>, 
 fn plan_runs(
     options: &cli::ScoreCardArgs,
     scenarios: &[NamedScenario],
-) -> Result<(Vec<ScoreCard>, Vec<PlannedScoreCardRun>), CommandError> {
+) -> CommandResult<(Vec<ScoreCard>, Vec<PlannedRun>)> {
     if options.operator.len() != options.adapter.len() {
         return Err(bad_input_error("give one --adapter for each --operator"));
     }
     let (mut cards, mut runs) = (Vec::new(), Vec::new());
     for (index, path) in options.adapter.iter().enumerate() {
-        let adapter = adapter_setup::load_operator_adapter_config(path)?;
+        let adapter = adapter_setup::load_adapter(path)?;
         let mut card = ScoreCard { operator: adapter.operator.clone(), ..ScoreCard::default() };
         for story in scenarios {
             // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
@@ -129,7 +129,7 @@ fn plan_run(
     card_index: usize,
     (scenario, seed): (&str, u64),
     run_number: usize,
-) -> PlannedScoreCardRun {
+) -> PlannedRun {
     let (operator, adapter) =
         (&options.operator[card_index], options.adapter[card_index].to_string_lossy());
     let args = ["run", scenario, "--operator", operator, "--adapter", &adapter, "--fair", "--seed"];
@@ -150,14 +150,14 @@ fn plan_run(
         page: link,
         ..ScoredRun::default()
     };
-    PlannedScoreCardRun { card: card_index, args, page, scored }
+    PlannedRun { card: card_index, args, page, scored }
 }
 
 async fn execute_runs(
     options: &cli::ScoreCardArgs,
     cards: &mut [ScoreCard],
-    runs: Vec<PlannedScoreCardRun>,
-) -> Result<(), CommandError> {
+    runs: Vec<PlannedRun>,
+) -> CommandResult {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_PER_CORE, usize::from));
     let total = left;
@@ -166,8 +166,7 @@ async fn execute_runs(
         sleep(DELAY_BETWEEN_RUN_STARTS).await;
         run
     });
-    let mut ending =
-        std::pin::pin!(one_by_one.map(run_and_score_in_child_process).buffer_unordered(jobs));
+    let mut ending = std::pin::pin!(one_by_one.map(run_in_child).buffer_unordered(jobs));
     while left > 0 && stop_signal::received_stop_signal().is_none() {
         let Ok(Some(ended)) = timeout(SIGNAL_POLL_INTERVAL, ending.next()).await else { continue };
         let (index, scored, failed_to_start) = ended?;
@@ -198,10 +197,8 @@ async fn execute_runs(
 
 /// Executes `run` in a child process. Returns three values: the index of the run's score card (there is one card per
 /// operator), the run's result, and whether the child crashed without printing a report.
-async fn run_and_score_in_child_process(
-    run: PlannedScoreCardRun,
-) -> Result<(usize, ScoredRun, bool), CommandError> {
-    let PlannedScoreCardRun { card, args, page, scored } = run;
+async fn run_in_child(run: PlannedRun) -> CommandResult<(usize, ScoredRun, bool)> {
+    let PlannedRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
     command.args(args).arg("--json").stdin(Stdio::null()).kill_on_drop(true);
     command.env(stop_signal::EXIT_WITH_PARENT_ENV, "1");
@@ -229,16 +226,12 @@ fn write_html_page(
     options: &cli::ScoreCardArgs,
     cards: &[ScoreCard],
     runs_left: usize,
-) -> Result<(), CommandError> {
+) -> CommandResult {
     let Some(path) = &options.html else { return Ok(()) };
-    write_output_file(
-        "html",
-        path,
-        &render_html(cards, &describe_score_card_setup(options, runs_left)),
-    )
+    write_output_file("html", path, &render_html(cards, &describe_setup(options, runs_left)))
 }
 
-fn describe_score_card_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> String {
+fn describe_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> String {
     let seeds = match options.seeds {
         1 => "seed 1".to_owned(),
         last => format!("seeds 1 to {last}"),

@@ -8,9 +8,12 @@ use std::{
     path::Path,
 };
 
-use super::{CommandError, bad_input_error, fuzz, run, save_report};
+use super::{CommandError, CommandResult, bad_input_error, fuzz, run, save_report};
 use crate::{
-    cli::{CiArgs, Cli, Command, FuzzArgs, RunArgs, output::summary},
+    cli::{
+        CiArgs, Cli, Command, FuzzArgs, RunArgs,
+        output::{json, summary},
+    },
     fuzz::shard::{ScenarioSuiteResult, shard_result_path},
     report::Verdict,
 };
@@ -18,12 +21,11 @@ use crate::{
 /// The environment variable in which GitHub Actions passes the path of the job summary.
 const JOB_SUMMARY_ENV: &str = "GITHUB_STEP_SUMMARY";
 
-pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
+pub(super) fn run_ci(options: &CiArgs) -> CommandResult<Verdict> {
     let (scenarios, campaign_options) = split_into_run_and_fuzz_args(options)?;
     remove_old_shard_result(options)?;
     let reports = run::run_scenarios(&scenarios)?;
-    let counted = reports.iter().map(crate::report::Report::verdict_ignoring_known_failure);
-    let verdict = counted.fold(Verdict::Pass, Verdict::worse);
+    let verdict = json::overall_verdict(&reports);
     println!("\nfuzzing for {}:", options.lasting);
     let suite = Some(ScenarioSuiteResult::from_reports(&reports));
     let role = fuzz::FuzzCampaignMode::Shard { folder: options.out.clone(), suite };
@@ -45,7 +47,7 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
 
 /// Deletes this shard's result file from an earlier run. Otherwise `scenarios merge` would read the stale file if this
 /// run ended before writing a new one.
-fn remove_old_shard_result(options: &CiArgs) -> Result<(), CommandError> {
+fn remove_old_shard_result(options: &CiArgs) -> CommandResult {
     let path = shard_result_path(&options.out, options.shard);
     match fs::remove_file(&path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -56,7 +58,7 @@ fn remove_old_shard_result(options: &CiArgs) -> Result<(), CommandError> {
 }
 
 /// Writes `summary.md`, and appends it to the job summary when running on GitHub Actions.
-pub(super) fn publish_ci_job_summary(folder: &Path, page: &str) -> Result<(), CommandError> {
+pub(super) fn publish_ci_job_summary(folder: &Path, page: &str) -> CommandResult {
     save_report(&folder.join("summary.md"), page)?;
     if let Some(path) = std::env::var_os(JOB_SUMMARY_ENV).filter(|path| !path.is_empty()) {
         append_job_summary(Path::new(&path), page);
@@ -64,8 +66,8 @@ pub(super) fn publish_ci_job_summary(folder: &Path, page: &str) -> Result<(), Co
     Ok(())
 }
 
-fn split_into_run_and_fuzz_args(options: &CiArgs) -> Result<(RunArgs, FuzzArgs), CommandError> {
-    let shard = format!("{}/{}", options.shard.index + 1, options.shard.of);
+fn split_into_run_and_fuzz_args(options: &CiArgs) -> CommandResult<(RunArgs, FuzzArgs)> {
+    let shard = options.shard.to_string();
     let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();
     let (junit, html) = (file("scenarios.xml"), file("scenarios.html"));
     let run = ["run", "--strict", "--shard", &shard, "--junit", &junit, "--html", &html];
@@ -100,7 +102,7 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> Result<(RunArgs, FuzzArgs),
     }
 }
 
-pub(super) fn parse_command(args: Vec<String>) -> Result<Command, CommandError> {
+pub(super) fn parse_command(args: Vec<String>) -> CommandResult<Command> {
     use clap::Parser;
     let args = std::iter::once("scenarios".to_owned()).chain(args);
     let parsed = Cli::try_parse_from(args).map(|cli| cli.command);

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{CommandError, bad_input_error, soak::journal};
+use super::{CommandResult, bad_input_error, soak::journal};
 use crate::{cli::CompareSoakRunsArgs, report::Verdict};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
@@ -21,7 +21,7 @@ struct SoakRunSummary {
     verdict: Value,
 }
 
-const SOAK_COMPARISON_TABLE_ROWS: [ComparisonRowDefinition; 10] = [
+const ROWS: [ComparisonRowDefinition; 10] = [
     ("begun", |soak| format_json_value(&soak.begin["at"])),
     ("seed", |soak| format_json_value(&soak.begin["seed"])),
     ("etcd", |soak| format_json_value(&soak.begin["etcd_version"])),
@@ -34,19 +34,13 @@ const SOAK_COMPARISON_TABLE_ROWS: [ComparisonRowDefinition; 10] = [
     ("verdict", |soak| format_json_value(&soak.verdict["verdict"])),
 ];
 
-pub(super) fn compare_soak_runs(options: &CompareSoakRunsArgs) -> Result<Verdict, CommandError> {
+pub(super) fn compare_soak_runs(options: &CompareSoakRunsArgs) -> CommandResult<Verdict> {
     let (one, other) = (SoakRunSummary::read(&options.one)?, SoakRunSummary::read(&options.other)?);
     let (left, right) = (options.one.display().to_string(), options.other.display().to_string());
-    let mut rows = vec![(String::new(), left, right)];
-    rows.extend(
-        SOAK_COMPARISON_TABLE_ROWS
-            .iter()
-            .map(|(name, of)| ((*name).to_owned(), of(&one), of(&other))),
-    );
-    let width = |of: fn(&(String, String, String)) -> &String| {
-        rows.iter().map(|row| of(row).chars().count()).max().unwrap_or_default()
-    };
-    let (first, second) = (width(|row| &row.0), width(|row| &row.1));
+    let mut rows = vec![("", left, right)];
+    rows.extend(ROWS.map(|(name, of)| (name, of(&one), of(&other))));
+    let first = rows.iter().map(|(name, ..)| name.len()).max().unwrap_or_default();
+    let second = rows.iter().map(|(_, left, _)| left.chars().count()).max().unwrap_or_default();
     for (name, left, right) in &rows {
         println!("{name:<first$}  {left:<second$}  {right}");
     }
@@ -54,7 +48,7 @@ pub(super) fn compare_soak_runs(options: &CompareSoakRunsArgs) -> Result<Verdict
 }
 
 impl SoakRunSummary {
-    fn read(folder: &Path) -> Result<Self, CommandError> {
+    fn read(folder: &Path) -> CommandResult<Self> {
         let read_error = |why: String| {
             let folder = folder.display();
             bad_input_error(format!(

@@ -11,14 +11,14 @@ use std::{
 
 use serde_json::Value;
 
-use super::{CommandError, failed_operation_error};
+use super::{CommandError, CommandResult, failed_operation_error};
 use crate::{
     cli::{CheckDeterminism, output::progress::ProgressSpinner},
     report::Verdict,
     scenario::library,
 };
 
-pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, CommandError> {
+pub(super) fn check_determinism(options: &CheckDeterminism) -> CommandResult<Verdict> {
     library::find(&options.scenario)?;
     let folder = tempfile::tempdir().map_err(wrap_io_error("create a directory for traces"))?;
     let mut progress = ProgressSpinner::on_stderr();
@@ -26,19 +26,19 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
     for seed in 1..=options.seeds {
         progress.show(&format!("seed {seed} of {}", options.seeds));
         let traces = ["a", "b"].map(|name| folder.path().join(name));
-        let hashes = trace_hashes_of_two_runs(&options.scenario, seed, &traces)?;
+        let [hash, other_hash] = run_twice(&options.scenario, seed, &traces)?;
         progress.clear();
-        if hashes[0] != hashes[1] {
+        if hash != other_hash {
             println!(
-                "seed {seed}: two runs with this seed gave different traces (hashes {} and {})",
-                hashes[0], hashes[1]
+                "seed {seed}: two runs with this seed gave different traces (hashes {hash} and \
+                 {other_hash})"
             );
             print_divergence(&traces);
             println!("NONDETERMINISM  {}", options.scenario);
             return Ok(Verdict::Nondeterminism);
         }
-        println!("seed {seed:<6}  trace {}", hashes[0]);
-        if let Some(other) = seeds_by_hash.insert(hashes[0].clone(), seed) {
+        println!("seed {seed:<6}  trace {hash}");
+        if let Some(other) = seeds_by_hash.insert(hash, seed) {
             println!(
                 "seeds {other} and {seed} gave the same trace, so the seed does not control the \
                  run. The check fails, because it also requires different seeds to give different \
@@ -60,21 +60,13 @@ fn wrap_io_error(operation: &'static str) -> impl FnOnce(io::Error) -> CommandEr
     move |error| failed_operation_error(format!("{operation}: {error}"))
 }
 
-fn trace_hashes_of_two_runs(
-    scenario: &str,
-    seed: u64,
-    traces: &[PathBuf; 2],
-) -> Result<[String; 2], CommandError> {
-    let first = spawn_scenario_run_process(scenario, seed, &traces[0])?;
-    let second = spawn_scenario_run_process(scenario, seed, &traces[1])?;
+fn run_twice(scenario: &str, seed: u64, traces: &[PathBuf; 2]) -> CommandResult<[String; 2]> {
+    let first = spawn_run(scenario, seed, &traces[0])?;
+    let second = spawn_run(scenario, seed, &traces[1])?;
     Ok([wait_for_trace_hash(first, seed)?, wait_for_trace_hash(second, seed)?])
 }
 
-fn spawn_scenario_run_process(
-    scenario: &str,
-    seed: u64,
-    trace: &Path,
-) -> Result<Child, CommandError> {
+fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> CommandResult<Child> {
     Command::new(std::env::current_exe().map_err(wrap_io_error("find this program's executable"))?)
         .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
         .arg("--trace")
@@ -87,7 +79,7 @@ fn spawn_scenario_run_process(
 }
 
 /// Waits for the `child` process that runs a scenario, and returns the hash of its event trace, even if the run failed.
-fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> {
+fn wait_for_trace_hash(child: Child, seed: u64) -> CommandResult<String> {
     let output = child.wait_with_output().map_err(wrap_io_error("read a run's output"))?;
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let hash = document["runs"][0]["trace_hash"].as_str();

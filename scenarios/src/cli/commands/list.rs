@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::{CommandError, load_scenarios};
+use super::{CommandResult, load_scenarios};
 use crate::{
     cli::{ListArgs, output::color::Colorizer},
     scenario::{library, library::NamedScenario},
 };
 
-pub(super) fn list_scenarios(options: &ListArgs) -> Result<(), CommandError> {
+pub(super) fn list_scenarios(options: &ListArgs) -> CommandResult {
     let entries = load_scenarios(&options.scenarios)?;
     if options.json {
         let documents: Vec<_> = entries.iter().map(entry_to_json).collect();

@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use clap::CommandFactory;
 use clap_complete::Shell;
 
-use super::{CommandError, bad_input_error};
+use super::{CommandResult, bad_input_error};
 use crate::{cli::Cli, report::Verdict};
 
 pub(super) fn print_completion_script(shell: Shell) -> Verdict {
@@ -16,7 +16,7 @@ pub(super) fn print_completion_script(shell: Shell) -> Verdict {
     Verdict::Pass
 }
 
-pub(super) fn write_man_pages(folder: &Path) -> Result<Verdict, CommandError> {
+pub(super) fn write_man_pages(folder: &Path) -> CommandResult<Verdict> {
     let written =
         fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Cli::command(), folder));
     written.map(|()| Verdict::Pass).map_err(|error| {

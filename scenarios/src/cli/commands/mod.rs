@@ -59,6 +59,8 @@ pub enum CommandError {
     StoppedBy(StopSignal),
 }
 
+type CommandResult<T = ()> = Result<T, CommandError>;
+
 impl CommandError {
     /// Reclassifies an environment error ([`Self::Cannot`]) as invalid input. Used while checking the command line, for
     /// example if an output path is not writable.
@@ -108,7 +110,7 @@ fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
+fn save_report(path: &Path, text: &str) -> CommandResult {
     write_atomically(path, text)
         .map_err(|why| failed_operation_error(format!("write {}: {why}", path.display())))
 }
@@ -138,7 +140,7 @@ pub fn execute(cli: Cli) -> ExitCode {
         Command::Ci(options) => ci::run_ci(&options),
         Command::Merge(options) => fuzz::merge_shards(&options),
         Command::Card(options) => card::score_operators(&options),
-        Command::Adapter(options) => adapter::run_adapter_smoke_test(&options),
+        Command::Adapter(options) => adapter::run_smoke_test(&options),
         Command::Shrink(options) => shrink::run(&options),
         Command::Sweep(options) => sweep::run(&options),
         Command::Planted(options) => planted::run(&options),
@@ -177,11 +179,8 @@ fn print_language_reference() {
     for (place, heading) in parts {
         println!("{heading}");
         for sentence in sentences().filter(|sentence| sentence.places.contains(&place)) {
-            println!(
-                "  {:<width$}   {}",
-                format_pattern_for_help(&sentence.form),
-                sentence.meaning
-            );
+            let form = format_pattern_for_help(&sentence.form);
+            println!("  {form:<width$}   {}", sentence.meaning);
         }
         println!();
     }

@@ -12,7 +12,7 @@ use std::{
 
 use chaos::history::{History, export};
 
-use super::{CommandError, failed_operation_error, write_atomically};
+use super::{CommandError, CommandResult, failed_operation_error, write_atomically};
 use crate::{
     cli::{
         RunArgs,
@@ -42,7 +42,7 @@ struct MultiRunHtmlOutput {
 }
 
 impl<'a> RunOutputWriter<'a> {
-    pub(super) fn new(options: &'a RunArgs, several: bool) -> Result<Self, CommandError> {
+    pub(super) fn new(options: &'a RunArgs, several: bool) -> CommandResult<Self> {
         let html = options.html.as_deref();
         let pages =
             html.filter(|path| several || path.is_dir()).map(MultiRunHtmlOutput::for_output_path);
@@ -69,7 +69,7 @@ impl<'a> RunOutputWriter<'a> {
     }
 
     /// Writes empty reports when there are no runs, replacing any left by earlier invocations.
-    pub(super) fn write_empty_reports(&self) -> Result<(), CommandError> {
+    pub(super) fn write_empty_reports(&self) -> CommandResult {
         if let Some(path) = &self.options.junit {
             write_output_file("junit", path, &junit::render_xml(&[]))?;
         }
@@ -84,7 +84,7 @@ impl<'a> RunOutputWriter<'a> {
         &mut self,
         subject: &RunParameters,
         histories: &[History],
-    ) -> Result<(), CommandError> {
+    ) -> CommandResult {
         let Some(path) = &self.options.history else { return Ok(()) };
         if histories.is_empty() && self.without_history.insert(subject.scenario.clone()) {
             eprintln!(
@@ -114,7 +114,7 @@ impl<'a> RunOutputWriter<'a> {
         reports: &[Report],
         trace: &[String],
         page: impl FnOnce(&Report) -> String,
-    ) -> Result<(), CommandError> {
+    ) -> CommandResult {
         let Some(report) = reports.last() else { return Ok(()) };
         let has_failed = report.verdict != Verdict::Pass;
         // Later runs must not overwrite the trace of the first failure.
@@ -150,7 +150,7 @@ impl MultiRunHtmlOutput {
         }
     }
 
-    fn add_run(&mut self, reports: &[Report], page: Option<String>) -> Result<(), CommandError> {
+    fn add_run(&mut self, reports: &[Report], page: Option<String>) -> CommandResult {
         let name = page.as_ref().and(reports.last()).map(|report| {
             let subject = &report.subject;
             let name = Path::new(&subject.scenario).file_stem().unwrap_or_default();
@@ -176,7 +176,7 @@ fn check_writable(path: &Path) -> std::io::Result<()> {
 }
 
 /// Writes `text` to `path` atomically. An error names `option`, the command-line flag that supplied the path.
-pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> Result<(), CommandError> {
+pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> CommandResult {
     write_atomically(path, text).map_err(|error| output_file_error(option, path, &error))
 }
 

@@ -14,7 +14,7 @@ use chaos::{
 use serde_json::json;
 use simulator::determinism::real_monotonic_time;
 
-use super::{CommandError, bad_input_error, failed_operation_error};
+use super::{CommandError, CommandResult, bad_input_error, failed_operation_error};
 use crate::{
     cli::PlantedBugsArgs,
     fuzz::{
@@ -35,7 +35,7 @@ const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 const DEFAULT_SEED_COUNT: u64 = 30;
 
-pub(super) fn run(options: &PlantedBugsArgs) -> Result<Verdict, CommandError> {
+pub(super) fn run(options: &PlantedBugsArgs) -> CommandResult<Verdict> {
     if !should_search_for_planted_bugs(options) {
         list_bugs();
         return Ok(Verdict::Pass);
@@ -56,11 +56,8 @@ pub(super) fn run(options: &PlantedBugsArgs) -> Result<Verdict, CommandError> {
         scores.push(score);
         if let Some(path) = &options.card {
             // Write the score card after each bug, so that an interrupted search keeps its results.
-            let page = card::render_score_card_markdown(
-                &scores,
-                PLANTED_BUGS.len(),
-                &command_to_regenerate_score_card(options),
-            );
+            let command = command_to_regenerate_score_card(options);
+            let page = card::render_score_card_markdown(&scores, PLANTED_BUGS.len(), &command);
             fs::write(path, page).map_err(|why| {
                 failed_operation_error(format!("write the --card file {}: {why}", path.display()))
             })?;
@@ -90,12 +87,12 @@ fn command_to_regenerate_score_card(options: &PlantedBugsArgs) -> String {
     let card: String = options.card.iter().map(|path| path.display().to_string()).collect();
     let seeds = options.seeds.unwrap_or(DEFAULT_SEED_COUNT);
     let names: String = options.names.iter().map(|name| format!(" {name}")).collect();
-    let (index, of) = (options.shard.index + 1, options.shard.of);
-    let shard = if of > 1 { format!(" --shard {index}/{of}") } else { String::new() };
+    let shard = options.shard;
+    let shard = if shard.of > 1 { format!(" --shard {shard}") } else { String::new() };
     format!("scenarios planted{names} --seeds {seeds}{shard} --card {card}")
 }
 
-fn selected_bugs(options: &PlantedBugsArgs) -> Result<Vec<&'static PlantedBug>, CommandError> {
+fn selected_bugs(options: &PlantedBugsArgs) -> CommandResult<Vec<&'static PlantedBug>> {
     if options.names.is_empty() {
         return Ok(options.shard.select_shard_items(PLANTED_BUGS.iter()));
     }
@@ -103,10 +100,9 @@ fn selected_bugs(options: &PlantedBugsArgs) -> Result<Vec<&'static PlantedBug>, 
     let selected = options.shard.select_shard_items(named.map_err(bad_input_error)?);
     if selected.is_empty() {
         eprintln!(
-            "shard {}/{} has nothing to test, which is not an error. The planted bugs that you \
+            "shard {} has nothing to test, which is not an error. The planted bugs that you \
              named on the command line all belong to other shards",
-            options.shard.index + 1,
-            options.shard.of
+            options.shard
         );
     }
     Ok(selected)
@@ -124,7 +120,7 @@ struct PlantedBugSearch {
 /// The ID of the first built-in scenario. It is large because generated scenarios use their seeds as IDs.
 const FIRST_BUILT_IN_SCENARIO_ID: u64 = 1 << 32;
 
-struct RunThatDetectedBug {
+struct Detection {
     scenario: Scenario,
     seed: u64,
     failed: FuzzRunResult,
@@ -152,13 +148,12 @@ impl PlantedBugSearch {
         options: &PlantedBugsArgs,
     ) -> BugDetectionResult {
         let began = real_monotonic_time();
-        let by_walk = self.try_detect_bug_with_scenario(bug, 0);
+        let by_walk = self.try_detect(bug, 0);
         let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
-            .find_map(|seed| self.try_detect_bug_with_scenario(bug, seed));
+            .find_map(|seed| self.try_detect(bug, seed));
         let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
         let by_file = runs.into_iter().flatten().find_map(|index| {
-            let detection =
-                self.try_detect_bug_with_scenario(bug, FIRST_BUILT_IN_SCENARIO_ID + index as u64)?;
+            let detection = self.try_detect(bug, FIRST_BUILT_IN_SCENARIO_ID + index as u64)?;
             Some((self.files[index].name.clone(), detection))
         });
         let (file, by_file) = by_file.unzip();
@@ -182,16 +177,12 @@ impl PlantedBugSearch {
         }
     }
 
-    fn try_detect_bug_with_scenario(
-        &mut self,
-        bug: &'static PlantedBug,
-        scenario_id: u64,
-    ) -> Option<RunThatDetectedBug> {
+    fn try_detect(&mut self, bug: &'static PlantedBug, scenario_id: u64) -> Option<Detection> {
         let (scenario, seed) = (self.scenario_by_id(scenario_id), seed_for_scenario(scenario_id));
         let failed = run_with_planted_bug(&scenario, seed, Some(bug));
         let has_failed = Verdict::FAILED.contains(&failed.verdict());
         let bad = has_failed && self.passes_without_bug(scenario_id, &scenario);
-        bad.then_some(RunThatDetectedBug { scenario, seed, failed })
+        bad.then_some(Detection { scenario, seed, failed })
     }
 
     fn passes_without_bug(&mut self, scenario_id: u64, scenario: &Scenario) -> bool {
@@ -204,7 +195,7 @@ fn seed_for_scenario(scenario_id: u64) -> u64 {
     if scenario_id < FIRST_BUILT_IN_SCENARIO_ID { scenario_id.max(1) } else { 1 }
 }
 
-fn shrink_failing_scenario(detection: &RunThatDetectedBug, bug: &'static PlantedBug) -> Scenario {
+fn shrink_failing_scenario(detection: &Detection, bug: &'static PlantedBug) -> Scenario {
     let (seed, symptom) = (detection.seed, &detection.failed.symptom);
     let until = real_monotonic_time() + SHRINK_TIMEOUT;
     let mut fails = |it: &Scenario| {

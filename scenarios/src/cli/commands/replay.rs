@@ -9,7 +9,7 @@ use chaos::text;
 use clap::Parser;
 use serde_json::Value;
 
-use super::{CommandError, bad_input_error, run};
+use super::{CommandError, CommandResult, bad_input_error, run};
 use crate::{
     cli::{Cli, Command, ReplayArgs},
     report::{Verdict, reproduce},
@@ -23,7 +23,7 @@ struct RecordedRun {
     trace_hash: Option<String>,
 }
 
-pub(super) fn replay(options: &ReplayArgs) -> Result<Verdict, CommandError> {
+pub(super) fn replay(options: &ReplayArgs) -> CommandResult<Verdict> {
     let recorded = find_recorded_run(&options.what)?;
     let mut run_options = parse_run_command(&recorded.line)?;
     run_options.json |= options.json;
@@ -34,7 +34,7 @@ pub(super) fn replay(options: &ReplayArgs) -> Result<Verdict, CommandError> {
         println!("{}", recorded.line);
     }
     let reports = run::run_scenarios(&run_options)?;
-    let verdict = run::print_json_and_get_verdict(&run_options, &reports)?;
+    let verdict = run::finish_runs(&run_options, &reports)?;
     let now = reports.first().and_then(|run| run.trace_hash.as_deref());
     if let Some(difference) = trace_mismatch_message(recorded.trace_hash.as_deref(), now) {
         eprintln!("{difference}");
@@ -55,7 +55,7 @@ fn trace_mismatch_message(recorded_hash: Option<&str>, new_hash: Option<&str>) -
     })
 }
 
-fn find_recorded_run(input: &str) -> Result<RecordedRun, CommandError> {
+fn find_recorded_run(input: &str) -> CommandResult<RecordedRun> {
     if !Path::new(input).is_file() {
         return find_run_in_text_output(input).ok_or_else(|| nothing_to_replay_error(input));
     }
@@ -150,7 +150,7 @@ fn is_run_command(line: &str) -> bool {
     matches!(&words[..], [program, command, _, ..] if program == "scenarios" && command == "run")
 }
 
-pub(super) fn parse_run_command(line: &str) -> Result<crate::cli::RunArgs, CommandError> {
+pub(super) fn parse_run_command(line: &str) -> CommandResult<crate::cli::RunArgs> {
     let words = reproduce::split(line).map_err(|why| bad_input_error(format!("{why}: {line}")))?;
     match Cli::try_parse_from(words).map(|cli| cli.command) {
         Ok(Command::Run(options)) => Ok(options),

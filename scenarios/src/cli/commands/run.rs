@@ -12,7 +12,8 @@ use chaos::{adapter::Adapter, history::History, mutants::PlantedBug};
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    CommandError, adapter_setup, bad_input_error, failed_operation_error, jobs, load_scenarios,
+    CommandError, CommandResult, adapter_setup, bad_input_error, failed_operation_error, jobs,
+    load_scenarios,
     outputs::{RunOutputWriter, write_output_file},
     recording::RunRecording,
     timeout,
@@ -31,27 +32,22 @@ use crate::{
     worlds::PreparedWorld,
 };
 
-pub(super) fn run(options: &RunArgs) -> Result<Verdict, CommandError> {
+pub(super) fn run(options: &RunArgs) -> CommandResult<Verdict> {
     let reports = run_scenarios(options)?;
-    print_json_and_get_verdict(options, &reports)
+    finish_runs(options, &reports)
 }
 
 /// Prints the JSON report if `--json` is set, and returns the worst verdict.
-pub(super) fn print_json_and_get_verdict(
-    options: &RunArgs,
-    reports: &[Report],
-) -> Result<Verdict, CommandError> {
+pub(super) fn finish_runs(options: &RunArgs, reports: &[Report]) -> CommandResult<Verdict> {
     if options.json {
         let document = json::render_json(reports)
             .map_err(|error| failed_operation_error(format!("write the report: {error}")))?;
         println!("{document}");
     }
-    Ok(reports
-        .iter()
-        .fold(Verdict::Pass, |worst, report| worst.worse(report.verdict_ignoring_known_failure())))
+    Ok(json::overall_verdict(reports))
 }
 
-pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandError> {
+pub(super) fn run_scenarios(options: &RunArgs) -> CommandResult<Vec<Report>> {
     let mut entries =
         if options.all { library::all_built_in()? } else { load_scenarios(&options.scenarios)? };
     validate_options(options)?;
@@ -61,9 +57,8 @@ pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandErr
     let mut outputs = RunOutputWriter::new(options, runs.len() > 1)?;
     if runs.is_empty() {
         eprintln!(
-            "shard {}/{} has nothing to do, because there are more shards than scenario runs",
-            options.shard.index + 1,
-            options.shard.of
+            "shard {} has nothing to do, because there are more shards than scenario runs",
+            options.shard
         );
         outputs.write_empty_reports()?;
     }
@@ -115,7 +110,7 @@ struct PlannedRun<'a> {
 fn plan_runs<'a>(
     options: &RunArgs,
     entries: &'a [NamedScenario],
-) -> Result<Vec<PlannedRun<'a>>, CommandError> {
+) -> CommandResult<Vec<PlannedRun<'a>>> {
     let mut runs = Vec::new();
     for entry in entries {
         let first = resolve_seed(options.seed, entry);
@@ -138,14 +133,14 @@ pub(super) fn resolve_seed(from_command_line: Option<u64>, entry: &NamedScenario
 pub(super) fn resolve_planted_bug(
     from_command_line: Option<&'static PlantedBug>,
     entry: &NamedScenario,
-) -> Result<Option<&'static PlantedBug>, CommandError> {
+) -> CommandResult<Option<&'static PlantedBug>> {
     let named = entry.scenario.run_as.planted.as_ref().filter(|_| from_command_line.is_none());
     let named = named.map(|name| PlantedBug::parse(name)).transpose();
     Ok(from_command_line
         .or(named.map_err(|why| bad_input_error(format!("{}: {why}", entry.name)))?))
 }
 
-fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
+fn validate_options(options: &RunArgs) -> CommandResult {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
     let text = if options.etcd.is_some() && !process {
@@ -192,13 +187,10 @@ fn execute_run(
     adapter: Option<&Arc<Adapter>>,
     planned: &PlannedRun<'_>,
     reporter: &mut dyn RunReporter,
-) -> Result<FinishedRun, CommandError> {
+) -> CommandResult<FinishedRun> {
     let PlannedRun { entry, seed, planted } = *planned;
-    let (mut scenario, left_out) = adapter_setup::adapt_scenario_to_operator(
-        options,
-        adapter.map(|it| &**it),
-        &entry.scenario,
-    )?;
+    let (mut scenario, left_out) =
+        adapter_setup::adapt_scenario(options, adapter.map(|it| &**it), &entry.scenario)?;
     let only = world.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
     if let Some(version) = options.etcd_version.or(only) {
         scenario.cluster.version = version;

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use super::{
-    CommandError, bad_input_error, failed_operation_error,
-    fuzz::worker_command_line_args,
+    CommandResult, bad_input_error,
+    fuzz::{worker_args, worker_spawn_error},
     run::{resolve_planted_bug, resolve_seed},
     save_report,
 };
@@ -25,7 +25,7 @@ use crate::{
 /// The number of shrink attempts between progress lines when standard error is not a terminal.
 const ATTEMPTS_PER_PROGRESS_LINE: u32 = 5;
 
-pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
+pub(super) fn run(options: &ShrinkArgs) -> CommandResult<Verdict> {
     let entry = library::find(&options.scenario)?;
     let seed = resolve_seed(options.seed, &entry);
     let planted = resolve_planted_bug(options.planted, &entry)?;
@@ -55,12 +55,11 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
             eprintln!("{line}");
         }
     };
-    let arguments = worker_command_line_args(planted);
+    let arguments = worker_args(planted);
     let smallest =
         shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut on_progress);
     progress.clear();
-    let smallest =
-        smallest.map_err(|why| failed_operation_error(format!("start a worker process: {why}")))?;
+    let smallest = smallest.map_err(worker_spawn_error)?;
     match smallest.tried {
         0 => eprintln!(
             "the scenario is unchanged. Either it has no usable smaller version, or shrinking was \

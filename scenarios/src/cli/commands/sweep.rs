@@ -15,7 +15,7 @@ use chaos::{
 };
 use simulator::determinism::real_monotonic_time;
 
-use super::{CommandError, bad_input_error, path_that_avoids_overwriting, save_report};
+use super::{CommandResult, bad_input_error, path_that_avoids_overwriting, save_report};
 use crate::{
     cli::{
         SweepArgs,
@@ -28,7 +28,7 @@ use crate::{
     },
 };
 
-pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
+pub(super) fn run(options: &SweepArgs) -> CommandResult<Verdict> {
     let entry = library::find(&options.scenario)?;
     let baseline = run_fuzz_scenario(&entry.scenario, options.seed);
     if !baseline.passed() {
@@ -42,7 +42,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     let took = Duration::from_millis(baseline.world_ms);
     let scheduled_faults = match &options.fault {
         None => faults_to_kill_operator_at_each_write(baseline.writes),
-        Some(text) => schedule_fault_at_intervals(text, options.every, took)?,
+        Some(text) => faults_at_intervals(text, options.every, took)?,
     };
     if scheduled_faults.is_empty() {
         let took = format_seconds(took);
@@ -125,11 +125,11 @@ fn faults_to_kill_operator_at_each_write(write_count: u64) -> Vec<ScheduledFault
 }
 
 /// Parses a fault such as `kill the leader`, and schedules it at each multiple of `every`, up to `run_duration`.
-fn schedule_fault_at_intervals(
+fn faults_at_intervals(
     fault_text: &str,
     every: Span,
     run_duration: Duration,
-) -> Result<Vec<ScheduledFault>, CommandError> {
+) -> CommandResult<Vec<ScheduledFault>> {
     let line = lexer::split_words(fault_text).unwrap_or_default();
     let read = matching::parse_statement(&line, sentence::ScenarioFileSection::Step);
     let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
@@ -171,7 +171,7 @@ fn save_failing_scenario(
     entry: &NamedScenario,
     index: usize,
     scenario: &Scenario,
-) -> Result<String, CommandError> {
+) -> CommandResult<String> {
     let name = entry.name.rsplit('/').next().unwrap_or_default();
     let name = name.trim_end_matches(".scenario");
     let file = options.out.join(format!("sweep-{name}-{index}.scenario"));
@@ -208,11 +208,10 @@ mod tests {
     #[test]
     fn a_fault_is_scheduled_at_every_interval() {
         let (text, every) = ("stall the watches for 10s", Span::SECOND);
-        let scheduled_faults =
-            schedule_fault_at_intervals(text, every, Duration::from_millis(3_500));
+        let scheduled_faults = faults_at_intervals(text, every, Duration::from_millis(3_500));
         let scheduled_faults = scheduled_faults.unwrap_or_default();
         assert_eq!(scheduled_faults.len(), 3);
         assert_eq!(scheduled_faults[2].to_string(), "in 3s: stall the watches for 10s");
-        assert!(schedule_fault_at_intervals("wait 5s", every, Duration::from_secs(9)).is_err());
+        assert!(faults_at_intervals("wait 5s", every, Duration::from_secs(9)).is_err());
     }
 }

@@ -8,8 +8,8 @@ use crate::report::card::score::{ScoreCard, ScoreCardFailureCategory, ScoredRun}
 
 #[must_use]
 pub fn summarize_run(run: &ScoredRun) -> String {
-    let end = match (&run.not_judged, run.wrong.contains_key(&ScoreCardFailureCategory::GetsThere))
-    {
+    let is_stuck = run.wrong.contains_key(&ScoreCardFailureCategory::GetsThere);
+    let end = match (&run.not_judged, is_stuck) {
         (Some(_), _) => "inconclusive".to_owned(),
         (None, true) => "fails the convergence checks".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),

@@ -40,14 +40,17 @@ struct JsonReport<'a> {
     runs: &'a [Report],
 }
 
+/// Returns the worst verdict of `runs`, ignoring known failures.
+pub(crate) fn overall_verdict(runs: &[Report]) -> Verdict {
+    runs.iter().map(Report::verdict_ignoring_known_failure).fold(Verdict::Pass, Verdict::worse)
+}
+
 /// Renders the runs as one JSON document.
 ///
 /// # Errors
 ///
 /// Fails if a report cannot be serialized.
 pub fn render_json(runs: &[Report]) -> Result<String, serde_json::Error> {
-    let verdict = runs
-        .iter()
-        .fold(Verdict::Pass, |worst, run| worst.worse(run.verdict_ignoring_known_failure()));
+    let verdict = overall_verdict(runs);
     serde_json::to_string_pretty(&JsonReport { verdict, exit_code: verdict.exit_code(), runs })
 }

@@ -44,19 +44,13 @@ pub fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
     let time = if world == "sim" { "simulated" } else { "time" };
     let heading = ["step", time, "wall", "API calls (writes)", "etcd calls (changes)"];
     let mut rows = vec![heading.map(str::to_owned)];
-    rows.extend(steps.iter().map(|step| {
-        format_timing_and_call_cells(&step.title, step.took, step.wall, step.calls.as_ref())
-    }));
+    let cells = |it: &StepReport| format_cells(&it.title, it.took, it.wall, it.calls.as_ref());
+    rows.extend(steps.iter().map(cells));
     let sum = |time: fn(&StepReport) -> Duration| steps.iter().map(time).sum();
     let counted = steps.iter().filter_map(|step| step.calls.as_ref());
     let calls =
         counted.fold(None, |sum, calls| Some(add_call_counts(sum.unwrap_or_default(), calls)));
-    rows.push(format_timing_and_call_cells(
-        "all",
-        sum(|step| step.took),
-        sum(|step| step.wall),
-        calls.as_ref(),
-    ));
+    rows.push(format_cells("all", sum(|step| step.took), sum(|step| step.wall), calls.as_ref()));
     let mut widths = [0; 5];
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -66,7 +60,7 @@ pub fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
     rows.iter().map(|row| format_row(row, &widths)).collect()
 }
 
-fn format_timing_and_call_cells(
+fn format_cells(
     title: &str,
     scenario_time: Duration,
     wall_time: Duration,
@@ -74,13 +68,8 @@ fn format_timing_and_call_cells(
 ) -> [String; 5] {
     let kubernetes = format_call_counts(calls.map(|calls| &calls.kubernetes));
     let etcd = format_call_counts(calls.map(|calls| &calls.etcd));
-    [
-        title.to_owned(),
-        super::format_elapsed(scenario_time),
-        format_short_duration(wall_time),
-        kubernetes,
-        etcd,
-    ]
+    let (took, wall) = (super::format_elapsed(scenario_time), format_short_duration(wall_time));
+    [title.to_owned(), took, wall, kubernetes, etcd]
 }
 
 fn add_call_counts(

@@ -13,8 +13,8 @@ use crate::{
     cli::{
         FuzzArgs,
         commands::{
-            CommandError, bad_input_error, failed_operation_error, path_that_avoids_overwriting,
-            save_report,
+            CommandError, CommandResult, bad_input_error, failed_operation_error,
+            path_that_avoids_overwriting, save_report,
         },
         output::{campaign as show, progress::ProgressSpinner},
     },
@@ -66,7 +66,7 @@ pub(in crate::cli::commands) enum FuzzCampaignMode {
 
 impl<'a> FuzzCampaign<'a> {
     /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
-    pub(super) fn new(options: &'a FuzzArgs, role: FuzzCampaignMode) -> Result<Self, CommandError> {
+    pub(super) fn new(options: &'a FuzzArgs, role: FuzzCampaignMode) -> CommandResult<Self> {
         let (began, generator) = (real_monotonic_time(), SeededScenarioFactory::new(options)?);
         let targets = situations::fault_combinations_to_cover(&generator.kinds);
         let campaign = Self {
@@ -107,24 +107,18 @@ impl<'a> FuzzCampaign<'a> {
         &mut self,
         earlier_results: Vec<WorkerTaskResult>,
         tasks: impl Iterator<Item = FuzzWorkerTask> + Send,
-    ) -> Result<(), CommandError> {
+    ) -> CommandResult {
         self.began = real_monotonic_time();
         let mut continues = true;
         for result in earlier_results {
-            continues &= self.record_result_and_decide_to_continue(result)?;
+            continues &= self.handle_result(result)?;
         }
         let saved = self.options.shard.select_shard_items(self.saved_failures.regression_tasks());
-        let mut ran = if continues {
-            self.run_tasks_until_stopped(saved.into_iter(), None)
-        } else {
-            Ok(false)
-        };
+        let mut ran = if continues { self.run_tasks(saved.into_iter(), None) } else { Ok(false) };
         if matches!(ran, Ok(true)) {
             self.began = real_monotonic_time();
-            ran = self.run_tasks_until_stopped(
-                tasks,
-                self.options.lasting.map(|it| self.began + it.duration()),
-            );
+            let until = self.options.lasting.map(|it| self.began + it.duration());
+            ran = self.run_tasks(tasks, until);
         }
         self.took = Some(real_monotonic_time() - self.began);
         self.progress.clear();
@@ -142,11 +136,11 @@ impl<'a> FuzzCampaign<'a> {
     }
 
     /// Runs `tasks`, at most until the monotonic time `until`. Returns whether the campaign should continue.
-    fn run_tasks_until_stopped(
+    fn run_tasks(
         &mut self,
         tasks: impl Iterator<Item = FuzzWorkerTask> + Send,
         until: Option<Duration>,
-    ) -> Result<bool, CommandError> {
+    ) -> CommandResult<bool> {
         let pool = self.worker_pool();
         let is_over = || {
             let is_late = until.is_some_and(|until| real_monotonic_time() >= until);
@@ -157,7 +151,7 @@ impl<'a> FuzzCampaign<'a> {
         let tasks = tasks.filter(move |task| task.is_remembered || !kept.contains(&task.seed));
         let mut handled = Ok(true);
         let ran = pool.run(tasks, is_over, |result| {
-            handled = self.record_result_and_decide_to_continue(result);
+            handled = self.handle_result(result);
             matches!(handled, Ok(true))
         });
         ran.map_err(worker_spawn_error)?;
@@ -165,10 +159,7 @@ impl<'a> FuzzCampaign<'a> {
     }
 
     /// Records one run's result and returns whether the campaign should continue.
-    fn record_result_and_decide_to_continue(
-        &mut self,
-        result: WorkerTaskResult,
-    ) -> Result<bool, CommandError> {
+    fn handle_result(&mut self, result: WorkerTaskResult) -> CommandResult<bool> {
         let passed = result.attempt.passed();
         if passed && result.is_remembered {
             let file = failure::scenario_path(&self.options.out, result.attempt.seed);
@@ -195,7 +186,7 @@ impl<'a> FuzzCampaign<'a> {
         Ok((!is_new_failure || self.options.keep_going) && !enough)
     }
 
-    fn save_failure(&mut self, result: WorkerTaskResult) -> Result<(), CommandError> {
+    fn save_failure(&mut self, result: WorkerTaskResult) -> CommandResult {
         let seed = result.attempt.seed;
         if self.found.iter().any(|found| found.attempt.seed == seed) {
             return Ok(()); // The saved file already has a smaller scenario.
@@ -233,7 +224,7 @@ impl<'a> FuzzCampaign<'a> {
     }
 
     /// Adds a failure to the reports. Prints it in full unless an earlier failure had the same cause.
-    fn report_failure(&mut self, found: FuzzFailure) -> Result<(), CommandError> {
+    fn report_failure(&mut self, found: FuzzFailure) -> CommandResult {
         let FuzzRunResult { seed, cause, .. } = &found.attempt;
         let first = self.found.iter().find(|other| other.attempt.cause == *cause);
         let is_new_cause = first.is_none();
@@ -258,7 +249,7 @@ impl<'a> FuzzCampaign<'a> {
         seed: u64,
         scenario: String,
         page: Option<&str>,
-    ) -> Result<(), CommandError> {
+    ) -> CommandResult {
         let usual = failure::scenario_path(&self.options.out, seed);
         let file = self
             .files
@@ -266,14 +257,10 @@ impl<'a> FuzzCampaign<'a> {
             .or_insert_with(|| path_that_avoids_overwriting(&usual, &scenario));
         save_report(file, &scenario)?;
         self.texts.insert(seed, scenario);
-        page.map_or(Ok(()), |page| self.write_failure_html_report(seed, page))
+        page.map_or(Ok(()), |page| self.write_failure_page(seed, page))
     }
 
-    pub(super) fn write_failure_html_report(
-        &self,
-        seed: u64,
-        page: &str,
-    ) -> Result<(), CommandError> {
+    pub(super) fn write_failure_page(&self, seed: u64, page: &str) -> CommandResult {
         let (usual, file) =
             (failure::scenario_path(&self.options.out, seed), self.scenario_path(seed));
         // The worker that rendered the page assumed the default file name.
@@ -287,7 +274,7 @@ impl<'a> FuzzCampaign<'a> {
         self.files.get(&seed).cloned().unwrap_or_else(usual)
     }
 
-    pub(super) fn parse_saved_scenario(&self, seed: u64) -> Result<Scenario, CommandError> {
+    pub(super) fn parse_saved_scenario(&self, seed: u64) -> CommandResult<Scenario> {
         self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
             failed_operation_error(format!(
                 "read the saved scenario of seed {seed}. To save the scenario again, run `scenarios fuzz \
@@ -308,6 +295,6 @@ impl<'a> FuzzCampaign<'a> {
     }
 }
 
-pub(super) fn worker_spawn_error(why: std::io::Error) -> CommandError {
+pub(in crate::cli::commands) fn worker_spawn_error(why: std::io::Error) -> CommandError {
     failed_operation_error(format!("start a worker process: {why}"))
 }

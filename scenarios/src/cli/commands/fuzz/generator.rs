@@ -7,7 +7,7 @@ use simulator::determinism::Seed;
 
 use super::filter_fault_kinds;
 use crate::{
-    cli::{FuzzArgs, ScenarioGeneratorKind, commands::CommandError},
+    cli::{FuzzArgs, ScenarioGeneratorKind, commands::CommandResult},
     fuzz::{generate, unscripted},
     scenario::Scenario,
 };
@@ -25,7 +25,7 @@ pub(super) struct SeededScenarioFactory {
 }
 
 impl SeededScenarioFactory {
-    pub(super) fn new(options: &FuzzArgs) -> Result<Self, CommandError> {
+    pub(super) fn new(options: &FuzzArgs) -> CommandResult<Self> {
         // With unscripted scenarios, real operator bugs could be mistaken for the planted one.
         let default = options
             .planted

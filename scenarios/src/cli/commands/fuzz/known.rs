@@ -6,7 +6,7 @@
 
 use super::campaign::{FuzzCampaign, worker_spawn_error};
 use crate::{
-    cli::commands::CommandError,
+    cli::commands::CommandResult,
     fuzz::{
         FailureSymptom, FuzzRunResult, cause::FailureCause, group::KnownFailureCause,
         worker::WorkerTaskResult,
@@ -20,7 +20,7 @@ impl FuzzCampaign<'_> {
     /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug.
     ///
     /// Returns the runs in which the expected failure did not occur, so that the caller can report them.
-    pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<WorkerTaskResult>, CommandError> {
+    pub(super) fn rerun_known_failures(&mut self) -> CommandResult<Vec<WorkerTaskResult>> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();
         let collect = |result| {
@@ -39,12 +39,8 @@ impl FuzzCampaign<'_> {
             if Verdict::FAILED.contains(&verdict) {
                 eprintln!("{file} fails as expected: {note}");
                 let cause = result.attempt.cause;
-                self.add_known_failure_cause(KnownFailureCause {
-                    cause,
-                    file,
-                    note,
-                    seeds: vec![],
-                });
+                let known = KnownFailureCause { cause, file, note, seeds: vec![] };
+                self.add_known_failure_cause(known);
                 continue;
             }
             eprintln!(
@@ -56,7 +52,7 @@ impl FuzzCampaign<'_> {
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {
                 let attempt = match result.attempt.passed() {
-                    true => treat_unexpected_pass_as_failure(result.attempt, &file, &note),
+                    true => fail_unexpected_pass(result.attempt, &file, &note),
                     false => result.attempt,
                 };
                 failures.push(WorkerTaskResult { attempt, ..result });
@@ -91,11 +87,7 @@ impl FuzzCampaign<'_> {
 
 /// Converts a passing run into a failure, for a scenario `file` that is marked `known to fail`. The failure's cause
 /// includes the file name, so that reports do not group it with other failures.
-fn treat_unexpected_pass_as_failure(
-    attempt: FuzzRunResult,
-    file: &str,
-    note: &str,
-) -> FuzzRunResult {
+fn fail_unexpected_pass(attempt: FuzzRunResult, file: &str, note: &str) -> FuzzRunResult {
     let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
     let what = format!("{file} is marked as known to fail, but passes");
     let cause = FailureCause { verdict: verdict.clone(), what, rule: None, call: None };

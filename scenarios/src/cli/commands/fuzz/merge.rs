@@ -13,7 +13,7 @@ use super::{
 use crate::{
     cli::{
         Command, FuzzArgs, MergeShardResultsArgs,
-        commands::{CommandError, bad_input_error, ci, save_report},
+        commands::{CommandResult, bad_input_error, ci, save_report},
         output::{campaign as show, index, summary},
     },
     fuzz::{
@@ -28,14 +28,14 @@ use crate::{
 
 pub(in crate::cli::commands) fn merge_shards(
     options: &MergeShardResultsArgs,
-) -> Result<Verdict, CommandError> {
+) -> CommandResult<Verdict> {
     let shards = CampaignShardResults::read(&options.folders, &current_build_id()?);
     let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
     let Some(first) = shards.first_shard_result() else {
         let problems = problems.join("\n  ");
         return Err(bad_input_error(format!("there is no result to merge:\n  {problems}")));
     };
-    let (fuzz, count) = (reconstruct_fuzz_args_from_shard(options, first)?, first.shards);
+    let (fuzz, count) = (fuzz_args_of_shard(options, first)?, first.shards);
     let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();
     let mut suite = ScenarioSuiteResult::default();
     results.iter_mut().filter_map(|result| result.suite.take()).for_each(|part| suite.add(part));
@@ -61,10 +61,10 @@ pub(in crate::cli::commands) fn merge_shards(
 }
 
 /// Rebuilds the `scenarios fuzz` options that `shard` ran with, taking the output and shrink options from `merge`.
-fn reconstruct_fuzz_args_from_shard(
+fn fuzz_args_of_shard(
     merge: &MergeShardResultsArgs,
     shard: &ShardResult,
-) -> Result<FuzzArgs, CommandError> {
+) -> CommandResult<FuzzArgs> {
     let args = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
     let Command::Fuzz(shared) = ci::parse_command(args.collect())? else {
         return Err(bad_input_error(
@@ -102,7 +102,7 @@ impl FuzzCampaign<'_> {
     }
 
     /// Saves one example scenario per failure cause in the output directory, and reruns it to render its HTML page.
-    fn save_one_scenario_per_failure_cause(&mut self) -> Result<(), CommandError> {
+    fn save_one_scenario_per_failure_cause(&mut self) -> CommandResult {
         let examples: Vec<_> =
             group_by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         for example in examples {
@@ -113,7 +113,7 @@ impl FuzzCampaign<'_> {
                 self.save_failing_scenario(seed, scenario.to_string(), None)?;
             }
             if let Some(page) = self.render_failure_page(&example, scenario.to_string())? {
-                self.write_failure_html_report(seed, &page)?;
+                self.write_failure_page(seed, &page)?;
             }
             let file = self.scenario_path(seed);
             for found in self.found.iter_mut().filter(|found| found.attempt.seed == seed) {
@@ -128,7 +128,7 @@ impl FuzzCampaign<'_> {
         &self,
         found: &FuzzFailure,
         scenario: String,
-    ) -> Result<Option<String>, CommandError> {
+    ) -> CommandResult<Option<String>> {
         if found.attempt.lost {
             return Ok(None);
         }
@@ -146,7 +146,7 @@ impl FuzzCampaign<'_> {
     }
 }
 
-fn write_reports(campaign: &FuzzCampaign<'_>, folder: &Path) -> Result<(), CommandError> {
+fn write_reports(campaign: &FuzzCampaign<'_>, folder: &Path) -> CommandResult {
     let shown = campaign.to_campaign_result();
     let link = |seed| {
         let scenario = campaign.scenario_path(seed);

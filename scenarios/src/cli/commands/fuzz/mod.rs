@@ -14,20 +14,20 @@ mod shards;
 mod shrink;
 mod worker;
 
-pub(super) use campaign::FuzzCampaignMode;
+pub(super) use campaign::{FuzzCampaignMode, worker_spawn_error};
 use chaos::faults::Fault;
 pub(super) use merge::merge_shards;
 pub(super) use saved_failures::unloadable_scenario_files;
-pub(super) use worker::worker_command_line_args;
+pub(super) use worker::worker_args;
 
 use self::{campaign::FuzzCampaign, generator::SeededScenarioFactory, reports::CampaignOutcome};
-use super::{CommandError, bad_input_error};
+use super::{CommandResult, bad_input_error};
 use crate::{
     cli::FuzzArgs, fuzz::worker::FuzzWorkerTask, report::Verdict,
     scenario::sentence::format_pattern_for_help, stop_signal,
 };
 
-pub(super) fn run_fuzz(options: &FuzzArgs) -> Result<Verdict, CommandError> {
+pub(super) fn run_fuzz(options: &FuzzArgs) -> CommandResult<Verdict> {
     let generator = SeededScenarioFactory::new(options)?;
     if options.worker {
         return Ok(worker::run_worker(options, &generator));
@@ -45,7 +45,7 @@ pub(super) fn run_fuzz(options: &FuzzArgs) -> Result<Verdict, CommandError> {
 pub(super) fn run_campaign(
     options: &FuzzArgs,
     role: FuzzCampaignMode,
-) -> Result<CampaignOutcome, CommandError> {
+) -> CommandResult<CampaignOutcome> {
     // Without a handler, a signal ends the campaign immediately. Failures found by then are already on disk.
     let _ = stop_signal::install_stop_signal_handlers();
     let mut campaign = FuzzCampaign::new(options, role)?;
@@ -60,7 +60,7 @@ pub(super) fn run_campaign(
 pub(super) fn selected_fault_kinds(
     only: &[String],
     without: &[String],
-) -> Result<Vec<Fault>, CommandError> {
+) -> CommandResult<Vec<Fault>> {
     let mut all = Fault::one_of_each_kind();
     all.retain(|kind| kind.definition().is_drawn);
     filter_fault_kinds(all, only, without)
@@ -70,7 +70,7 @@ fn filter_fault_kinds(
     all: Vec<Fault>,
     only: &[String],
     without: &[String],
-) -> Result<Vec<Fault>, CommandError> {
+) -> CommandResult<Vec<Fault>> {
     let (wanted, excluded) = (find_fault_kinds(&all, only)?, find_fault_kinds(&all, without)?);
     let selected =
         |fault: &Fault| (only.is_empty() || wanted.contains(fault)) && !excluded.contains(fault);
@@ -81,7 +81,7 @@ fn filter_fault_kinds(
 ///
 /// A filter is compared with the faults' names, and with their current sentences only if no name contains it. Rewording
 /// a sentence therefore does not affect a filter that matches a name.
-fn find_fault_kinds(all: &[Fault], filters: &[String]) -> Result<Vec<Fault>, CommandError> {
+fn find_fault_kinds(all: &[Fault], filters: &[String]) -> CommandResult<Vec<Fault>> {
     let sentence = |fault: &Fault| format_pattern_for_help(fault.definition().words);
     let mut found = Vec::new();
     for filter in filters {

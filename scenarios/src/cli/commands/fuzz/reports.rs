@@ -9,7 +9,10 @@ use super::{
 use crate::{
     cli::{
         FuzzArgs,
-        commands::{CommandError, failed_operation_error, outputs::write_output_file, save_report},
+        commands::{
+            CommandError, CommandResult, failed_operation_error, outputs::write_output_file,
+            save_report,
+        },
         output::{campaign as show, summary},
     },
     fuzz::{
@@ -32,7 +35,7 @@ pub(in crate::cli::commands) struct CampaignOutcome {
 
 impl CampaignOutcome {
     /// Returns the verdict, or an error if a signal stopped the campaign before anything failed.
-    pub(super) fn to_command_result(&self) -> Result<Verdict, CommandError> {
+    pub(super) fn to_command_result(&self) -> CommandResult<Verdict> {
         match self.stopped {
             Some(signal) if self.verdict == Verdict::Pass => Err(CommandError::StoppedBy(signal)),
             _ => Ok(self.verdict),
@@ -41,13 +44,13 @@ impl CampaignOutcome {
 }
 
 impl FuzzCampaign<'_> {
-    pub(super) fn write_junit_report(&self) -> Result<(), CommandError> {
+    pub(super) fn write_junit_report(&self) -> CommandResult {
         let Some(path) = &self.options.junit else { return Ok(()) };
         write_output_file("junit", path, &show::render_junit(&self.to_campaign_result()))
     }
 
     /// Writes the results so far to the shard's result file, for `scenarios merge`.
-    pub(super) fn save_shard_result(&self) -> Result<(), CommandError> {
+    pub(super) fn save_shard_result(&self) -> CommandResult {
         let FuzzCampaignMode::Shard { folder, suite } = &self.role else { return Ok(()) };
         if !self.options.wants_result.0 {
             return Ok(());
@@ -74,7 +77,7 @@ impl FuzzCampaign<'_> {
     }
 
     /// Writes the final reports and prints the verdict.
-    pub(super) fn finish(self) -> Result<CampaignOutcome, CommandError> {
+    pub(super) fn finish(self) -> CommandResult<CampaignOutcome> {
         self.write_junit_report()?;
         self.save_shard_result()?;
         let shown = self.to_campaign_result();
@@ -122,7 +125,7 @@ impl FuzzCampaign<'_> {
     }
 }
 
-pub(super) fn current_build_id() -> Result<String, CommandError> {
+pub(super) fn current_build_id() -> CommandResult<String> {
     build_id().map_err(|error| {
         failed_operation_error(format!(
             "read this program's executable to identify its build: {error}. Make the executable \

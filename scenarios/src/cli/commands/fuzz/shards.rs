@@ -114,9 +114,7 @@ impl CampaignShardResults {
     }
 
     fn record_missing_or_unfinished_shards(&mut self) {
-        use FuzzShardState::{
-            Finished, NothingTested, Running, StoppedAtFirstFailure, StoppedBySignal,
-        };
+        use FuzzShardState::*;
         let count = self.first_shard_result().map_or(0, |result| result.shards);
         let mut previous = 0;
         for (&number, (_, result)) in &self.results {

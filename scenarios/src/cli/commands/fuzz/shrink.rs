@@ -11,7 +11,7 @@ use super::{
     worker::campaign_worker_args,
 };
 use crate::{
-    cli::{commands::CommandError, output::format_short_duration},
+    cli::{commands::CommandResult, output::format_short_duration},
     fuzz::{
         failure::{FuzzFailure, fault_count, instruction_count, with_failure_header},
         group::group_by_cause,
@@ -28,7 +28,7 @@ const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 
 impl FuzzCampaign<'_> {
     /// Minimizes one failing scenario per failure cause, until the `--shrink-total` time budget is used up.
-    pub(super) fn shrink_failures(&mut self) -> Result<(), CommandError> {
+    pub(super) fn shrink_failures(&mut self) -> CommandResult {
         if self.options.no_shrink {
             return Ok(());
         }
@@ -60,18 +60,15 @@ impl FuzzCampaign<'_> {
         &mut self,
         found: FuzzFailure,
         time_limit: Duration,
-    ) -> Result<FuzzFailure, CommandError> {
+    ) -> CommandResult<FuzzFailure> {
         let SmallestFailingScenario { scenario, answer, tried } =
             self.find_smallest_scenario(&found, time_limit)?;
         let mut shrunk = FuzzFailure { tried, shrink_skipped: false, ..found };
         if let Some(answer) = answer {
             let scenario =
                 with_failure_header(&scenario, &answer.attempt, self.options.planted, true);
-            self.save_failing_scenario(
-                answer.attempt.seed,
-                scenario.to_string(),
-                answer.page.as_deref(),
-            )?;
+            let page = answer.page.as_deref();
+            self.save_failing_scenario(answer.attempt.seed, scenario.to_string(), page)?;
             (shrunk.faults, shrunk.lines) = (fault_count(&scenario), instruction_count(&scenario));
             // The final report describes the shrunk file.
             shrunk.attempt = answer.attempt;
@@ -83,7 +80,7 @@ impl FuzzCampaign<'_> {
         &mut self,
         found: &FuzzFailure,
         time_limit: Duration,
-    ) -> Result<SmallestFailingScenario, CommandError> {
+    ) -> CommandResult<SmallestFailingScenario> {
         let seed = found.attempt.seed;
         let run = Duration::from_secs(self.options.limit_s);
         let limits = ShrinkLimits { tries: MAX_SHRINK_ATTEMPTS, time: time_limit, run };

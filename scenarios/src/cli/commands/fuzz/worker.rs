@@ -20,9 +20,7 @@ use crate::{
 };
 
 /// Returns the command-line arguments that start this program as a worker.
-pub(in crate::cli::commands) fn worker_command_line_args(
-    planted: Option<&'static PlantedBug>,
-) -> Vec<String> {
+pub(in crate::cli::commands) fn worker_args(planted: Option<&'static PlantedBug>) -> Vec<String> {
     let mut arguments = vec!["fuzz".to_owned(), "--worker".to_owned()];
     if let Some(bug) = planted {
         arguments.extend(["--planted", bug.name].map(str::to_owned));
@@ -31,7 +29,7 @@ pub(in crate::cli::commands) fn worker_command_line_args(
 }
 
 pub(super) fn campaign_worker_args(options: &FuzzArgs) -> Vec<String> {
-    let mut arguments = worker_command_line_args(options.planted);
+    let mut arguments = worker_args(options.planted);
     arguments.extend(SeededScenarioFactory::command_line_args(options));
     if options.html {
         let folder = options.out.to_string_lossy().into_owned();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::{
     cli::commands::recording::RunRecording,
     report::{
-        Report, RunParameters,
+        RunParameters,
         run::{Episode, RunEvent, RunOutcomeWithTrace},
     },
     scenario::{
@@ -47,7 +47,7 @@ impl CurrentEpisode {
     ///
     /// The scenario starts from a new cluster, so it cannot reproduce a failure that depends on earlier episodes. For
     /// such a failure, repeat the whole soak run.
-    pub(super) fn into_scenario_and_html_report(
+    pub(super) fn into_scenario_and_page(
         mut self,
         initial_scenario: &Scenario,
         parameters: RunParameters,
@@ -56,16 +56,17 @@ impl CurrentEpisode {
     ) -> (Scenario, String) {
         let seed = parameters.seed;
         let report = self.recording.build_report(parameters, result, wall_time);
-        let scenario = match self.episode {
-            None => {
-                let run_as =
-                    ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() };
-                Scenario { run_as, ..initial_scenario.clone() }
-            }
-            Some(episode) => {
-                episode_as_standalone_scenario(initial_scenario, &episode, seed, &report)
-            }
-        };
+        let run_as = ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() };
+        let mut scenario = Scenario { run_as, ..initial_scenario.clone() };
+        if let Some(Episode { number, cluster, step }) = self.episode {
+            let reason = report.reason.as_deref().unwrap_or_default();
+            scenario.story = vec![
+                format!("Episode {number} of `scenarios soak`, seed {seed}."),
+                format!("{}: {}", report.verdict, reason.replace('\n', " ").trim()),
+            ];
+            scenario.steps = vec![cluster_creation_step(cluster.size), step];
+            scenario.cluster = cluster;
+        }
         let page = self.recording.render_page(&report, &scenario);
         (scenario, page)
     }
@@ -76,23 +77,4 @@ pub(super) fn cluster_creation_step(count: u32) -> Step {
     let mut instructions = vec![CREATE.to_instruction()];
     instructions.extend(Span::from_millis(600_000).map(expect));
     Step { title: "create".to_owned(), instructions }
-}
-
-fn episode_as_standalone_scenario(
-    initial_scenario: &Scenario,
-    episode: &Episode,
-    seed: u64,
-    report: &Report,
-) -> Scenario {
-    let reason = report.reason.as_deref().unwrap_or_default();
-    Scenario {
-        story: vec![
-            format!("Episode {} of `scenarios soak`, seed {seed}.", episode.number),
-            format!("{}: {}", report.verdict, reason.replace('\n', " ").trim()),
-        ],
-        run_as: ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() },
-        cluster: episode.cluster.clone(),
-        steps: vec![cluster_creation_step(episode.cluster.size), episode.step.clone()],
-        ..initial_scenario.clone()
-    }
 }

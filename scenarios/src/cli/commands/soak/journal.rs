@@ -14,7 +14,7 @@ use std::{
 use serde_json::Value;
 
 use super::checkpoint::SoakCheckpoint;
-use crate::cli::commands::{CommandError, bad_input_error, save_report};
+use crate::cli::commands::{CommandResult, bad_input_error, save_report};
 
 pub(super) struct SoakJournal {
     folder: PathBuf,
@@ -27,7 +27,7 @@ pub(in crate::cli::commands) const LOG_FILE: &str = "soak.jsonl";
 const CHECKPOINT_FILE: &str = "reached.json";
 
 impl SoakJournal {
-    pub(super) fn open(folder: &Path) -> Result<Self, CommandError> {
+    pub(super) fn open(folder: &Path) -> CommandResult<Self> {
         let opened = || -> io::Result<File> {
             fs::create_dir_all(folder)?;
             let mut lines =
@@ -39,10 +39,8 @@ impl SoakJournal {
             Ok(lines)
         };
         let lines = opened().map_err(|why| {
-            bad_input_error(format!(
-                "failed to write into the --out directory {}: {why}",
-                folder.display()
-            ))
+            let folder = folder.display();
+            bad_input_error(format!("failed to write into the --out directory {folder}: {why}"))
         })?;
         Ok(Self { folder: folder.to_owned(), lines })
     }
@@ -60,7 +58,7 @@ impl SoakJournal {
         }
     }
 
-    pub(super) fn load_checkpoint(&self) -> Result<Option<SoakCheckpoint>, CommandError> {
+    pub(super) fn load_checkpoint(&self) -> CommandResult<Option<SoakCheckpoint>> {
         let path = self.folder.join(CHECKPOINT_FILE);
         match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -75,14 +73,13 @@ impl SoakJournal {
 
     /// Saves the checkpoint. A failure is only logged.
     pub(super) fn save_checkpoint(&self, checkpoint: &SoakCheckpoint) {
-        if let Err(error) =
-            self.save_file(CHECKPOINT_FILE, &serde_json::json!(checkpoint).to_string())
-        {
+        let text = serde_json::json!(checkpoint).to_string();
+        if let Err(error) = self.save_file(CHECKPOINT_FILE, &text) {
             eprintln!("{error}");
         }
     }
 
-    pub(super) fn save_file(&self, name: &str, text: &str) -> Result<PathBuf, CommandError> {
+    pub(super) fn save_file(&self, name: &str, text: &str) -> CommandResult<PathBuf> {
         let path = self.folder.join(name);
         // On the simulation's thread, the random temporary file name would consume seeded randomness.
         let written = thread::scope(|scope| scope.spawn(|| save_report(&path, text)).join());

@@ -20,7 +20,8 @@ use serde_json::json;
 
 use self::{journal::SoakJournal, metrics::SoakMetrics};
 use super::{
-    CommandError, adapter_setup::into_prepared_world, bad_input_error, fuzz::selected_fault_kinds,
+    CommandError, CommandResult, adapter_setup::into_prepared_world, bad_input_error,
+    fuzz::selected_fault_kinds,
 };
 use crate::{
     cli,
@@ -31,14 +32,14 @@ use crate::{
     },
     scenario::{
         Cluster, EtcdVersion, KubernetesSetup, Scenario, ScenarioOptions, Traffic, VolumeRetention,
-        actions::data::SCHEDULE_BACKUPS, cron_schedule, slot::SlotValue,
+        actions::data::SCHEDULE_BACKUPS, cron_schedule,
     },
     stop_signal, worlds,
 };
 
 const DEFAULT_ETCD_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 
-pub(super) fn run_soak(options: &cli::SoakArgs) -> Result<Verdict, CommandError> {
+pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     validate_options(options)?;
     let kinds = selected_fault_kinds(&options.only, &options.without)?;
     let entered = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
@@ -94,7 +95,7 @@ fn report_soak_already_finished(options: &cli::SoakArgs, checkpoint: SoakCheckpo
     verdict
 }
 
-fn start_metrics_server(options: &cli::SoakArgs) -> Result<SoakMetrics, CommandError> {
+fn start_metrics_server(options: &cli::SoakArgs) -> CommandResult<SoakMetrics> {
     let metrics = SoakMetrics::default();
     if let Some(address) = options.metrics {
         let address = metrics.serve(address).map_err(|error| {
@@ -176,10 +177,9 @@ fn soak_config(
 }
 
 fn versions_to_upgrade_to(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion> {
-    let mut upgrades = if from_command_line.is_empty() {
-        UPGRADE_TARGET_VERSIONS.to_vec()
-    } else {
-        from_command_line.to_vec()
+    let mut upgrades = match from_command_line {
+        [] => UPGRADE_TARGET_VERSIONS.to_vec(),
+        given => given.to_vec(),
     };
     upgrades.sort_unstable();
     upgrades
@@ -189,9 +189,7 @@ fn versions_to_upgrade_to(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion>
 /// episode (round of changes and faults).
 fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
     let mut create = episode::cluster_creation_step(3);
-    let schedule = options
-        .backups
-        .map(|every| SCHEDULE_BACKUPS.to_instruction_with_args([SlotValue::Span(every)]));
+    let schedule = options.backups.map(|every| SCHEDULE_BACKUPS.with_duration(every));
     create.instructions.extend(schedule);
     let planted = options.planted.map(|it| it.name.to_owned());
     Scenario {
@@ -213,7 +211,7 @@ fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
     }
 }
 
-fn validate_options(options: &cli::SoakArgs) -> Result<(), CommandError> {
+fn validate_options(options: &cli::SoakArgs) -> CommandResult {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
         "--etcd (the etcd binary) requires `--world process`. With any other --world, use \
          --etcd-version"

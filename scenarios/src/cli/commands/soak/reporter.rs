@@ -17,7 +17,7 @@ use super::{
 use crate::{
     cli::{
         self,
-        commands::CommandError,
+        commands::CommandResult,
         memory_usage::memory_kib,
         output::{format_seconds, progress::ProgressSpinner},
     },
@@ -250,7 +250,7 @@ impl<'a> SoakReporter<'a> {
         ))
     }
 
-    pub(super) fn finish(mut self, result: RunOutcomeWithTrace) -> Result<Verdict, CommandError> {
+    pub(super) fn finish(mut self, result: RunOutcomeWithTrace) -> CommandResult<Verdict> {
         self.write_final_report();
         let (outcome, interrupted) = (&result.outcome, result.outcome.interrupted);
         let (took, mut verdict, mut reason) =
@@ -288,19 +288,13 @@ impl<'a> SoakReporter<'a> {
         Ok(verdict)
     }
 
-    fn save_failed_episode(
-        &self,
-        result: RunOutcomeWithTrace,
-    ) -> Result<Vec<String>, CommandError> {
+    fn save_failed_episode(&self, result: RunOutcomeWithTrace) -> CommandResult<Vec<String>> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
         let episode = self.episode.clone();
         let wall = real_monotonic_time() - self.began;
-        let (scenario, page) = episode.into_scenario_and_html_report(
-            self.beginning,
-            self.subject.clone(),
-            result,
-            wall,
-        );
+        let subject = self.subject.clone();
+        let (scenario, page) =
+            episode.into_scenario_and_page(self.beginning, subject, result, wall);
         let name = format!("soak-{}", self.subject.seed);
         let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
         let page = journal.save_file(&format!("{name}.html"), &page)?;

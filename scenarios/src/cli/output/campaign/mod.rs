@@ -55,7 +55,7 @@ pub fn campaign_name(options: &FuzzArgs) -> String {
     let last = options.seed_count().map(|count| options.seed.saturating_add(count - 1));
     let last = last.map_or("and up".to_owned(), |last| format!("to {last}"));
     let FuzzArgs { seed, shard, .. } = options;
-    format!("fuzz seeds {seed} {last}, shard {}/{}", shard.index + 1, shard.of)
+    format!("fuzz seeds {seed} {last}, shard {shard}")
 }
 
 /// Renders the text report: findings first, verdict last.
@@ -129,7 +129,7 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
         "first_seed": options.seed,
         "seeds": options.seed_count(),
         "stopped_by": stopped.map(|it| it.to_string()),
-        "shard": format!("{}/{}", options.shard.index + 1, options.shard.of),
+        "shard": options.shard.to_string(),
         "runs": tally.runs,
         "world_days": tally.simulated_days(),
         "wall_s": wall.as_secs_f64(),

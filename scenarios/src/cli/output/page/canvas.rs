@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::escape_markup;
 
 /// The width in pixels that is reserved for the lane names, left of the chart.
-const LEFT_MARGIN: f64 = 200.0;
+pub(super) const LEFT_MARGIN: f64 = 200.0;
 const RIGHT_MARGIN: f64 = 24.0;
 
 /// The minimum zoom factor in a narrow window. Smaller text would be unreadable.
@@ -47,10 +47,6 @@ impl Canvas {
 
     pub(super) fn right_edge(&self) -> f64 {
         self.width - RIGHT_MARGIN
-    }
-
-    pub(super) fn left_edge(&self) -> f64 {
-        LEFT_MARGIN
     }
 
     pub(super) fn pixels_per_second(&self) -> f64 {

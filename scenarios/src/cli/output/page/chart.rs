@@ -11,8 +11,9 @@ use std::{
 use chaos::observation::Condition;
 
 use super::{
-    canvas::Canvas,
+    canvas::{Canvas, LEFT_MARGIN},
     run_log::{FaultSpan, RunLog},
+    writes,
 };
 use crate::{
     cli::output::format_seconds,
@@ -117,22 +118,19 @@ impl ChartBuilder<'_> {
         for (from, to, margin) in self.time_spans_of_equal_value(|snapshot| snapshot.margin) {
             let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
             let (height, fill, hint) = match margin {
-                None => (
-                    PIXELS_PER_VOTER,
-                    "#e5e7eb",
-                    "quorum is unknown: no member returned a member list".into(),
-                ),
+                None => {
+                    let hint = "quorum is unknown: no member returned a member list";
+                    (PIXELS_PER_VOTER, "#e5e7eb", hint.into())
+                }
                 Some(margin) if margin < 0 => {
                     let height = PIXELS_PER_VOTER * -margin as f64;
                     (height, "#c0262d", format!("additional voters needed for quorum: {}", -margin))
                 }
                 Some(margin) => {
                     let height = (margin as f64 * PIXELS_PER_VOTER).max(2.0);
-                    (
-                        height,
-                        "#7fb98d",
-                        format!("members that can still fail without losing quorum: {margin}"),
-                    )
+                    let hint =
+                        format!("members that can still fail without losing quorum: {margin}");
+                    (height, "#7fb98d", hint)
                 }
             };
             let above = margin.is_some_and(|margin| margin >= 0);
@@ -232,7 +230,7 @@ impl ChartBuilder<'_> {
         let snapshots = self.log.snapshots();
         let mut made: BTreeMap<&str, Vec<(&ClusterSnapshot, u64)>> = BTreeMap::new();
         for snapshot in snapshots {
-            for (call, count) in super::writes::writes_except_leases_and_events(snapshot) {
+            for (call, count) in writes::writes_except_leases_and_events(snapshot) {
                 made.entry(call).or_default().push((snapshot, count));
             }
         }
@@ -240,8 +238,7 @@ impl ChartBuilder<'_> {
             self.draw_horizontal_line(self.y + 7.0);
             for (ClusterSnapshot { at, plans, .. }, count) in times {
                 let radius = (2.5 + (count as f64).sqrt()).min(7.0);
-                let rule = super::writes::describe_planner_rule_for_write(call, plans)
-                    .map(|rule| format!(": {rule}"));
+                let rule = writes::rule_for_write(call, plans).map(|rule| format!(": {rule}"));
                 let rule = rule.unwrap_or_default();
                 let hint = format!("{count} × {call}, observed at {}{rule}", format_seconds(*at));
                 let place = (self.canvas.time_to_x(*at), self.y + 7.0);
@@ -300,7 +297,7 @@ impl ChartBuilder<'_> {
             let style = "stroke=\"#c0262d\" stroke-width=\"2\"";
             self.canvas.draw_line((x, 20.0), (x, bottom), style);
             // Extend the label towards the middle so that it is not clipped.
-            let middle = (self.canvas.left_edge() + self.canvas.right_edge()) / 2.0;
+            let middle = (LEFT_MARGIN + self.canvas.right_edge()) / 2.0;
             let anchor = if x > middle { "end" } else { "start" };
             self.draw_failure_reason(x, &mark.what, anchor);
         }
@@ -348,7 +345,7 @@ impl ChartBuilder<'_> {
     }
 
     fn draw_horizontal_line(&mut self, y: f64) {
-        let (left, right) = (self.canvas.left_edge(), self.canvas.right_edge());
+        let (left, right) = (LEFT_MARGIN, self.canvas.right_edge());
         self.canvas.draw_line((left, y), (right, y), "stroke=\"#e5e7eb\" stroke-width=\"1\"");
     }
 }

@@ -24,13 +24,11 @@ pub(super) fn render_events_by_step(report: &Report) -> String {
         if earlier.is_empty() {
             html += &render_event_table(open);
         } else if is_last {
-            html += &render_collapsed_event_table(&format!("{folded} earlier events"), earlier);
+            html += &render_collapsed_table(&format!("{folded} earlier events"), earlier);
             html += &render_event_table(open);
         } else {
-            html += &render_collapsed_event_table(
-                &format!("{} events", step.timeline.len()),
-                &step.timeline,
-            );
+            let summary = format!("{} events", step.timeline.len());
+            html += &render_collapsed_table(&summary, &step.timeline);
         }
         if let Some(why) = &step.failed {
             html += &format!("<p class=\"reason\">failed: {}</p>\n", escape_markup(why));
@@ -67,7 +65,7 @@ fn write_repeated_event_counts(html: &mut String, steps: &[StepReport]) {
     }
 }
 
-fn render_collapsed_event_table(summary: &str, entries: &[TimelineEntry]) -> String {
+fn render_collapsed_table(summary: &str, entries: &[TimelineEntry]) -> String {
     format!("<details>\n<summary>{summary}</summary>\n{}</details>\n", render_event_table(entries))
 }
 

@@ -88,14 +88,10 @@ fn render_charts(report: &Report, until_violation: Option<&Report>, log: &RunLog
     let all = chart::render_chart(report, log, Duration::ZERO);
     let (title, detail) = match until_violation {
         Some(until_violation) => {
-            let (log, from) = (
-                log.clipped_to_end_at(until_violation.took),
-                until_violation.took.saturating_sub(ZOOMED_CHART_DURATION),
-            );
-            (
-                "Timeline up to the first invariant violation".to_owned(),
-                chart::render_chart(until_violation, &log, from),
-            )
+            let log = log.clipped_to_end_at(until_violation.took);
+            let from = until_violation.took.saturating_sub(ZOOMED_CHART_DURATION);
+            let title = "Timeline up to the first invariant violation".to_owned();
+            (title, chart::render_chart(until_violation, &log, from))
         }
         // A run barely longer than the detail window needs only one chart.
         None if report.took < ZOOMED_CHART_DURATION.mul_f64(1.25) => return all,

@@ -18,10 +18,7 @@ pub(super) fn writes_except_leases_and_events(
 ///
 /// If no rule caused the write, as with a status update, lists the rules that were active at the time. Returns `None`
 /// if the operator logged no planner decisions.
-pub(super) fn describe_planner_rule_for_write(
-    call: &str,
-    plans: &LoggedReconcilePlans,
-) -> Option<String> {
+pub(super) fn rule_for_write(call: &str, plans: &LoggedReconcilePlans) -> Option<String> {
     let acting = plans.plans_that_may_have_caused_call(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
     let names = acting.map(|(rule, action)| format!("{rule} ({action})"));
@@ -47,7 +44,7 @@ pub(super) fn render_operator_writes_table(log: &RunLog) -> String {
     let (mut rows, mut has_plans) = (Vec::new(), false);
     for snapshot in log.snapshots() {
         for (call, count) in writes_except_leases_and_events(snapshot) {
-            let rule = describe_planner_rule_for_write(call, &snapshot.plans);
+            let rule = rule_for_write(call, &snapshot.plans);
             has_plans |= rule.is_some();
             rows.push(format!(
                 "<tr><td>{}</td><td>{count} × {}</td><td>{}</td></tr>\n",
