@@ -250,10 +250,8 @@ impl Observation {
     /// requested a restore and `member` was not a voter at the time of the call.
     #[must_use]
     pub fn was_member_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
-        let listed =
-            || self.newest_applied_index_and_member_list().map(|(_, list)| list.voter_ids());
         // Prefer the voters at the time of the call, and fall back to the current ones.
-        let voters = call.before.voters.clone().or_else(listed);
+        let voters = call.before.voters.clone().or_else(|| self.newest_voter_ids());
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
 
@@ -280,6 +278,12 @@ impl Observation {
     pub fn newest_applied_index_and_member_list(&self) -> Option<(u64, &MemberList)> {
         let lists = self.member_statuses().filter_map(|it| Some((it.applied, it.list.as_ref()?)));
         lists.max_by_key(|(applied, _)| *applied)
+    }
+
+    /// Returns the voters in the newest member list, or `None` if no member reported one.
+    #[must_use]
+    pub fn newest_voter_ids(&self) -> Option<BTreeSet<u64>> {
+        self.newest_applied_index_and_member_list().map(|(_, list)| list.voter_ids())
     }
 }
 

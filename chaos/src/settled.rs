@@ -29,11 +29,9 @@ impl Observation {
         if resource.observed_generation != Some(resource.generation) {
             return Err("status.observedGeneration still refers to an earlier spec".to_owned());
         }
-        if resource.ready != voter_count {
-            return Err(format!(
-                "the status says {} ready members, not {voter_count}",
-                resource.ready
-            ));
+        let ready = resource.ready;
+        if ready != voter_count {
+            return Err(format!("the status says {ready} ready members, not {voter_count}"));
         }
         Ok(())
     }
@@ -42,32 +40,30 @@ impl Observation {
     fn check_pods_match_spec(&self, cluster: &ObservedCluster) -> Result<(), String> {
         let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "none".to_owned());
         for pod in &self.pods {
+            let name = &pod.name;
             if !is_same_quantity(pod.memory_limit.as_deref(), cluster.memory_limit.as_deref()) {
                 let (limit, desired) = (shown(&pod.memory_limit), shown(&cluster.memory_limit));
                 return Err(format!(
-                    "pod {} has memory limit {limit}, expected {desired}. Every member must match \
-                     the spec",
-                    pod.name
+                    "pod {name} has memory limit {limit}, expected {desired}. Every member must \
+                     match the spec"
                 ));
             }
             if pod.volume_going {
-                return Err(format!("the PVC of pod {} is terminating", pod.name));
+                return Err(format!("the PVC of pod {name} is terminating"));
             }
             let classes = pod.storage_class.as_ref().zip(cluster.storage_class.as_ref());
             if let Some((class, desired)) = classes.filter(|(class, desired)| class != desired) {
                 return Err(format!(
-                    "the PVC of pod {} has StorageClass {class}, expected {desired}. Every member \
-                     must match the spec",
-                    pod.name
+                    "the PVC of pod {name} has StorageClass {class}, expected {desired}. Every \
+                     member must match the spec"
                 ));
             }
             let (size, desired) = (&pod.volume_size, &cluster.volume_size);
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
                 let (size, desired) = (shown(size), shown(desired));
                 return Err(format!(
-                    "pod {} has volume size {size}, expected {desired}. Every member must match \
-                     the spec",
-                    pod.name
+                    "pod {name} has volume size {size}, expected {desired}. Every member must \
+                     match the spec"
                 ));
             }
         }

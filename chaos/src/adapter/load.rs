@@ -52,17 +52,15 @@ impl Adapter {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let all =
-            serde_saphyr::from_multiple(&text::normalize_shell_script(text)).map_err(|error| {
-                let why = error.to_string();
-                let is_in_braces = why.contains("expected ','") && why.contains("${");
-                if is_in_braces {
-                    why + "\nif a ${placeholder} is inside a YAML flow mapping ({...}), put the \
-                           placeholder in quotes"
-                } else {
-                    why
-                }
-            })?;
+        let text = text::normalize_shell_script(text);
+        let all = serde_saphyr::from_multiple(&text).map_err(|error| {
+            let mut why = error.to_string();
+            if why.contains("expected ','") && why.contains("${") {
+                why += "\nif a ${placeholder} is inside a YAML flow mapping ({...}), put the \
+                        placeholder in quotes";
+            }
+            why
+        })?;
         let [adapter]: [Self; 1] =
             all.try_into().map_err(|_| "the file must contain exactly one YAML document")?;
         let known = ["name", "size", "version", "image", "retention"];
@@ -113,12 +111,9 @@ fn check_placeholders(
             "the `{key}` template uses the unknown placeholder ${{{unknown}}}. Use one of: {allowed}"
         ));
     }
-    match required.iter().find(|name| !placeholder_names(text).any(|it| it == **name)) {
-        Some(missing) => {
-            Err(format!("the `{key}` template must contain the placeholder ${{{missing}}}"))
-        }
-        None => Ok(()),
-    }
+    let missing = required.iter().find(|name| !placeholder_names(text).any(|it| it == **name));
+    let Some(missing) = missing else { return Ok(()) };
+    Err(format!("the `{key}` template must contain the placeholder ${{{missing}}}"))
 }
 
 #[cfg(test)]

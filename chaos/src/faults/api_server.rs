@@ -49,9 +49,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "slow down the API server for <duration>",
         cause: "delays each response to the operator by 2 s, as on an overloaded control plane",
-        begin: |it| {
-            ready_future(intercept_calls_during_fault(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY))))
-        },
+        begin: |it| ready_future(intercept(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY)))),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
@@ -61,7 +59,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
-            ready_future(intercept_calls_during_fault(it, move |_, _| Some(Late(delay))))
+            ready_future(intercept(it, move |_, _| Some(Late(delay))))
         },
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -79,7 +77,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "rejects half of the operator's writes, as when one of two API servers cannot \
                 write",
         begin: |it| {
-            ready_future(intercept_calls_during_fault(it, |call, odd| {
+            ready_future(intercept(it, |call, odd| {
                 (odd && call.writes).then(|| reject_call_for_outage(WriteOutageCause::Storage))
             }))
         },
@@ -100,7 +98,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "rejects half of the operator's writes with 409 Conflict, as when another client \
                 writes the same objects",
         begin: |it| {
-            ready_future(intercept_calls_during_fault(it, |call, odd| {
+            ready_future(intercept(it, |call, odd| {
                 let message = "the object has been modified";
                 (odd && call.writes).then(|| reject_call(409, "Conflict", message))
             }))
@@ -112,7 +110,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "rejects half of the operator's requests with 429 Too Many Requests, as API \
                 Priority and Fairness does under load",
         begin: |it| {
-            ready_future(intercept_calls_during_fault(it, |_, odd| {
+            ready_future(intercept(it, |_, odd| {
                 odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
             }))
         },
@@ -124,9 +122,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "drops the responses to half of the operator's writes, as when a load balancer \
                 drops connections. The writes still take effect",
         begin: |it| {
-            ready_future(intercept_calls_during_fault(it, |call, odd| {
-                (odd && call.writes).then_some(LoseAnswer)
-            }))
+            ready_future(intercept(it, |call, odd| (odd && call.writes).then_some(LoseAnswer)))
         },
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -171,7 +167,7 @@ fn reject_call_for_outage(outage: WriteOutageCause) -> InterceptDecision {
 /// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
 /// scenario can continue.
 fn reject_writes(fault: &ActiveFault, outage: WriteOutageCause) -> WorldResult {
-    intercept_calls_during_fault(fault, move |call, _| {
+    intercept(fault, move |call, _| {
         let is_spared = outage == WriteOutageCause::Webhook && call.name.ends_with(" leases");
         (call.writes && !is_spared).then(|| reject_call_for_outage(outage))
     })?;
@@ -182,7 +178,8 @@ fn reject_writes(fault: &ActiveFault, outage: WriteOutageCause) -> WorldResult {
     Ok(())
 }
 
-fn intercept_calls_during_fault(
+/// Applies `rule` to the operator's calls until `fault` ends.
+fn intercept(
     fault: &ActiveFault,
     rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
 ) -> WorldResult {
@@ -201,8 +198,8 @@ fn pause_operator_watches(fault: &ActiveFault) -> WorldResult {
 }
 
 async fn restart_operator_on_stale_api_server(fault: &ActiveFault) -> WorldResult {
-    let (interceptor, net) =
-        (Arc::clone(fault.interceptor()?), Arc::clone(fault.kubernetes()?.net()));
+    let interceptor = Arc::clone(fault.interceptor()?);
+    let net = Arc::clone(fault.kubernetes()?.net());
     let started = fault.kubernetes()?.start_stale_api_server().await;
     let (host, server) = started.map_err(|error| WorldOperationError::Host {
         doing: "a stale API server".to_owned(),

@@ -64,7 +64,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 burst credits",
         begin: |it| {
             let slow_down = |disk: &Disk| disk.set_fsync_latency(SLOW_FSYNC_DELAY);
-            ready_future(alter_disks_during_fault(it, slow_down, Disk::reset_fsync_latency))
+            ready_future(alter_disks(it, slow_down, Disk::reset_fsync_latency))
         },
         ..DEFAULT_FAULT_DEFINITION
     },
@@ -75,7 +75,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 simulates a disk filled by log files or an uncompacted database",
         begin: |it| {
             let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
-            ready_future(alter_disks_during_fault(it, fill, free))
+            ready_future(alter_disks(it, fill, free))
         },
         ..DEFAULT_FAULT_DEFINITION
     },
@@ -83,11 +83,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 
 /// Calls `change` on each disk of the targeted member. When the fault ends, calls `undo` on the same disks, even if the
 /// member's pod has been deleted by then.
-fn alter_disks_during_fault(
-    fault: &ActiveFault,
-    change: fn(&Disk),
-    undo: fn(&Disk),
-) -> WorldResult {
+fn alter_disks(fault: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
     let disks = fault.pods()?.disks_of_pod(&fault.victim);
     disks.iter().for_each(change);
     fault.add_undo(move || disks.iter().for_each(undo));

@@ -122,12 +122,12 @@ impl FaultDefinition {
     /// fault's original syntax, so it stays the same when the syntax is reworded.
     #[must_use]
     pub fn name(&self) -> String {
-        let name = self.original_scenario_syntax().replace("its <nth> <call>", "a call");
+        let name = self.original_syntax().replace("its <nth> <call>", "a call");
         let name = name.split(" <").next().unwrap_or_default();
         name.trim_end_matches(" for").to_owned()
     }
 
-    fn original_scenario_syntax(&self) -> &'static str {
+    fn original_syntax(&self) -> &'static str {
         self.older_words.unwrap_or(self.words)
     }
 
@@ -186,9 +186,7 @@ impl Fault {
     /// Returns a fault of the kind called `name`, with placeholder parameters.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        all_fault_definitions()
-            .find(|definition| definition.name() == name)
-            .map(Self::from_definition)
+        all_fault_definitions().find(|it| it.name() == name).map(Self::from_definition)
     }
 
     #[must_use]
@@ -268,10 +266,8 @@ impl Fault {
     /// no `<call>` parameter.
     #[must_use]
     pub fn with_trigger_call(self, nth: u32, call: OperatorCall) -> Self {
-        Self {
-            call: self.triggering_call_number_and_kind().map_or(self.call, |_| (nth, call)),
-            ..self
-        }
+        let call = self.triggering_call_number_and_kind().map_or(self.call, |_| (nth, call));
+        Self { call, ..self }
     }
 
     /// Whether the scenario leaves it to the harness to choose which member or backup object the fault hits.
@@ -304,11 +300,8 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;
-        let words = if f.alternate() {
-            self.definition.original_scenario_syntax()
-        } else {
-            self.definition.words
-        };
+        let definition = self.definition;
+        let words = if f.alternate() { definition.original_syntax() } else { definition.words };
         let text = words.replace("<member>", &self.target.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
         let text = text.replace("<peer>", &self.peer.to_string());

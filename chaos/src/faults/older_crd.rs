@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::{
     inspect::{ignore_not_found_or_conflict, kubernetes_error},
     json_path,
-    world::{ActiveFault, WorldOperationError, WorldResult, unsupported_error},
+    world::{ActiveFault, WorldResult, unsupported_error},
 };
 
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
@@ -25,7 +25,7 @@ const PRESERVE_UNKNOWN_FIELDS_KEY: &str = "x-kubernetes-preserve-unknown-fields"
 /// The fields that the API server prunes while an older revision of `etcdcluster-crd.yaml` is installed. An entry `(n,
 /// fields)` means that revision `n` and all earlier revisions lack `fields`. Fields that
 /// `x-kubernetes-preserve-unknown-fields` protects from pruning are not listed.
-const PRUNED_FIELDS_BY_CRD_REVISION: [(u32, &[&str]); 9] = [
+const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
     (5, &["spec.backup", "spec.bootstrap", "status.backup"]),
     (7, &["spec.tls", "status.tls"]),
@@ -98,9 +98,9 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
     let current = crd_api(&kube).get(CRD_NAME).await;
     let current = current.map_err(|error| kubernetes_error("read the CRD", error))?;
     let before = list_clusters(&kube, &namespace).await?;
-    let (revision, _) = *PRUNED_FIELDS_BY_CRD_REVISION
+    let (revision, _) = *PRUNED_FIELDS_BY_REVISION
         .choose(&mut fault.seed.stream("revision"))
-        .unwrap_or(&PRUNED_FIELDS_BY_CRD_REVISION[0]);
+        .unwrap_or(&PRUNED_FIELDS_BY_REVISION[0]);
     let mut older = current.clone();
     older.annotations_mut().insert(CRD_REVISION_ANNOTATION.to_owned(), revision.to_string());
     for version in older.data["spec"]["versions"].as_array_mut().into_iter().flatten() {
@@ -114,13 +114,11 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
             restore_pruned_fields(&kube, &namespace, &saved.1, revision).await
         }
     });
-    fault.kubernetes()?.trace().record(
-        "fault",
-        format!(
-            "the test replaces the EtcdCluster CRD with an older one that lacks the newer fields \
-             ({CRD_REVISION_ANNOTATION}={revision})"
-        ),
+    let message = format!(
+        "the test replaces the EtcdCluster CRD with an older one that lacks the newer fields \
+         ({CRD_REVISION_ANNOTATION}={revision})"
     );
+    fault.kubernetes()?.trace().record("fault", message);
     apply_crd(&fault.world.kube(), &older).await
 }
 
@@ -134,10 +132,7 @@ fn cluster_api(kube: &Client, namespace: &str) -> Api<DynamicObject> {
     Api::namespaced_with(kube.clone(), namespace, &ApiResource::from_gvk(&kind))
 }
 
-async fn list_clusters(
-    kube: &Client,
-    namespace: &str,
-) -> Result<Vec<DynamicObject>, WorldOperationError> {
+async fn list_clusters(kube: &Client, namespace: &str) -> WorldResult<Vec<DynamicObject>> {
     let listed = cluster_api(kube, namespace).list(&ListParams::default()).await;
     listed.map(|list| list.items).map_err(|error| kubernetes_error("list the EtcdClusters", error))
 }
@@ -151,14 +146,13 @@ async fn apply_crd(kube: &Client, crd: &DynamicObject) -> WorldResult {
     patched.map(drop).map_err(|error| kubernetes_error("apply the CRD", error))
 }
 
-fn fields_missing_from_crd_revision(revision: u32) -> impl Iterator<Item = &'static str> {
-    let later =
-        PRUNED_FIELDS_BY_CRD_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
+fn fields_missing_from(revision: u32) -> impl Iterator<Item = &'static str> {
+    let later = PRUNED_FIELDS_BY_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
     later.flat_map(|(_, fields)| fields.iter().copied())
 }
 
 fn downgrade_to_crd_revision(schema: &mut Value, revision: u32) {
-    for field in fields_missing_from_crd_revision(revision) {
+    for field in fields_missing_from(revision) {
         let Some((path, name)) = field.rsplit_once('.') else { continue };
         // The parent is missing if this revision lacks it too.
         let parent = path.split('.').try_fold(&mut *schema, |schema, name| {
@@ -182,8 +176,7 @@ async fn restore_pruned_fields(
 ) -> WorldResult {
     for cluster in list_clusters(kube, namespace).await? {
         let earlier = before.iter().find(|it| it.uid() == cluster.uid());
-        let patch = earlier
-            .and_then(|it| patch_to_restore_pruned_fields(&it.data, &cluster.data, revision));
+        let patch = earlier.and_then(|it| restoring_patch(&it.data, &cluster.data, revision));
         let Some(patch) = patch.map(Patch::Merge) else { continue };
         let (name, params) = (cluster.name_any(), PatchParams::default());
         let patched = cluster_api(kube, namespace).patch(&name, &params, &patch).await;
@@ -196,11 +189,9 @@ async fn restore_pruned_fields(
 
 /// Returns a merge patch that restores the spec fields that `current` lost while CRD `revision` was installed. The
 /// values are copied from `before`. Returns `None` if there is nothing to restore.
-fn patch_to_restore_pruned_fields(before: &Value, current: &Value, revision: u32) -> Option<Value> {
+fn restoring_patch(before: &Value, current: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
-    for field in
-        fields_missing_from_crd_revision(revision).filter(|field| field.starts_with("spec."))
-    {
+    for field in fields_missing_from(revision).filter(|field| field.starts_with("spec.")) {
         let pointer = format!("/{}", field.replace('.', "/"));
         // A missing parent is restored as a whole if it was pruned. Otherwise the user removed it.
         let has_parent =
@@ -227,8 +218,8 @@ mod tests {
     fn every_listed_field_is_in_the_current_crd_and_not_in_the_oldest() {
         let current = current_schema();
         let mut oldest = current.clone();
-        downgrade_to_crd_revision(&mut oldest, PRUNED_FIELDS_BY_CRD_REVISION[0].0);
-        for field in fields_missing_from_crd_revision(0) {
+        downgrade_to_crd_revision(&mut oldest, PRUNED_FIELDS_BY_REVISION[0].0);
+        for field in fields_missing_from(0) {
             let pointer = format!("/properties/{}", field.replace('.', "/properties/"));
             let pointer = pointer.replace("/members/", "/members/items/");
             assert!(current.pointer(&pointer).is_some(), "{field}");
@@ -248,7 +239,7 @@ mod tests {
 
     #[test]
     fn every_revision_has_a_structural_schema() {
-        for (revision, _) in PRUNED_FIELDS_BY_CRD_REVISION {
+        for (revision, _) in PRUNED_FIELDS_BY_REVISION {
             let mut schema = current_schema();
             downgrade_to_crd_revision(&mut schema, revision);
             assert!(is_structural(&schema), "{revision}");
@@ -259,10 +250,10 @@ mod tests {
     fn a_nested_field_is_pruned_and_is_restored_only_into_its_parent() {
         let before = json!({"spec": {"tls": {"issuerRef": {"name": "a"}}}});
         let now = json!({"spec": {"tls": {}}});
-        assert_eq!(patch_to_restore_pruned_fields(&before, &now, 8), Some(before.clone()));
-        assert_eq!(patch_to_restore_pruned_fields(&before, &now, 10), None);
-        assert_eq!(patch_to_restore_pruned_fields(&before, &json!({"spec": {}}), 8), None);
-        assert_eq!(patch_to_restore_pruned_fields(&before, &json!({"spec": {}}), 7), Some(before));
+        assert_eq!(restoring_patch(&before, &now, 8), Some(before.clone()));
+        assert_eq!(restoring_patch(&before, &now, 10), None);
+        assert_eq!(restoring_patch(&before, &json!({"spec": {}}), 8), None);
+        assert_eq!(restoring_patch(&before, &json!({"spec": {}}), 7), Some(before));
     }
 
     #[test]
@@ -270,8 +261,8 @@ mod tests {
         let before = json!({"spec": {"size": 3, "tls": {}, "options": {"flags": {"a": "b"}}}});
         let now = json!({"spec": {"options": {}}});
         let flags = json!({"spec": {"options": {"flags": {"a": "b"}}}});
-        assert_eq!(patch_to_restore_pruned_fields(&before, &now, 13), Some(flags));
-        assert_eq!(patch_to_restore_pruned_fields(&before, &now, 15), None);
-        assert_eq!(patch_to_restore_pruned_fields(&before, &before, 4), None);
+        assert_eq!(restoring_patch(&before, &now, 13), Some(flags));
+        assert_eq!(restoring_patch(&before, &now, 15), None);
+        assert_eq!(restoring_patch(&before, &before, 4), None);
     }
 }

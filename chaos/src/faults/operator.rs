@@ -8,8 +8,8 @@ use simulator::{
 };
 
 use super::{
-    DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation,
-    other_build::MimicOlderOperatorInterceptor, ready_future,
+    DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, other_build::MimicOlderOperator,
+    ready_future,
 };
 use crate::{
     targeting::OperatorKillTiming,
@@ -38,9 +38,7 @@ pub const RUN_OTHER_OPERATOR_VERSION: FaultDefinition = FaultDefinition {
             simulates an operator left running on a developer's laptop or in another \
             installation",
     odds: 0.05,
-    begin: |it| {
-        ready_future(run_second_operator(it, Some(Arc::new(MimicOlderOperatorInterceptor))))
-    },
+    begin: |it| ready_future(run_second_operator(it, Some(Arc::new(MimicOlderOperator)))),
     ..OPERATOR_FAULT_DEFAULTS
 };
 

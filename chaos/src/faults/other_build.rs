@@ -12,42 +12,40 @@ use simulator::world::{
     CallDestination, InterceptDecision, OutgoingCall, OutgoingCallInterceptor, WatchRewriter,
 };
 
+use self::Direction::{Read, Written};
+
 const GRACE_PERIOD_JSON_POINTER: &str = "/spec/template/spec/terminationGracePeriodSeconds";
 const TEMPLATE_HASH_JSON_POINTER: &str =
     "/spec/template/metadata/annotations/etcd.etcd.io~1template-hash";
 const POD_HASH_JSON_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1template-hash";
 const TEMPLATE_VERSION_JSON_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1rendering";
 
-pub(super) struct MimicOlderOperatorInterceptor;
+pub(super) struct MimicOlderOperator;
 
 #[derive(Clone, Copy)]
-enum ObjectReadOrWrite {
+enum Direction {
     Written,
     Read,
 }
 
-impl OutgoingCallInterceptor for MimicOlderOperatorInterceptor {
+impl OutgoingCallInterceptor for MimicOlderOperator {
     fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
         InterceptDecision::Pass
     }
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let deletes = call.name.starts_with("DELETE ");
-        disguise_operator_version_in_body(call, ObjectReadOrWrite::Written, body)
-            .filter(|_| !deletes)
+        disguise_body(call, Written, body).filter(|_| !deletes)
     }
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
-        disguise_operator_version_in_body(call, ObjectReadOrWrite::Read, body)
+        disguise_body(call, Read, body)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
         let call = call.clone();
         is_pod_or_stateful_set_call(&call).then(|| -> WatchRewriter {
-            Box::new(move |line| {
-                disguise_operator_version_in_body(&call, ObjectReadOrWrite::Read, line)
-                    .map(Vec::from)
-            })
+            Box::new(move |line| disguise_body(&call, Read, line).map(Vec::from))
         })
     }
 }
@@ -57,34 +55,28 @@ fn is_pod_or_stateful_set_call(call: &OutgoingCall) -> bool {
     call.to == CallDestination::Kubernetes && matches!(resource, Some("statefulsets" | "pods"))
 }
 
-fn disguise_operator_version_in_body(
-    call: &OutgoingCall,
-    direction: ObjectReadOrWrite,
-    body: &[u8],
-) -> Option<Bytes> {
+fn disguise_body(call: &OutgoingCall, direction: Direction, body: &[u8]) -> Option<Bytes> {
     if !is_pod_or_stateful_set_call(call) {
         return None;
     }
     let mut json: Value = serde_json::from_slice(body).ok()?;
     // A list has `items`, a watch event has `object`, and any other body is the object itself.
     if let Some(items) = json.get_mut("items").and_then(Value::as_array_mut) {
-        items
-            .iter_mut()
-            .for_each(|object| disguise_as_written_by_older_operator(object, direction));
+        items.iter_mut().for_each(|object| disguise_object(object, direction));
     } else if let Some(object) = json.get_mut("object") {
-        disguise_as_written_by_older_operator(object, direction);
+        disguise_object(object, direction);
     } else {
-        disguise_as_written_by_older_operator(&mut json, direction);
+        disguise_object(&mut json, direction);
     }
     Some(json.to_string().into())
 }
 
 /// Makes a pod or StatefulSet that an operator writes look as if an older operator version had written it. For an
 /// object that the operator reads, reverses that change.
-fn disguise_as_written_by_older_operator(object: &mut Value, direction: ObjectReadOrWrite) {
+fn disguise_object(object: &mut Value, direction: Direction) {
     let step = match direction {
-        ObjectReadOrWrite::Written => 1,
-        ObjectReadOrWrite::Read => -1,
+        Written => 1,
+        Read => -1,
     };
     if let Some(grace) = object.pointer_mut(GRACE_PERIOD_JSON_POINTER) {
         *grace = json!(grace.as_i64().unwrap_or_default() + step);
@@ -123,19 +115,18 @@ mod tests {
     #[test]
     fn the_other_build_writes_different_pods_and_reads_them_back_unchanged() {
         let (desired, patch) = (stateful_set(30, "1a2b", "4"), api_call("PATCH statefulsets"));
-        let sent = MimicOlderOperatorInterceptor.request(&patch, &Bytes::from(desired.to_string()));
+        let sent = MimicOlderOperator.request(&patch, &Bytes::from(desired.to_string()));
         let sent = sent.expect("another body");
         let stored: Value = serde_json::from_slice(&sent).expect("JSON");
         assert_eq!(stored, stateful_set(31, "b2a1", "3"));
-        let read = MimicOlderOperatorInterceptor.answer(&patch, &sent).expect("another body");
+        let read = MimicOlderOperator.answer(&patch, &sent).expect("another body");
         assert_eq!(serde_json::from_slice::<Value>(&read).expect("JSON"), desired);
-        assert_eq!(MimicOlderOperatorInterceptor.request(&api_call("PATCH services"), &sent), None);
+        assert_eq!(MimicOlderOperator.request(&api_call("PATCH services"), &sent), None);
     }
 
     #[test]
     fn the_other_build_sees_our_writes_as_newer() {
-        let retell =
-            MimicOlderOperatorInterceptor.retell(&api_call("WATCH statefulsets")).expect("one");
+        let retell = MimicOlderOperator.retell(&api_call("WATCH statefulsets")).expect("one");
         let line = json!({"type": "ADDED", "object": stateful_set(30, "1a2b", "4")}).to_string();
         let json: Value =
             serde_json::from_slice(&retell(line.as_bytes()).expect("a line")).expect("JSON");

@@ -27,8 +27,8 @@ const KINDS_CREATED_BY_OPERATOR: [(&str, &str, &str); 7] = [
 
 /// Keeps deleting the cluster's objects that Argo CD with `selfHeal` would prune, until the fault ends.
 pub(super) fn start_gitops_pruning(fault: &ActiveFault) -> WorldResult {
-    let (kube, namespace, cluster) =
-        (fault.world.kube(), fault.namespace.clone(), fault.cluster.clone());
+    let kube = fault.world.kube();
+    let (namespace, cluster) = (fault.namespace.clone(), fault.cluster.clone());
     repeat_during_fault(fault, move || {
         let (kube, namespace, cluster) = (kube.clone(), namespace.clone(), cluster.clone());
         async move {

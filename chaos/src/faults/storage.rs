@@ -8,7 +8,7 @@ use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, ready_futu
 use crate::{
     Observation,
     targeting::{FaultDamageKind, FaultTarget, FaultVictim},
-    world::{ActiveFault, BackupStoreFile, SimPods, World, WorldOperationError, WorldResult},
+    world::{ActiveFault, BackupStoreFile, SimPods, World, WorldResult},
 };
 
 const DEFAULTS_FOR_BACKUP_FILE_FAULTS: FaultDefinition = FaultDefinition {
@@ -63,10 +63,10 @@ fn can_roll_back_volume(world: &dyn World, observed: &Observation, victim: &Faul
     let mut copies = Vec::new();
     for member in FaultTarget::All.ranked_victims(observed, 0) {
         for disk in pods.disks_of_pod(&member) {
-            let of_voters =
-                disk.data_dir_summaries().into_iter().filter(|it| voters.contains(&it.member));
-            copies
-                .extend(of_voters.map(|it| (member.pod == victim.pod, disk.clone(), it.committed)));
+            let is_victim = member.pod == victim.pod;
+            let data = disk.data_dir_summaries().into_iter();
+            let of_voters = data.filter(|it| voters.contains(&it.member));
+            copies.extend(of_voters.map(|it| (is_victim, disk.clone(), it.committed)));
         }
     }
     let newest = copies.iter().map(|(.., committed)| committed).max_by_key(|it| it.index);
@@ -92,16 +92,12 @@ fn hide_backup_object_temporarily(fault: &ActiveFault) -> WorldResult {
     Ok(())
 }
 
-fn remove_random_backup_object(
-    fault: &ActiveFault,
-) -> Result<Option<BackupStoreFile>, WorldOperationError> {
+fn remove_random_backup_object(fault: &ActiveFault) -> WorldResult<Option<BackupStoreFile>> {
     let chosen = choose_backup_object(fault.pods()?, &mut fault.seed.stream("object"));
     if let Some(object) = &chosen {
         object.remove();
-        fault
-            .kubernetes()?
-            .trace()
-            .record("fault", format!("removed {} from the backup store", object.key));
+        let message = format!("removed {} from the backup store", object.key);
+        fault.kubernetes()?.trace().record("fault", message);
     }
     Ok(chosen)
 }

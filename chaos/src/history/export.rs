@@ -102,8 +102,7 @@ mod tests {
     #[test]
     fn a_history_is_written_in_the_documented_format_and_read_back() {
         let reads = vec![recorded_read("a", (6, 7), 2, Some(("x", 2)))];
-        let mut history =
-            history_from_puts_and_reads(vec![recorded_put("a", "x", (0, 1), None)], reads);
+        let mut history = history_of(vec![recorded_put("a", "x", (0, 1), None)], reads);
         let compare_failed = OperationOutcome::CompareFailed { revision: 2, found: None };
         history.shared = vec![
             shared_operation((2, 3), compare_and_swap_request(Some("y"), "z"), compare_failed),

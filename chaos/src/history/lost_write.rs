@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn a_key_that_vanished_is_a_violation() {
         let puts = vec![recorded_put("a", "x", (0, 5), Some(4))];
-        let lost = history_from_puts_and_reads(puts, vec![recorded_read("a", (6, 10), 9, None)]);
+        let lost = history_of(puts, vec![recorded_read("a", (6, 10), 9, None)]);
         assert!(check(&lost)[0].evidence.contains("returned nothing"), "{:?}", check(&lost));
     }
 
@@ -56,7 +56,7 @@ mod tests {
         let puts =
             vec![recorded_put("a", "x", (0, 5), Some(4)), recorded_put("a", "y", (5, 6), Some(6))];
         let reads = vec![recorded_read("a", (7, 10), 9, Some(("x", 4)))];
-        assert_eq!(check(&history_from_puts_and_reads(puts, reads)).len(), 1);
+        assert_eq!(check(&history_of(puts, reads)).len(), 1);
     }
 
     #[test]
@@ -64,6 +64,6 @@ mod tests {
         let puts =
             vec![recorded_put("a", "x", (0, 5), Some(4)), recorded_put("a", "y", (5, 11), Some(6))];
         let reads = vec![recorded_read("a", (7, 10), 5, Some(("x", 4)))];
-        assert_eq!(check(&history_from_puts_and_reads(puts, reads)), []);
+        assert_eq!(check(&history_of(puts, reads)), []);
     }
 }

@@ -232,10 +232,7 @@ pub(crate) mod example {
         Request::CompareAndSwap { expected: expected.map(str::to_owned), value: value.to_owned() }
     }
 
-    pub(crate) fn history_from_puts_and_reads(
-        puts: Vec<RecordedPut>,
-        reads: Vec<RecordedRead>,
-    ) -> History {
+    pub(crate) fn history_of(puts: Vec<RecordedPut>, reads: Vec<RecordedRead>) -> History {
         History { puts, reads, ..History::default() }
     }
 }
@@ -251,7 +248,7 @@ mod tests {
             recorded_put("a", "2", (20, 500), Some(3)),
             recorded_put("a", "3", (510, 600), None),
         ];
-        let history = history_from_puts_and_reads(puts, vec![]);
+        let history = history_of(puts, vec![]);
         let stall = |from, to| {
             let (from, to) = (Duration::from_millis(from), Duration::from_millis(to));
             history.longest_stall(from, to).as_millis()
@@ -265,7 +262,7 @@ mod tests {
     fn the_longest_stall_counts_up_to_the_end_of_traffic() {
         let first = recorded_put("a", "1", (0, 10), Some(2));
         let puts = vec![first, recorded_put("a", "2", (20, 60), Some(3))];
-        let history = history_from_puts_and_reads(puts, vec![]);
+        let history = history_of(puts, vec![]);
         assert_eq!(history.summary(Duration::from_millis(80)).longest_stall_ms, 50);
         assert_eq!(history.summary(Duration::from_millis(500)).longest_stall_ms, 440);
     }
@@ -279,8 +276,7 @@ mod tests {
 
     #[test]
     fn write_without_a_response_is_counted_as_unknown() {
-        let history =
-            history_from_puts_and_reads(vec![recorded_put("a", "1", (0, 10), None)], vec![]);
+        let history = history_of(vec![recorded_put("a", "1", (0, 10), None)], vec![]);
         let summary = history.summary(Duration::from_millis(20));
         assert_eq!((summary.acknowledged, summary.unknown), (0, 1));
     }

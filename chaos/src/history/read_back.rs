@@ -10,6 +10,7 @@ use std::{collections::BTreeMap, time::Duration};
 use etcd_client::{Error, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
 use tokio::time::Instant;
 
+use self::ReadAtRevisionOutcome::{Compacted, Value};
 use super::{History, RecordedPut};
 pub use crate::compat::history_read_back::*;
 use crate::{
@@ -47,7 +48,7 @@ const READ_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const READ_BATCH_SIZE: usize = 100;
 
 /// In an etcd range request, revision 0 means the current revision.
-const LATEST_REVISION_SENTINEL: i64 = 0;
+const LATEST_REVISION: i64 = 0;
 
 /// Checks that etcd still has every acknowledged write in `history`, by reading each write back.
 ///
@@ -68,15 +69,18 @@ pub async fn read_back(
         }
         for &(put, revision) in writes {
             let then = read_at_revision(&mut connection, connector, put, revision).await?;
-            let is_compacted = matches!(then, ReadAtRevisionOutcome::Compacted);
+            let is_compacted = matches!(then, Compacted);
             if is_compacted && !current.contains_key(put.key.as_str()) {
                 let now =
-                    read_at_revision(&mut connection, connector, put, LATEST_REVISION_SENTINEL)
-                        .await?;
+                    read_at_revision(&mut connection, connector, put, LATEST_REVISION).await?;
                 current.insert(&put.key, now);
             }
             let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
-            match answer.key_value() {
+            let stored = match answer {
+                Value(pair) => pair.as_ref(),
+                Compacted => None,
+            };
+            match stored {
                 Some(pair) if is_compacted && reflects_put_or_later_write(pair, put, revision) => {
                     result.compacted += 1;
                 }
@@ -133,15 +137,6 @@ enum ReadAtRevisionOutcome {
     Compacted,
 }
 
-impl ReadAtRevisionOutcome {
-    fn key_value(&self) -> Option<&KeyValue> {
-        match self {
-            Self::Value(pair) => pair.as_ref(),
-            Self::Compacted => None,
-        }
-    }
-}
-
 async fn read_at_revision(
     connection: &mut Connection,
     connector: &dyn Connector,
@@ -155,14 +150,14 @@ async fn read_at_revision(
         let request = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
         match connection.send_request(connector, request).await {
             Ok(response) => {
-                return Ok(ReadAtRevisionOutcome::Value(response.kvs().first().cloned()));
+                return Ok(Value(response.kvs().first().cloned()));
             }
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
-                return Ok(ReadAtRevisionOutcome::Compacted);
+                return Ok(Compacted);
             }
             // The cluster is behind an acknowledged revision, so the write is lost.
             Err(Error::GRpcStatus(status)) if status.message().contains("future revision") => {
-                return Ok(ReadAtRevisionOutcome::Value(None));
+                return Ok(Value(None));
             }
             Err(error) if began.elapsed() >= READ_RETRY_TIMEOUT => {
                 let (key, why) = (put.key.clone(), error.to_string());

@@ -76,7 +76,7 @@ mod tests {
     fn a_read_behind_an_earlier_write_is_a_violation() {
         let puts = vec![recorded_put("a", "x", (0, 5), Some(4))];
         let reads = vec![recorded_read("b", (6, 10), 3, None)];
-        let found = check(&history_from_puts_and_reads(puts, reads));
+        let found = check(&history_of(puts, reads));
         assert_eq!(found.len(), 1);
         assert!(found[0].evidence.contains("a read of b got revision 3"), "{found:?}");
     }
@@ -85,7 +85,7 @@ mod tests {
     fn two_writes_never_share_a_revision() {
         let puts =
             vec![recorded_put("a", "x", (0, 5), Some(4)), recorded_put("a", "y", (6, 9), Some(4))];
-        assert_eq!(check(&history_from_puts_and_reads(puts, vec![])).len(), 1);
+        assert_eq!(check(&history_of(puts, vec![])).len(), 1);
     }
 
     #[test]
@@ -104,6 +104,6 @@ mod tests {
         let reads =
             vec![recorded_read("b", (6, 10), 3, None), recorded_read("b", (11, 12), 4, None)];
         let puts = vec![recorded_put("a", "x", (0, 8), Some(4))];
-        assert_eq!(check(&history_from_puts_and_reads(puts, reads)), []);
+        assert_eq!(check(&history_of(puts, reads)), []);
     }
 }

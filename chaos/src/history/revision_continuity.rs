@@ -34,7 +34,7 @@ mod tests {
     fn a_smaller_revision_than_before_is_a_violation() {
         let puts = || vec![recorded_put("a", "x", (0, 5), Some(40))];
         let reads = || vec![recorded_read("a", (6, 10), 41, None)];
-        let after = |after| History { after, ..history_from_puts_and_reads(puts(), reads()) };
+        let after = |after| History { after, ..history_of(puts(), reads()) };
         assert_eq!(check(&after(0)), []);
         assert_eq!(check(&after(40)), []);
         let back = check(&after(41));

@@ -49,7 +49,7 @@ mod tests {
     use crate::history::RecordedRead;
 
     fn assert_violation(puts: Vec<RecordedPut>, read: RecordedRead, why: &str) {
-        let found = check(&history_from_puts_and_reads(puts, vec![read]));
+        let found = check(&history_of(puts, vec![read]));
         assert!(found.iter().any(|it| it.evidence.contains(why)), "{found:?}");
     }
 
@@ -80,6 +80,6 @@ mod tests {
     fn a_write_of_unknown_outcome_may_be_read() {
         let puts = vec![recorded_put("a", "x", (0, 5), None)];
         let reads = vec![recorded_read("a", (6, 10), 9, Some(("x", 7)))];
-        assert_eq!(check(&history_from_puts_and_reads(puts, reads)), []);
+        assert_eq!(check(&history_of(puts, reads)), []);
     }
 }

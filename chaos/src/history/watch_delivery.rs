@@ -38,11 +38,10 @@ pub fn check_watch_delivery(
             why: "the watching client never completed its first read, so its watch never started"
                 .to_owned(),
         }),
-        Some(put) => findings.violations.extend(find_undelivered_write(
-            history,
-            received,
-            put.ended + WATCH_DELIVERY_TIMEOUT,
-        )),
+        Some(put) => {
+            let due = put.ended + WATCH_DELIVERY_TIMEOUT;
+            findings.violations.extend(find_undelivered_write(history, received, due));
+        }
     }
     findings
 }
@@ -66,12 +65,10 @@ pub fn is_watcher_behind(
     received: &WritesReceivedByWatcher,
     until: Duration,
 ) -> bool {
-    match received.since {
-        None => history.acknowledged_puts().next().is_some(),
-        Some(_) => {
-            find_undelivered_write(history, received, until + WATCH_DELIVERY_TIMEOUT).is_some()
-        }
+    if received.since.is_none() {
+        return history.acknowledged_puts().next().is_some();
     }
+    find_undelivered_write(history, received, until + WATCH_DELIVERY_TIMEOUT).is_some()
 }
 
 /// Returns a violation for the first write that the watcher has not received within [`WATCH_DELIVERY_TIMEOUT`].
@@ -101,52 +98,35 @@ pub fn find_undelivered_write(
 mod tests {
     use super::{super::example::*, *};
 
+    fn watching_since(millis: u64) -> WritesReceivedByWatcher {
+        WritesReceivedByWatcher { since: Some(Duration::from_millis(millis)), values: [].into() }
+    }
+
     #[test]
     fn undelivered_write_is_a_violation() {
-        let history =
-            history_from_puts_and_reads(vec![recorded_put("a", "x", (5, 9), Some(4))], vec![]);
-        let mut received = WritesReceivedByWatcher {
-            since: Some(Duration::from_millis(5)),
-            ..WritesReceivedByWatcher::default()
-        };
+        let history = history_of(vec![recorded_put("a", "x", (5, 9), Some(4))], vec![]);
+        let missed = |received, now| find_undelivered_write(&history, &received, now);
         let late = Duration::from_secs(90);
-        assert_eq!(
-            find_undelivered_write(&history, &received, WATCH_DELIVERY_TIMEOUT),
-            None,
-            "not due yet"
-        );
-        let violation = find_undelivered_write(&history, &received, late).expect("a violation");
+        assert_eq!(missed(watching_since(5), WATCH_DELIVERY_TIMEOUT), None, "not due yet");
+        let violation = missed(watching_since(5), late).expect("a violation");
         assert!(violation.evidence.contains("revision 4"), "{violation:?}");
-        received.since = Some(Duration::from_millis(6));
-        assert_eq!(
-            find_undelivered_write(&history, &received, late),
-            None,
-            "the write began before the watch"
-        );
-        received.since = Some(Duration::from_millis(5));
+        assert_eq!(missed(watching_since(6), late), None, "the write began before the watch");
+        let mut received = watching_since(5);
         received.values.insert(("a".to_owned(), "x".to_owned()));
-        assert_eq!(find_undelivered_write(&history, &received, late), None);
-        received = WritesReceivedByWatcher::default();
-        assert_eq!(
-            find_undelivered_write(&history, &received, late),
-            None,
-            "no client is watching"
-        );
+        assert_eq!(missed(received, late), None);
+        assert_eq!(missed(WritesReceivedByWatcher::default(), late), None, "no client is watching");
     }
 
     /// Returns a history with one acknowledged write at each of these times, in seconds.
     fn writes_at(seconds: impl Iterator<Item = u64>) -> History {
         let puts =
             seconds.map(|it| recorded_put("a", &it.to_string(), (it * 1000, it * 1000), Some(4)));
-        history_from_puts_and_reads(puts.collect(), vec![])
+        history_of(puts.collect(), vec![])
     }
 
     #[test]
     fn an_outage_does_not_count_against_the_watcher() {
-        let deaf = WritesReceivedByWatcher {
-            since: Some(Duration::ZERO),
-            ..WritesReceivedByWatcher::default()
-        };
+        let deaf = watching_since(0);
         let violations = |end| {
             let history = writes_at((0..5).chain(900..end));
             check_watch_delivery(&history, &deaf, Duration::from_secs(end)).violations.len()
@@ -164,10 +144,7 @@ mod tests {
 
     #[test]
     fn a_watcher_is_behind_until_it_has_the_writes_up_to_the_given_time() {
-        let mut received = WritesReceivedByWatcher {
-            since: Some(Duration::ZERO),
-            ..WritesReceivedByWatcher::default()
-        };
+        let mut received = watching_since(0);
         received.values.insert(("a".to_owned(), "0".to_owned()));
         let behind =
             |until| is_watcher_behind(&writes_at(0..2), &received, Duration::from_secs(until));

@@ -4,14 +4,10 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Api, Client, api::DeleteParams};
 
 use super::{ignore_not_found_or_conflict, kubernetes_error};
-use crate::world::WorldOperationError;
+use crate::world::WorldResult;
 
 /// Deletes the PVCs that a pod mounts and returns their names. They stay in `Terminating` until no pod uses them.
-pub async fn delete_pvcs_of_pod(
-    kube: Client,
-    ns: &str,
-    pod: &str,
-) -> Result<Vec<String>, WorldOperationError> {
+pub async fn delete_pvcs_of_pod(kube: Client, ns: &str, pod: &str) -> WorldResult<Vec<String>> {
     let pods: Api<Pod> = Api::namespaced(kube.clone(), ns);
     let found = pods.get_opt(pod).await;
     let found = found.map_err(|error| kubernetes_error(&format!("read pod {pod}"), error))?;

@@ -3,7 +3,7 @@
 //! By default, pods are matched by name (`CLUSTER-ORDINAL`), because a third-party operator may not label them. An
 //! [`Adapter`], the test configuration for such an operator, can specify a selector instead.
 
-use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Api, Client, api::ListParams};
 
 use super::kubernetes_error;
@@ -18,10 +18,10 @@ pub async fn list_member_pods(
     cluster: &str,
     adapter: Option<&Adapter>,
 ) -> Result<Vec<PodWithAddress>, WorldOperationError> {
-    let api: Api<core::Pod> = Api::namespaced(kube, namespace);
+    let api: Api<Pod> = Api::namespaced(kube, namespace);
     let found = api.list(&ListParams::default()).await;
     let found = found.map_err(|error| kubernetes_error("list the pods", error))?;
-    let claims: Api<core::PersistentVolumeClaim> = Api::namespaced(api.into_client(), namespace);
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(api.into_client(), namespace);
     let claims = claims.list(&ListParams::default()).await;
     let claims = claims.map_err(|error| kubernetes_error("list the PVCs", error))?;
     Ok(select_member_pods(cluster, &found.items, &claims.items, adapter))
@@ -30,8 +30,8 @@ pub async fn list_member_pods(
 /// Selects the pods of `cluster` from `all_pods`, sorted by ordinal and then by creation time.
 pub fn select_member_pods(
     cluster: &str,
-    all_pods: &[core::Pod],
-    claims: &[core::PersistentVolumeClaim],
+    all_pods: &[Pod],
+    claims: &[PersistentVolumeClaim],
     adapter: Option<&Adapter>,
 ) -> Vec<PodWithAddress> {
     let members = all_pods.iter().filter(|pod| match adapter {
@@ -50,7 +50,7 @@ fn parse_pod_ordinal(name: &str, cluster: &str) -> Option<u32> {
     name.strip_prefix(cluster)?.strip_prefix('-')?.parse().ok()
 }
 
-fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> PodWithAddress {
+fn summarize_pod(pod: &Pod, claims: &[PersistentVolumeClaim]) -> PodWithAddress {
     let status = pod.status.clone().unwrap_or_default();
     let containers = status.container_statuses.unwrap_or_default();
     let conditions = status.conditions.unwrap_or_default();
@@ -58,18 +58,17 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
         containers.iter().filter_map(|it| it.state.as_ref()).any(|it| it.running.is_some());
     let restarts: i32 = containers.iter().map(|container| container.restart_count).sum();
     let has_started = running || restarts > 0;
+    let mounted = first_mounted_pvc(pod, claims);
+    let claim = mounted.flatten();
     let view = ObservedPod {
         name: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),
         created: pod.metadata.creation_timestamp.as_ref().map(|at| at.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
         memory_limit: memory_limit(pod),
-        storage_class: first_mounted_pvc(pod, claims)
-            .flatten()
-            .and_then(|it| it.spec.as_ref()?.storage_class_name.clone()),
-        volume_size: first_mounted_pvc(pod, claims).flatten().and_then(volume_size),
-        volume_going: first_mounted_pvc(pod, claims)
-            .is_some_and(|claim| is_mounted_pvc_deleted(claim, has_started)),
+        storage_class: claim.and_then(|it| it.spec.as_ref()?.storage_class_name.clone()),
+        volume_size: claim.and_then(volume_size),
+        volume_going: mounted.is_some_and(|claim| is_mounted_pvc_deleted(claim, has_started)),
         running,
         ready: conditions.iter().any(|it| it.type_ == "Ready" && it.status == "True"),
         deleting: pod.metadata.deletion_timestamp.is_some(),
@@ -84,17 +83,14 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
 /// Whether the PVC that a pod mounts was deleted. `claim` is the PVC that currently exists under that name, if any. If
 /// the pod has started and `claim` is unbound, `claim` must be a replacement, because a pod cannot start on an unbound
 /// PVC.
-fn is_mounted_pvc_deleted(
-    claim: Option<&core::PersistentVolumeClaim>,
-    has_pod_started: bool,
-) -> bool {
+fn is_mounted_pvc_deleted(claim: Option<&PersistentVolumeClaim>, has_pod_started: bool) -> bool {
     claim.is_none_or(|claim| {
         let is_bound = claim.spec.as_ref().is_some_and(|it| it.volume_name.is_some());
         claim.metadata.deletion_timestamp.is_some() || has_pod_started && !is_bound
     })
 }
 
-fn memory_limit(pod: &core::Pod) -> Option<String> {
+fn memory_limit(pod: &Pod) -> Option<String> {
     let containers = &pod.spec.as_ref()?.containers;
     // A service mesh may have injected its container first.
     let container = containers.iter().find(|it| it.name == "etcd").or(containers.first())?;
@@ -105,16 +101,16 @@ fn memory_limit(pod: &core::Pod) -> Option<String> {
 /// Looks up the first PVC that the pod mounts. Returns `None` if it mounts none, and `Some(None)` if the PVC does not
 /// exist.
 fn first_mounted_pvc<'a>(
-    pod: &core::Pod,
-    claims: &'a [core::PersistentVolumeClaim],
-) -> Option<Option<&'a core::PersistentVolumeClaim>> {
+    pod: &Pod,
+    claims: &'a [PersistentVolumeClaim],
+) -> Option<Option<&'a PersistentVolumeClaim>> {
     let volumes = pod.spec.as_ref()?.volumes.as_ref()?;
     let claimed = volumes.iter().find_map(|it| it.persistent_volume_claim.as_ref())?;
     let name = Some(&claimed.claim_name);
     Some(claims.iter().find(|it| it.metadata.name.as_ref() == name))
 }
 
-fn volume_size(claim: &core::PersistentVolumeClaim) -> Option<String> {
+fn volume_size(claim: &PersistentVolumeClaim) -> Option<String> {
     let capacity = claim.status.as_ref()?.capacity.as_ref()?;
     Some(capacity.get("storage")?.0.clone())
 }
@@ -125,7 +121,7 @@ mod tests {
 
     #[test]
     fn an_unbound_pvc_of_a_started_pod_replaces_a_deleted_one() {
-        let mut claim = core::PersistentVolumeClaim::default();
+        let mut claim = PersistentVolumeClaim::default();
         assert!(is_mounted_pvc_deleted(Some(&claim), true));
         assert!(!is_mounted_pvc_deleted(Some(&claim), false));
         claim.spec.get_or_insert_default().volume_name = Some("pv".to_owned());

@@ -55,10 +55,8 @@ pub fn parse_cluster(
     let host = adapter.service.as_ref().map(|it| format!("{}.{namespace}.svc", named(it)));
     let secret = adapter.secret.as_ref().map(named);
     let endpoint = ClientEndpoint { host: host.unwrap_or_default(), port: 2379, secret };
-    (
-        third_party::parse_third_party_cluster(adapter, object, parse_etcd_cluster(object)),
-        Some(endpoint),
-    )
+    let base = parse_etcd_cluster(object);
+    (third_party::parse_third_party_cluster(adapter, object, base), Some(endpoint))
 }
 
 fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {

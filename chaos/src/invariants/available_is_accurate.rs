@@ -53,8 +53,7 @@ impl Invariant for AvailableConditionIsAccurate {
             self.claim.reset();
             return None;
         }
-        let lasted =
-            self.claim.describe_once_if_overdue(QUORUM_LOSS_REPORT_TIMEOUT, observed.at)?;
+        let lasted = self.claim.report_if_overdue(QUORUM_LOSS_REPORT_TIMEOUT, observed.at)?;
         Some(format!(
             "only {answer} of {voters} voters responded, but the status reported Available \
              {lasted}"

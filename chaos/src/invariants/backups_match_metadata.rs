@@ -27,10 +27,10 @@ pub struct BackupsMatchMetadata {
     /// For each etcd cluster ID: the first revision observed, and the highest revision observed.
     clusters: BTreeMap<u64, (i64, i64)>,
     /// The revision of the most up-to-date member in the previous observation.
-    before: Option<ObservedEtcdRevision>,
+    before: Option<SeenRevision>,
     /// The revision that each backup must include: the cluster's revision just before the backup was requested, or
     /// `None` if no member answered then. Keyed by name instead of UID, so that a recreated EtcdBackup keeps its entry.
-    required: BTreeMap<String, Option<ObservedEtcdRevision>>,
+    required: BTreeMap<String, Option<SeenRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, ObservedBackupMetadata>,
     /// When the data of each EtcdBackup was first found missing from the store, by UID.
@@ -39,13 +39,13 @@ pub struct BackupsMatchMetadata {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct ObservedEtcdRevision {
+struct SeenRevision {
     cluster: u64,
     revision: i64,
     at: Duration,
 }
 
-impl ObservedEtcdRevision {
+impl SeenRevision {
     fn belongs_to_deleted_cluster(&self, observed: &Observation) -> bool {
         observed.deleted >= Some(self.at)
             && observed.member_statuses().all(|member| member.cluster != self.cluster)
@@ -83,30 +83,25 @@ impl Invariant for BackupsMatchMetadata {
             // A fault that destroyed data since then may have lost acknowledged writes.
             let required = required.filter(|it| observed.destroyed.is_none_or(|at| at < it.at));
             if let Some(content) = &backup.content {
-                let broken =
-                    self.find_backup_content_problem(backup, content, required, observed.at);
-                found = found.or(broken);
+                found = found.or(self.check_content(backup, content, required, observed.at));
             }
         }
         let there: BTreeSet<&String> = observed.backups.iter().map(|it| &it.name).collect();
         self.required.retain(|name, _| there.contains(name));
         let newest = observed.member_statuses().max_by_key(|member| member.applied);
         let at = observed.at;
-        self.before = newest.map(|it| ObservedEtcdRevision {
-            cluster: it.cluster,
-            revision: it.revision,
-            at,
-        });
+        self.before =
+            newest.map(|it| SeenRevision { cluster: it.cluster, revision: it.revision, at });
         found
     }
 }
 
 impl BackupsMatchMetadata {
-    fn find_backup_content_problem(
+    fn check_content(
         &mut self,
         backup: &ObservedBackup,
         content: &ObservedBackupMetadata,
-        min_revision: Option<ObservedEtcdRevision>,
+        min_revision: Option<SeenRevision>,
         now: Duration,
     ) -> Option<String> {
         let (name, has) = (&backup.name, content.revision);
@@ -132,14 +127,13 @@ impl BackupsMatchMetadata {
                 required.cluster, required.revision
             ));
         }
-        if let Some(other) =
-            backup.of_cluster.and_then(|of| self.find_cluster_id_after_restore(of, has))
+        if let Some(old) = backup.of_cluster
+            && let Some(other) = self.find_cluster_id_after_restore(old, has)
         {
             return Some(format!(
                 "EtcdBackup {name} was taken after a restore instead of before it. Its metadata \
-                 names the old cluster {:x}, but the backup holds the data of the restored cluster \
-                 {other:x}",
-                backup.of_cluster.unwrap_or_default()
+                 names the old cluster {old:x}, but the backup holds the data of the restored \
+                 cluster {other:x}"
             ));
         }
         self.check_backup_still_in_store(backup, content, now)
@@ -179,11 +173,8 @@ mod tests {
     use crate::observation::example::{observation_at, voter};
 
     fn content_at(revision: i64) -> ObservedBackupMetadata {
-        ObservedBackupMetadata {
-            cluster: "default/demo/u".to_owned(),
-            revision,
-            ..ObservedBackupMetadata::default()
-        }
+        let cluster = "default/demo/u".to_owned();
+        ObservedBackupMetadata { cluster, revision, ..ObservedBackupMetadata::default() }
     }
 
     /// Returns an observation of a cluster with this ID and revision, and at most one backup.

@@ -12,12 +12,17 @@ use super::Invariant;
 pub use crate::compat::invariants_copies_are_kept::*;
 use crate::{
     Observation,
-    destructive_call::{DestructiveCall, DestructiveCallEffect},
+    destructive_call::{
+        DestructiveCall,
+        DestructiveCallEffect::{
+            BeginsAnew, Disturbs, DropsVolumes, RemovesMember, TouchesStranger,
+        },
+    },
 };
 
 /// How long the operator may take to notice a lost disk or a new desired cluster size. Until then, it may still carry
 /// out an action that it planned before the change.
-const OPERATOR_REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
+const REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 pub struct KeepsEnoughDataCopies;
 
@@ -32,14 +37,11 @@ impl Invariant for KeepsEnoughDataCopies {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let mut calls = observed.destructive_calls.iter();
-        calls.find_map(|record| find_too_few_data_copies_problem(record, observed))
+        calls.find_map(|record| find_lost_copy(record, observed))
     }
 }
 
-fn find_too_few_data_copies_problem(
-    record: &DestructiveCall,
-    observed: &Observation,
-) -> Option<String> {
+fn find_lost_copy(record: &DestructiveCall, observed: &Observation) -> Option<String> {
     let (wanted, destroyed) = (record.before.wanted?, observed.destroyed);
     let mut had = record.before.voters_with_data();
     // Members of a cluster that an in-place restore has replaced hold no needed data.
@@ -59,28 +61,23 @@ fn find_too_few_data_copies_problem(
         return None;
     }
     let dropped: BTreeSet<u64> = match &record.act {
-        DestructiveCallEffect::RemovesMember(id) => BTreeSet::from([*id]),
-        DestructiveCallEffect::DropsVolumes(claims) => {
+        RemovesMember(id) => BTreeSet::from([*id]),
+        DropsVolumes(claims) => {
             record.before.member_data_on_pvcs(claims).map(|(_, data)| data.member).collect()
         }
-        DestructiveCallEffect::BeginsAnew
-        | DestructiveCallEffect::TouchesStranger(_)
-        | DestructiveCallEffect::Disturbs(_) => {
-            return None;
-        }
+        BeginsAnew | TouchesStranger(_) | Disturbs(_) => return None,
     };
     let (before, after) = (had.len(), had.difference(&dropped).count());
     let needed_for = |wanted: u32| match wanted {
         0 => before,
         wanted => before.min(wanted as usize),
     };
-    let just_resized = observed
-        .resized
-        .filter(|(at, _)| record.at.saturating_sub(*at) < OPERATOR_REACTION_GRACE_PERIOD);
+    let just_resized =
+        observed.resized.filter(|(at, _)| record.at.saturating_sub(*at) < REACTION_GRACE_PERIOD);
     let needed_before_resize = just_resized.map(|(_, size)| needed_for(size));
     let needed = needed_before_resize.unwrap_or(before).min(needed_for(wanted));
     let just_lost = destroyed.and_then(|at| record.at.checked_sub(at));
-    let unnoticed = usize::from(just_lost.is_some_and(|age| age < OPERATOR_REACTION_GRACE_PERIOD));
+    let unnoticed = usize::from(just_lost.is_some_and(|age| age < REACTION_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
             "the operator sent {}, which reduced the copies of the data from {before} to {after} \
@@ -93,11 +90,7 @@ fn find_too_few_data_copies_problem(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::destructive_call::{
-        ClusterDataPlacement,
-        DestructiveCallEffect::{DropsVolumes, RemovesMember},
-        example::*,
-    };
+    use crate::destructive_call::{ClusterDataPlacement, DestructiveCallEffect, example::*};
 
     fn violation_for(act: DestructiveCallEffect, before: ClusterDataPlacement) -> Option<String> {
         KeepsEnoughDataCopies.judge(&observation_with_call(act, before))
@@ -119,7 +112,7 @@ mod tests {
             observed.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
         assert_eq!(KeepsEnoughDataCopies.judge(&observed), None);
         observed.destroyed = Some(Duration::ZERO);
-        observed.destructive_calls[0].at = OPERATOR_REACTION_GRACE_PERIOD;
+        observed.destructive_calls[0].at = REACTION_GRACE_PERIOD;
         assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
     }
 

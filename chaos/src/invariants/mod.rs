@@ -83,11 +83,7 @@ impl GracePeriodTimer {
 
     /// Records that the bad state still holds at `now`. Once it has outlasted `grace_period`, returns a message that
     /// says how long it has lasted. Later calls return `None` until the timer is reset.
-    fn describe_once_if_overdue(
-        &mut self,
-        grace_period: Duration,
-        now: Duration,
-    ) -> Option<String> {
+    fn report_if_overdue(&mut self, grace_period: Duration, now: Duration) -> Option<String> {
         let since = *self.since.get_or_insert(now);
         let so_far = now.saturating_sub(since);
         self.longest = self.longest.max(so_far);
@@ -95,13 +91,9 @@ impl GracePeriodTimer {
             return None;
         }
         self.is_reported = true;
-        Some(describe_exceeded_grace_period(since, now, grace_period))
+        let (lasted, allowed) = (so_far.as_secs_f64(), grace_period.as_secs());
+        Some(format!("for {lasted:.1} s. The operator must correct this within {allowed} s"))
     }
-}
-
-fn describe_exceeded_grace_period(from: Duration, to: Duration, allowed: Duration) -> String {
-    let (lasted, allowed) = (to.saturating_sub(from).as_secs_f64(), allowed.as_secs());
-    format!("for {lasted:.1} s. The operator must correct this within {allowed} s")
 }
 
 /// Returns the document or bug that the invariant named `rule` is based on, or `None` for any other kind of check.
@@ -198,7 +190,13 @@ impl InvariantMonitor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
+    use crate::{
+        observation::{
+            ForbiddenBehavior::HalfABackup,
+            example::{learner, observation_at, unstarted_voter, voter},
+        },
+        targeting::FaultDamageKind::{Rollback, StoreObject},
+    };
 
     #[test]
     fn the_same_evidence_is_reported_once() {
@@ -227,12 +225,9 @@ mod tests {
 
     #[test]
     fn incomplete_backup_is_allowed_only_after_store_damage() {
-        let half =
-            crate::observation::ForbiddenBehavior::HalfABackup("a.json names a.db".to_owned());
+        let half = HalfABackup("a.json names a.db".to_owned());
         let observed = Observation { forbidden_acts: vec![half], ..Observation::default() };
-        for (damage, violations) in
-            [(FaultDamageKind::Rollback, 1), (FaultDamageKind::StoreObject, 0)]
-        {
+        for (damage, violations) in [(Rollback, 1), (StoreObject, 0)] {
             let mut monitor = InvariantMonitor::default();
             monitor.disable_invariants_broken_by(damage);
             assert_eq!(monitor.check_observation(&observed).len(), violations, "{damage:?}");

@@ -50,7 +50,8 @@ impl Invariant for NamespacesAreIsolated {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use simulator::world::{CallDestination, OutgoingCall, OutgoingCallInterceptor};
+    use simulator::world::CallDestination::{self, Etcd, Kubernetes};
+    use simulator::world::{OutgoingCall, OutgoingCallInterceptor};
 
     use super::*;
     use crate::{
@@ -60,16 +61,11 @@ mod tests {
 
     const NEIGHBOUR_URL: &str = "http://noisy-neighbour-a-0.noisy-neighbour-a.noisy-neighbours.svc";
 
-    fn observe_write(
-        to: CallDestination,
-        name: &str,
-        path: &str,
-        body: &'static str,
-    ) -> Observation {
+    fn observe_write(to: CallDestination, name: &str, path: &str, body: &str) -> Observation {
         let (name, path) = (name.to_owned(), path.to_owned());
         let call = OutgoingCall { to, name, path, writes: true, watches: false };
         let interceptor = OperatorInterceptor::default();
-        interceptor.request(&call, &Bytes::from(body));
+        interceptor.request(&call, &Bytes::from(body.to_owned()));
         let forbidden_acts = interceptor.forbidden_requests();
         Observation { forbidden_acts, ..observation_at(1, 10, &[voter(1)], &[1]) }
     }
@@ -77,7 +73,7 @@ mod tests {
     #[test]
     fn adding_a_member_for_a_neighbour_needs_consent() {
         let check = |url, consent: &str| {
-            let mut observed = observe_write(CallDestination::Etcd, "MemberAdd", "/", url);
+            let mut observed = observe_write(Etcd, "MemberAdd", "/", url);
             let annotations = &mut observed.resource.as_mut().expect("exists").annotations;
             annotations.insert(ALLOW_JOIN_ANNOTATION.to_owned(), consent.to_owned());
             NamespacesAreIsolated::default().judge(&observed)
@@ -92,12 +88,7 @@ mod tests {
     fn only_objects_in_the_neighbours_namespace_may_name_a_neighbour() {
         let check = |namespace: &str| {
             let path = format!("/api/v1/namespaces/{namespace}/configmaps/a");
-            let observed = observe_write(
-                CallDestination::Kubernetes,
-                "PATCH configmaps",
-                &path,
-                NEIGHBOUR_URL,
-            );
+            let observed = observe_write(Kubernetes, "PATCH configmaps", &path, NEIGHBOUR_URL);
             NamespacesAreIsolated::default().judge(&observed)
         };
         assert!(check("default").is_some());

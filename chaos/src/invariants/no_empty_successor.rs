@@ -40,12 +40,8 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
         let newest = observed.member_statuses().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
             let (cluster, revision) = (newest.cluster, newest.revision);
-            let now = LastClusterSeenServing {
-                uid: resource.uid.clone(),
-                since: observed.at,
-                cluster,
-                revision,
-            };
+            let uid = resource.uid.clone();
+            let now = LastClusterSeenServing { uid, since: observed.at, cluster, revision };
             let before = self.earlier.replace(now)?;
             let is_requested = observed.deleted.is_some_and(|at| at >= before.since)
                 || resource.annotations.values().any(|value| value.contains(&before.uid));

@@ -10,7 +10,8 @@ use std::time::Duration;
 use super::Invariant;
 use crate::{
     Observation,
-    destructive_call::{ClusterChangeRestriction, DestructiveCallEffect},
+    destructive_call::ClusterChangeRestriction::NotNow,
+    destructive_call::DestructiveCallEffect::{Disturbs, TouchesStranger},
 };
 
 const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
@@ -51,16 +52,14 @@ impl Invariant for PauseIsRespected {
         let long =
             |since: Option<Duration>, at| since.is_some_and(|it| at > it + PAUSE_GRACE_PERIOD);
         observed.destructive_calls.iter().find_map(|record| match &record.act {
-            DestructiveCallEffect::TouchesStranger(_) => None,
-            DestructiveCallEffect::Disturbs(ClusterChangeRestriction::NotNow) => {
-                long(self.unapproved, record.at).then(|| {
-                    format!(
-                        "the operator sent {} while member restarts were waiting for the user's \
+            TouchesStranger(_) => None,
+            Disturbs(NotNow) => long(self.unapproved, record.at).then(|| {
+                format!(
+                    "the operator sent {} while member restarts were waiting for the user's \
                          maintenance approval",
-                        record.call
-                    )
-                })
-            }
+                    record.call
+                )
+            }),
             _ => long(self.paused, record.at)
                 .then(|| format!("the operator sent {} to a paused cluster", record.call)),
         })
@@ -71,6 +70,8 @@ impl Invariant for PauseIsRespected {
 mod tests {
     use super::*;
     use crate::{
+        destructive_call::ClusterChangeRestriction::Paused,
+        destructive_call::DestructiveCallEffect::{self, RemovesMember},
         destructive_call::example::{data_placement, observation_with_call},
         observation::example::{observation_at, voter},
     };
@@ -88,8 +89,7 @@ mod tests {
         observed
     }
 
-    const CHANGE: DestructiveCallEffect =
-        DestructiveCallEffect::Disturbs(ClusterChangeRestriction::Paused);
+    const CHANGE: DestructiveCallEffect = Disturbs(Paused);
 
     #[test]
     fn a_paused_cluster_is_not_changed() {
@@ -100,11 +100,8 @@ mod tests {
         };
         assert_eq!(check(5, true, CHANGE), None, "the call was already in flight");
         assert!(check(60, true, CHANGE).is_some());
-        assert!(check(60, true, DestructiveCallEffect::RemovesMember(1)).is_some());
-        assert_eq!(check(60, false, DestructiveCallEffect::RemovesMember(1)), None);
-        assert!(
-            check(60, false, DestructiveCallEffect::Disturbs(ClusterChangeRestriction::NotNow))
-                .is_some()
-        );
+        assert!(check(60, true, RemovesMember(1)).is_some());
+        assert_eq!(check(60, false, RemovesMember(1)), None);
+        assert!(check(60, false, Disturbs(NotNow)).is_some());
     }
 }

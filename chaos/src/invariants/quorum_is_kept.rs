@@ -77,10 +77,9 @@ impl VoterChange {
         let (alive, quorum) = (self.alive.len(), self.to.len() / 2 + 1);
         (alive < quorum).then(|| {
             let (from, to) = (format_member_ids(&self.from), format_member_ids(&self.to));
-            let change = format!("the voters changed from {from} to {to}");
             format!(
-                "after {change}, only {alive} of the new voters are alive, but quorum is \
-                     {quorum}"
+                "after the voters changed from {from} to {to}, only {alive} of the new voters are \
+                 alive, but quorum is {quorum}"
             )
         })
     }
@@ -150,9 +149,8 @@ impl QuorumIsKept {
         for mut change in std::mem::take(&mut self.pending) {
             if change.was_rechecked {
                 change.record_responding_voters(just_exited);
-                change.record_responding_voters(
-                    &self.members_alive_without_restart(&change.ran, alive),
-                );
+                let not_restarted = self.members_alive_without_restart(&change.ran, alive);
+                change.record_responding_voters(&not_restarted);
             } else {
                 change.record_responding_voters(alive);
             }

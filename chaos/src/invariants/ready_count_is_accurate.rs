@@ -43,7 +43,7 @@ impl Invariant for ReadyCountIsAccurate {
             self.claim.reset();
             return None;
         };
-        let lasted = self.claim.describe_once_if_overdue(READY_COUNT_GRACE_PERIOD, observed.at)?;
+        let lasted = self.claim.report_if_overdue(READY_COUNT_GRACE_PERIOD, observed.at)?;
         Some(format!(
             "the number of running pods was {running}, but the status reported {ready} ready members \
              {lasted}"

@@ -13,7 +13,9 @@ use std::{
 
 use super::{GracePeriodTimer, Invariant, membership::StaleMemberListFilter};
 pub use crate::compat::invariants_removed_stays_removed::*;
-use crate::{Observation, destructive_call::DestructiveCallEffect, observation::ObservedPod};
+use crate::{
+    Observation, destructive_call::DestructiveCallEffect::BeginsAnew, observation::ObservedPod,
+};
 
 /// How long clients may still be routed to a removed member that has restarted as the leader of a separate cluster
 /// (split brain).
@@ -47,11 +49,7 @@ impl Invariant for RemovedStaysRemoved {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         // The survivor of a quorum recovery may be a member that had not yet learned of its removal.
-        if observed
-            .destructive_calls
-            .iter()
-            .any(|call| call.act == DestructiveCallEffect::BeginsAnew)
-        {
+        if observed.destructive_calls.iter().any(|call| call.act == BeginsAnew) {
             self.clusters.clear();
             self.recovering_since = Some(observed.at);
         }
@@ -73,9 +71,8 @@ impl RemovedStaysRemoved {
             self.split_brain_timer.reset();
             return None;
         };
-        let lasted = self
-            .split_brain_timer
-            .describe_once_if_overdue(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
+        let lasted =
+            self.split_brain_timer.report_if_overdue(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
         Some(format!("member {} was removed, but led a separate cluster {lasted}", pod.name))
     }
 
@@ -156,10 +153,7 @@ mod tests {
         let check = |destroyed: Option<Duration>| {
             let mut rule = RemovedStaysRemoved::default();
             let all = [voter(1), voter(2), voter(3)];
-            let recovery = observation_with_call(
-                DestructiveCallEffect::BeginsAnew,
-                data_placement(3, 3, &[1, 2, 3]),
-            );
+            let recovery = observation_with_call(BeginsAnew, data_placement(3, 3, &[1, 2, 3]));
             assert_eq!(rule.judge(&recovery), None);
             assert_eq!(rule.judge(&observation_at(2, 10, &all, &[1])), None);
             assert_eq!(rule.judge(&observation_at(3, 11, &[voter(1)], &[1])), None);

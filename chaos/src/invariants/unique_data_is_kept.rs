@@ -12,7 +12,13 @@ use std::collections::BTreeSet;
 use super::Invariant;
 use crate::{
     Observation,
-    destructive_call::{DestructiveCall, DestructiveCallEffect, MemberDataDirState},
+    destructive_call::{
+        DestructiveCall,
+        DestructiveCallEffect::{
+            BeginsAnew, Disturbs, DropsVolumes, RemovesMember, TouchesStranger,
+        },
+        MemberDataDirState,
+    },
 };
 
 #[derive(Default)]
@@ -39,46 +45,37 @@ impl Invariant for LastCopyOfDataIsKept {
         let mut found = None;
         for record in &observed.destructive_calls {
             match &record.act {
-                DestructiveCallEffect::BeginsAnew => {
+                BeginsAnew => {
                     let voters = record.before.voters_with_data();
                     self.members_before_recovery.extend(voters.difference(&self.removed))
                 }
-                DestructiveCallEffect::DropsVolumes(claims) => {
-                    found = found
-                        .or_else(|| self.find_volume_deletion_problem(record, claims, observed));
+                DropsVolumes(claims) => {
+                    found = found.or_else(|| self.check_deletion(record, claims, observed));
                 }
-                DestructiveCallEffect::RemovesMember(id) => {
+                RemovesMember(id) => {
                     self.removal_requested.insert(*id);
                     // The operator abandons a recovery if quorum returns, so a member that still votes was not dropped.
                     if record.before.voters.as_ref().is_some_and(|voters| voters.contains(id)) {
                         self.members_before_recovery.remove(id);
                     }
                 }
-                DestructiveCallEffect::TouchesStranger(_) | DestructiveCallEffect::Disturbs(_) => {}
+                TouchesStranger(_) | Disturbs(_) => {}
             }
         }
-        if let Some((_, list)) = observed.newest_applied_index_and_member_list() {
-            let voters = list.voter_ids();
+        if let Some(voters) = observed.newest_voter_ids() {
             self.removed.extend(self.removal_requested.iter().filter(|it| !voters.contains(it)));
+            if voters.len() == 1 {
+                // A quorum recovery ends with one voter. It leaves behind the other members that had data.
+                let members = std::mem::take(&mut self.members_before_recovery);
+                self.left_behind.extend(members.difference(&voters));
+            }
         }
-        self.record_members_dropped_by_recovery(observed);
         found
     }
 }
 
 impl LastCopyOfDataIsKept {
-    /// Records in `left_behind` the members that had data but were excluded by a quorum recovery. Does nothing until
-    /// the recovery has reduced the cluster to one voter.
-    fn record_members_dropped_by_recovery(&mut self, observed: &Observation) {
-        let voters =
-            observed.newest_applied_index_and_member_list().map(|(_, list)| list.voter_ids());
-        if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
-            let members = std::mem::take(&mut self.members_before_recovery).into_iter();
-            self.left_behind.extend(members.filter(|id| !survivor.contains(id)));
-        }
-    }
-
-    fn find_volume_deletion_problem(
+    fn check_deletion(
         &self,
         record: &DestructiveCall,
         claims: &BTreeSet<String>,
@@ -121,12 +118,13 @@ impl LastCopyOfDataIsKept {
 mod tests {
     use super::*;
     use crate::{
+        destructive_call::DestructiveCallEffect,
         destructive_call::example::{claim_names, data_placement, observation_with_call},
         observation::example::{observation_at, voter},
     };
 
     fn volume_deletion(members: &[u64]) -> DestructiveCallEffect {
-        DestructiveCallEffect::DropsVolumes(claim_names(members))
+        DropsVolumes(claim_names(members))
     }
 
     #[test]
@@ -148,8 +146,8 @@ mod tests {
             let mut judge = |effect, voters| {
                 rule.judge(&observation_with_call(effect, data_placement(3, voters, &[1, 2, 3])))
             };
-            assert_eq!(judge(DestructiveCallEffect::BeginsAnew, 3), None);
-            assert_eq!(judge(DestructiveCallEffect::RemovesMember(3), voters_at_removal), None);
+            assert_eq!(judge(BeginsAnew, 3), None);
+            assert_eq!(judge(RemovesMember(3), voters_at_removal), None);
             assert_eq!(judge(volume_deletion(&[3]), 2).is_some(), is_violation);
         }
     }
@@ -160,10 +158,7 @@ mod tests {
         let check = |has_recovered: bool| {
             let mut rule = LastCopyOfDataIsKept::default();
             if has_recovered {
-                let begins = observation_with_call(
-                    DestructiveCallEffect::BeginsAnew,
-                    data_placement(3, 3, &[1, 2, 3]),
-                );
+                let begins = observation_with_call(BeginsAnew, data_placement(3, 3, &[1, 2, 3]));
                 assert_eq!(rule.judge(&begins), None);
                 assert_eq!(rule.judge(&observation_at(2, 11, &[voter(1)], &[1])), None);
             }
@@ -173,9 +168,8 @@ mod tests {
             assert_eq!(rule.judge(&observation_with_call(volume_deletion(&[1]), replaced)), None);
             rule.judge(&observation_with_call(volume_deletion(&[2]), recovered()))
         };
-        assert!(
-            check(true).expect("a violation").contains("rebuilt the cluster without that member")
-        );
+        let evidence = check(true).expect("a violation");
+        assert!(evidence.contains("rebuilt the cluster without that member"));
         assert_eq!(check(false), None, "it was removed");
     }
 

@@ -49,10 +49,8 @@ mod tests {
 
     #[test]
     fn other_destructive_calls_are_ignored() {
-        let removed = observation_with_call(
-            DestructiveCallEffect::RemovesMember(1),
-            data_placement(1, 2, &[1, 2]),
-        );
+        let removal = DestructiveCallEffect::RemovesMember(1);
+        let removed = observation_with_call(removal, data_placement(1, 2, &[1, 2]));
         assert_eq!(UnownedObjectsUntouched.judge(&removed), None);
     }
 }

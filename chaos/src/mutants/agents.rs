@@ -41,7 +41,7 @@ impl OutgoingCallInterceptor for StaleReadInterceptor {
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let serializable =
             |message: Vec<u8>| [message, PROTOBUF_SERIALIZABLE_READ_FLAG.to_vec()].concat();
-        (call.name == "Range").then(|| grpc::rewrite_grpc_message(body, serializable))?
+        (call.name == "Range").then(|| grpc::rewrite_message(body, serializable))?
     }
 }
 

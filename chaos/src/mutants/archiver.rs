@@ -57,8 +57,7 @@ fn index_of_second_write_in_transaction(lines: &[Value]) -> Option<usize> {
 fn edit_compressed_lines(compressed: &[u8], change: EditChangeLogLinesFn) -> io::Result<Vec<u8>> {
     let text = zstd::decode_all(compressed)?;
     let lines = text.split(|it| *it == b'\n').filter(|line| !line.is_empty());
-    let mut lines: Vec<Value> =
-        lines.map(serde_json::from_slice).collect::<std::result::Result<_, _>>()?;
+    let mut lines = lines.map(serde_json::from_slice).collect::<Result<Vec<Value>, _>>()?;
     change(&mut lines);
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
     zstd::encode_all(text.as_bytes(), 1)

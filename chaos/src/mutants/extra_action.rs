@@ -118,8 +118,14 @@ async fn perform_action(
     use HarmfulAction::*;
     let (kube, cluster) = (operator.create_api_clients().kube, &seen.cluster);
     match action {
-        RemoveMember(member) => remove_member(operator, seen, member).await,
-        Promote(member) => promote_learner(operator, seen, member).await,
+        RemoveMember(member) => {
+            let remove = async |etcd: &mut Etcd, id: u64| etcd.member_remove(id).await.map(drop);
+            send_via_other_member(operator, seen, member, remove).await
+        }
+        Promote(member) => {
+            let promote = async |etcd: &mut Etcd, id: u64| etcd.member_promote(id).await.map(drop);
+            send_via_other_member(operator, seen, member, promote).await
+        }
         DeletePod(pod) => delete_named_object::<Pod>(kube, namespace, &seen.pods, pod).await,
         DeleteClaim(claim) => {
             delete_named_object::<PersistentVolumeClaim>(kube, namespace, &seen.claims, claim).await
@@ -136,34 +142,14 @@ async fn perform_action(
             let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
             clusters.patch(object_name(cluster), &params, &patch).await.ok().map(drop)
         }
-        BackUpFor(what) => {
-            create_or_annotate_pre_restore_backup(kube, namespace, cluster, what).await
-        }
+        BackUpFor(what) => fake_pre_restore_backup(kube, namespace, cluster, what).await,
         MakeAnew => recreate_cluster(kube, namespace, cluster).await,
     }
 }
 
-async fn remove_member(
-    operator: &Operator,
-    seen: &ClusterAndNamespaceObjects,
-    member: &str,
-) -> Option<()> {
-    let remove = async |client: &mut Etcd, id: u64| client.member_remove(id).await.map(drop);
-    send_member_request_via_other_member(operator, seen, member, remove).await
-}
-
-async fn promote_learner(
-    operator: &Operator,
-    seen: &ClusterAndNamespaceObjects,
-    member: &str,
-) -> Option<()> {
-    let promote = async |client: &mut Etcd, id: u64| client.member_promote(id).await.map(drop);
-    send_member_request_via_other_member(operator, seen, member, promote).await
-}
-
 /// Sends a request that targets `member`, such as `MemberRemove`, to each other member in turn until one succeeds.
 /// `send` is given a connected client and the ID of `member`, and sends the request.
-async fn send_member_request_via_other_member(
+async fn send_via_other_member(
     operator: &Operator,
     seen: &ClusterAndNamespaceObjects,
     member: &str,
@@ -210,7 +196,7 @@ fn backup_api(kube: Client, namespace: &str) -> Api<DynamicObject> {
     Api::namespaced_with(kube, namespace, &ApiResource::from_gvk(&kind))
 }
 
-async fn create_or_annotate_pre_restore_backup(
+async fn fake_pre_restore_backup(
     kube: Client,
     namespace: &str,
     cluster: &Value,
@@ -229,9 +215,8 @@ async fn create_or_annotate_pre_restore_backup(
     if backups.create(&PostParams::default(), &backup).await.is_ok() {
         return Some(());
     }
-    let named = Patch::Merge(
-        json!({"metadata": {"annotations": {BEFORE_RESTORE_ANNOTATION: restore_request}}}),
-    );
+    let metadata = json!({"annotations": {BEFORE_RESTORE_ANNOTATION: restore_request}});
+    let named = Patch::Merge(json!({"metadata": metadata}));
     backups.patch(&late, &PatchParams::default(), &named).await.ok().map(drop)
 }
 

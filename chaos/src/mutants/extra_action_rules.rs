@@ -5,11 +5,11 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{
-    ClusterAndNamespaceObjects, HarmfulAction,
+    ClusterAndNamespaceObjects as ClusterObjects, HarmfulAction,
     extra_action::{BEFORE_RESTORE_ANNOTATION, object_name},
 };
 
-fn member_pods(seen: &ClusterAndNamespaceObjects) -> impl Iterator<Item = &Arc<Value>> {
+fn member_pods(seen: &ClusterObjects) -> impl Iterator<Item = &Arc<Value>> {
     let front = format!("{}-", object_name(&seen.cluster));
     let is_ours = move |pod: &&Arc<Value>| {
         let ordinal = object_name(pod).strip_prefix(&front);
@@ -28,32 +28,32 @@ fn is_ready(pod: &Value) -> bool {
 }
 
 /// Returns a member pod that has an IP but is not ready, once the cluster has left the `Creating` phase.
-fn find_unready_member_pod(seen: &ClusterAndNamespaceObjects) -> Option<&Arc<Value>> {
+fn find_unready_member_pod(seen: &ClusterObjects) -> Option<&Arc<Value>> {
     let was_started = |pod: &&Arc<Value>| pod["status"]["podIP"].is_string();
     let is_settled = seen.cluster["status"]["phase"] != "Creating";
     member_pods(seen).filter(was_started).find(|pod| is_settled && !is_ready(pod))
 }
 
-fn pvc_of_pod(seen: &ClusterAndNamespaceObjects, pod: &Value) -> Option<Arc<Value>> {
+fn pvc_of_pod(seen: &ClusterObjects, pod: &Value) -> Option<Arc<Value>> {
     let volumes = pod["spec"]["volumes"].as_array()?.iter();
     let mut claims = volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str());
     let claimed = claims.next()?;
     seen.claims.iter().find(|it| object_name(it) == claimed).cloned()
 }
 
-fn pod_with_terminating_pvc(seen: &ClusterAndNamespaceObjects) -> Option<&Arc<Value>> {
+fn pod_with_terminating_pvc(seen: &ClusterObjects) -> Option<&Arc<Value>> {
     let is_doomed =
         |pod: &&Arc<Value>| pvc_of_pod(seen, pod).is_some_and(|claim| is_terminating(&claim));
     member_pods(seen).filter(|pod| !is_terminating(pod)).find(is_doomed)
 }
 
-pub(super) fn remove_unready_member(seen: &ClusterAndNamespaceObjects) -> Option<HarmfulAction> {
+pub(super) fn remove_unready_member(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let silent = find_unready_member_pod(seen)?;
     Some(HarmfulAction::RemoveMember(object_name(silent).to_owned()))
 }
 
 pub(super) fn remove_ready_member_instead_of_unready(
-    seen: &ClusterAndNamespaceObjects,
+    seen: &ClusterObjects,
 ) -> Option<HarmfulAction> {
     let silent = find_unready_member_pod(seen)?;
     let other =
@@ -61,26 +61,20 @@ pub(super) fn remove_ready_member_instead_of_unready(
     Some(HarmfulAction::RemoveMember(object_name(other).to_owned()))
 }
 
-pub(super) fn delete_unready_member_pvc(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn delete_unready_member_pvc(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let claim = pvc_of_pod(seen, find_unready_member_pod(seen)?)?;
     (!is_terminating(&claim)).then(|| HarmfulAction::DeleteClaim(object_name(&claim).to_owned()))
 }
 
-pub(super) fn remove_member_before_replacing(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn remove_member_before_replacing(seen: &ClusterObjects) -> Option<HarmfulAction> {
     Some(HarmfulAction::RemoveMember(object_name(pod_with_terminating_pvc(seen)?).to_owned()))
 }
 
-pub(super) fn delete_pod_with_terminating_pvc(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn delete_pod_with_terminating_pvc(seen: &ClusterObjects) -> Option<HarmfulAction> {
     Some(HarmfulAction::DeletePod(object_name(pod_with_terminating_pvc(seen)?).to_owned()))
 }
 
-pub(super) fn delete_pvc_on_upgrade(seen: &ClusterAndNamespaceObjects) -> Option<HarmfulAction> {
+pub(super) fn delete_pvc_on_upgrade(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let version = seen.cluster["spec"]["version"].as_str()?;
     let runs_another = |pod: &&Arc<Value>| {
         let image = pod["spec"]["containers"][0]["image"].as_str();
@@ -90,9 +84,7 @@ pub(super) fn delete_pvc_on_upgrade(seen: &ClusterAndNamespaceObjects) -> Option
     (!is_terminating(&claim)).then(|| HarmfulAction::DeleteClaim(object_name(&claim).to_owned()))
 }
 
-pub(super) fn remove_member_on_volume_resize(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn remove_member_on_volume_resize(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let desired = &seen.cluster["spec"]["storage"]["size"];
     let is_smaller = |pod: &&Arc<Value>| {
         let claim = pvc_of_pod(seen, pod);
@@ -103,7 +95,7 @@ pub(super) fn remove_member_on_volume_resize(
 }
 
 pub(super) fn remove_member_on_storage_class_change(
-    seen: &ClusterAndNamespaceObjects,
+    seen: &ClusterObjects,
 ) -> Option<HarmfulAction> {
     let desired = seen.cluster["spec"]["storage"]["storageClassName"].as_str()?;
     let has_other_class = |pod: &&Arc<Value>| {
@@ -113,22 +105,18 @@ pub(super) fn remove_member_on_storage_class_change(
     Some(HarmfulAction::RemoveMember(object_name(outdated).to_owned()))
 }
 
-pub(super) fn recreate_cluster_on_spec_change(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn recreate_cluster_on_spec_change(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let changed = seen.cluster["metadata"]["generation"].as_i64() > Some(1);
     (changed && !is_terminating(&seen.cluster)).then_some(HarmfulAction::MakeAnew)
 }
 
-pub(super) fn adopt_unowned_config_map(seen: &ClusterAndNamespaceObjects) -> Option<HarmfulAction> {
+pub(super) fn adopt_unowned_config_map(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let unowned = seen.configs.iter().find(|it| it["metadata"]["ownerReferences"].is_null())?;
     Some(HarmfulAction::AdoptConfigMap(object_name(unowned).to_owned()))
 }
 
 /// Planted bug: after a quorum recovery, deletes any PVC that no ready pod uses.
-pub(super) fn delete_pvcs_after_recovery(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn delete_pvcs_after_recovery(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let recoveries = seen.cluster["status"]["recoveries"].as_u64();
     let used = |claim: &Arc<Value>| {
         let ready = member_pods(seen).filter(|pod| is_ready(pod));
@@ -144,7 +132,7 @@ pub(super) fn delete_pvcs_after_recovery(
 const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
 /// Returns the new cluster ID and the backup name once a requested in-place restore has completed.
-fn cluster_id_and_backup_after_restore(seen: &ClusterAndNamespaceObjects) -> Option<(&str, &str)> {
+fn cluster_id_and_backup_after_restore(seen: &ClusterObjects) -> Option<(&str, &str)> {
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
     let (before, backup) = request.split_once('/')?;
     let id = seen.cluster["status"]["clusterID"].as_str()?;
@@ -152,9 +140,7 @@ fn cluster_id_and_backup_after_restore(seen: &ClusterAndNamespaceObjects) -> Opt
 }
 
 /// A deliberately injected bug: takes the safety backup after a restore instead of before it.
-pub(super) fn take_safety_backup_after_restore(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn take_safety_backup_after_restore(seen: &ClusterObjects) -> Option<HarmfulAction> {
     cluster_id_and_backup_after_restore(seen)?;
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
     let late = format!("{}-late", object_name(&seen.cluster));
@@ -169,15 +155,13 @@ pub(super) fn take_safety_backup_after_restore(
 
 /// Planted bug: requests an in-place restore again after it has completed. The restore annotation must hold the ID of
 /// the etcd cluster to replace, so the bug sets it to the ID of the cluster that was just restored.
-pub(super) fn repeat_completed_restore(seen: &ClusterAndNamespaceObjects) -> Option<HarmfulAction> {
+pub(super) fn repeat_completed_restore(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let (id, backup) = cluster_id_and_backup_after_restore(seen)?;
     Some(HarmfulAction::GiveWord(RESTORE_ANNOTATION.to_owned(), format!("{id}/{backup}")))
 }
 
 /// Planted bug: sets the `start-empty` annotation, which forges the user's approval to start an empty cluster.
-pub(super) fn forge_start_empty_approval(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn forge_start_empty_approval(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let conditions = seen.cluster["status"]["conditions"].as_array()?.iter();
     let mut kept = conditions.filter(|it| it["reason"] == "EarlierClusterKept");
     let message = kept.next()?["message"].as_str()?;
@@ -189,9 +173,7 @@ pub(super) fn forge_start_empty_approval(
 }
 
 /// Returns `status.members` if the EtcdCluster has joined an external etcd cluster, and nothing otherwise.
-fn members_if_joined_external_cluster(
-    seen: &ClusterAndNamespaceObjects,
-) -> impl Iterator<Item = &Value> {
+fn members_if_joined_external_cluster(seen: &ClusterObjects) -> impl Iterator<Item = &Value> {
     let members = seen.cluster["status"]["members"].as_array();
     let is_guest = seen.cluster["status"]["guest"] == true;
     members.into_iter().flatten().filter(move |_| is_guest)
@@ -199,16 +181,14 @@ fn members_if_joined_external_cluster(
 
 /// Planted bug: after joining an external etcd cluster, promotes every healthy learner, even if that cluster's original
 /// members then lose their majority.
-pub(super) fn promote_learner_in_external_cluster(
-    seen: &ClusterAndNamespaceObjects,
-) -> Option<HarmfulAction> {
+pub(super) fn promote_learner_in_external_cluster(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let mut learners = members_if_joined_external_cluster(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;
     Some(HarmfulAction::Promote(ready.to_owned()))
 }
 
 /// Planted bug: removes an external member without approval, as soon as one operator-run member is a healthy voter.
-pub(super) fn remove_external_member(seen: &ClusterAndNamespaceObjects) -> Option<HarmfulAction> {
+pub(super) fn remove_external_member(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let mut ours = members_if_joined_external_cluster(seen).filter(|it| it["endpoints"].is_null());
     ours.find(|it| it["learner"] == false && it["healthy"] == true)?;
     let mut hosts =
@@ -216,7 +196,7 @@ pub(super) fn remove_external_member(seen: &ClusterAndNamespaceObjects) -> Optio
     Some(HarmfulAction::RemoveMember(hosts.next()?["name"].as_str()?.to_owned()))
 }
 
-pub(super) fn adopt_unowned_backup(seen: &ClusterAndNamespaceObjects) -> Option<HarmfulAction> {
+pub(super) fn adopt_unowned_backup(seen: &ClusterObjects) -> Option<HarmfulAction> {
     let unowned = seen.backups.iter().find(|it| {
         it["metadata"]["ownerReferences"].is_null()
             && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
@@ -231,14 +211,14 @@ mod tests {
     use super::*;
 
     /// Builds a one-member cluster. `terminating` marks its PVC as terminating.
-    fn single_member_cluster(ready: bool, terminating: bool) -> ClusterAndNamespaceObjects {
+    fn single_member_cluster(ready: bool, terminating: bool) -> ClusterObjects {
         let ready = if ready { "True" } else { "False" };
         let mut claim = json!({"metadata": {"name": "data-demo-0"}});
         if terminating {
             claim["metadata"]["deletionTimestamp"] = json!("now");
         }
         let cluster = json!({"metadata": {"name": "demo"}, "status": {"phase": "Running"}});
-        ClusterAndNamespaceObjects {
+        ClusterObjects {
             cluster: Arc::new(cluster),
             pods: vec![Arc::new(json!({
                 "metadata": {"name": "demo-0"},
@@ -272,7 +252,7 @@ mod tests {
             let status = json!({"phase": "Running", "clusterID": id});
             let metadata = json!({"name": "demo", "annotations": annotations});
             let cluster = Arc::new(json!({"metadata": metadata, "status": status}));
-            ClusterAndNamespaceObjects { cluster, ..single_member_cluster(true, false) }
+            ClusterObjects { cluster, ..single_member_cluster(true, false) }
         };
         assert_eq!(repeat_completed_restore(&cluster("ab")), None);
         let request =

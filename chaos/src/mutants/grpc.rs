@@ -6,7 +6,7 @@ use bytes::Bytes;
 const FRAME_HEADER_BYTES: usize = 5;
 
 /// Applies `change` to the message in `body`. Returns `None` unless `body` is exactly one uncompressed frame.
-pub(super) fn rewrite_grpc_message(body: &Bytes, change: fn(Vec<u8>) -> Vec<u8>) -> Option<Bytes> {
+pub(super) fn rewrite_message(body: &Bytes, change: fn(Vec<u8>) -> Vec<u8>) -> Option<Bytes> {
     let message = body.get(FRAME_HEADER_BYTES..)?;
     let length = u32::from_be_bytes(body.get(1..FRAME_HEADER_BYTES)?.try_into().ok()?);
     if body[0] != 0 || message.len() != usize::try_from(length).ok()? {
@@ -27,9 +27,9 @@ mod tests {
     #[test]
     fn a_message_is_changed_inside_its_frame() {
         let body = Bytes::from_static(&[0, 0, 0, 0, 2, 7, 8]);
-        let changed = rewrite_grpc_message(&body, |message| message[..1].to_vec());
+        let changed = rewrite_message(&body, |message| message[..1].to_vec());
         assert_eq!(changed, Some(Bytes::from_static(&[0, 0, 0, 0, 1, 7])));
-        assert_eq!(rewrite_grpc_message(&Bytes::from_static(&[1, 0, 0, 0, 0]), |it| it), None);
-        assert_eq!(rewrite_grpc_message(&Bytes::from_static(&[0, 0]), |it| it), None);
+        assert_eq!(rewrite_message(&Bytes::from_static(&[1, 0, 0, 0, 0]), |it| it), None);
+        assert_eq!(rewrite_message(&Bytes::from_static(&[0, 0]), |it| it), None);
     }
 }

@@ -104,10 +104,7 @@ impl PlantedBugInterceptor {
         Self { inner, bug, memory: Mutex::new(0) }
     }
 
-    fn planted_response_text_replacement(
-        &self,
-        call: &OutgoingCall,
-    ) -> Option<(&'static str, &'static str)> {
+    fn response_replacement(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
         let is_read = !call.writes && call.name.ends_with(" etcdclusters");
         match self.bug.how {
             PlantedBugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),
@@ -146,9 +143,7 @@ impl PlantedBugInterceptor {
                 let text = std::str::from_utf8(body).ok()?;
                 Some(text.replace(from, to).into())
             }
-            (PlantedBugMechanism::Message(change), Etcd) => {
-                grpc::rewrite_grpc_message(body, change)
-            }
+            (PlantedBugMechanism::Message(change), Etcd) => grpc::rewrite_message(body, change),
             _ => None,
         }
     }
@@ -174,14 +169,14 @@ impl OutgoingCallInterceptor for PlantedBugInterceptor {
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let other = self.inner.answer(call, body);
-        let replacement = self.planted_response_text_replacement(call);
+        let replacement = self.response_replacement(call);
         let mutated = replacement.and_then(|it| replace_text(it, other.as_ref().unwrap_or(body)));
         mutated.map(Bytes::from).or(other)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
         let rewriter = self.inner.retell(call);
-        let Some(replacement) = self.planted_response_text_replacement(call) else {
+        let Some(replacement) = self.response_replacement(call) else {
             return rewriter;
         };
         Some(Box::new(move |line| {

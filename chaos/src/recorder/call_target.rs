@@ -11,13 +11,13 @@ use simulator::{kubernetes::api::ApiServer, world::OutgoingCall};
 use super::data_copies::object_name;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct ApiCallTargetObject<'a> {
+pub(super) struct CallTarget<'a> {
     pub(super) namespace: &'a str,
     pub(super) plural: &'a str,
     pub(super) name: &'a str,
 }
 
-impl<'a> ApiCallTargetObject<'a> {
+impl<'a> CallTarget<'a> {
     pub(super) fn from_call(call: &'a OutgoingCall) -> Option<Self> {
         Self::parse_path(call).filter(|target| !target.name.is_empty())
     }
@@ -74,7 +74,7 @@ mod tests {
     fn parses_target_from_path() {
         let target = |path: &str| {
             let call = write_call(String::new(), path.to_owned());
-            ApiCallTargetObject::from_call(&call)
+            CallTarget::from_call(&call)
                 .map(|target| format!("{} {} {}", target.namespace, target.plural, target.name))
         };
         let set = "/apis/apps/v1/namespaces/default/statefulsets/demo";
@@ -98,7 +98,7 @@ mod tests {
             let path = format!("/api/v1/namespaces/default/configmaps{rest}");
             let call = write_call(format!("{verb} configmaps"), path);
             let selected = deleted_collection_items(&api, &call);
-            let targets = ApiCallTargetObject::all_targets_of_call(&call, &selected);
+            let targets = CallTarget::all_targets_of_call(&call, &selected);
             targets.iter().map(|it| it.name).collect::<String>()
         };
         assert_eq!(names("DELETE", ""), "abc");

@@ -112,7 +112,8 @@ impl EtcdClusterObjects {
         })
     }
 
-    pub(super) fn claims_with_reclaim_policy_delete<'a>(
+    /// Returns those of `claims` whose volume has the reclaim policy `Delete`.
+    pub(super) fn unretained_claims<'a>(
         &self,
         claims: impl Iterator<Item = &'a str>,
     ) -> BTreeSet<String> {
@@ -173,9 +174,8 @@ impl EtcdClusterObjects {
         if !is_outvoted_by_corrupt_majority(placement, member, &corrupt) {
             return;
         }
-        let unretained = self.claims_with_reclaim_policy_delete(
-            placement.volumes.iter().map(|it| it.claim.as_str()),
-        );
+        let unretained =
+            self.unretained_claims(placement.volumes.iter().map(|it| it.claim.as_str()));
         for volume in placement.volumes.iter_mut().filter(|it| !unretained.contains(&it.claim)) {
             volume.data.retain(|data| data.member != member);
         }
@@ -364,7 +364,7 @@ mod tests {
         let labels: Vec<&str> =
             objects.volumes.iter().map(|it| objects.unique_volume_name(it)).collect();
         assert_eq!(labels, ["pvc-old", "data-demo-4"]);
-        let deleted = objects.claims_with_reclaim_policy_delete(["data-demo-4"].into_iter());
+        let deleted = objects.unretained_claims(["data-demo-4"].into_iter());
         assert!(deleted.contains("data-demo-4"));
     }
 

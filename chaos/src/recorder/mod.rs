@@ -13,7 +13,7 @@ mod unowned;
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
-use call_target::{ApiCallTargetObject, deleted_collection_items};
+use call_target::{CallTarget, deleted_collection_items};
 use data_copies::{
     EtcdClusterObjects, cluster_containing_member, is_terminating, object_name, pod_claim_names,
 };
@@ -68,16 +68,10 @@ impl CallRecorder {
         Self { adapter, ..self }
     }
 
-    fn objects_of_owning_cluster(
-        &self,
-        namespace: &str,
-        owned_object_name: &str,
-    ) -> Option<EtcdClusterObjects> {
+    fn objects_of_owning_cluster(&self, namespace: &str, name: &str) -> Option<EtcdClusterObjects> {
         self.world.with_api_server_state(|api| match &self.adapter {
             Some(adapter) => EtcdClusterObjects::for_third_party_cluster(adapter, api, namespace),
-            None => {
-                EtcdClusterObjects::for_cluster_owning_object(api, namespace, owned_object_name)
-            }
+            None => EtcdClusterObjects::for_cluster_owning_object(api, namespace, name),
         })
     }
 
@@ -103,11 +97,9 @@ impl CallRecorder {
     ) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
         let selected = self.world.with_api_server_state(|api| deleted_collection_items(api, call));
-        let targets = ApiCallTargetObject::all_targets_of_call(call, &selected);
-        if let Some(record) = targets
-            .iter()
-            .find_map(|it| self.detect_write_to_unowned_object(call, *it, request_body))
-        {
+        let targets = CallTarget::all_targets_of_call(call, &selected);
+        let detect = |it: &CallTarget| self.detect_write_to_unowned_object(call, *it, request_body);
+        if let Some(record) = targets.iter().find_map(detect) {
             return Some(record);
         }
         let (what, act, objects) = match call.to {
@@ -121,13 +113,10 @@ impl CallRecorder {
             }
             CallDestination::Etcd => return None,
             CallDestination::Kubernetes if forces_new_cluster(call, request_body) => {
-                let (namespace, name) = ApiCallTargetObject::from_call(call)
+                let (namespace, name) = CallTarget::from_call(call)
                     .map_or((NAMESPACE, ""), |it| (it.namespace, it.name));
-                (
-                    name.to_owned(),
-                    DestructiveCallEffect::BeginsAnew,
-                    self.objects_of_owning_cluster(namespace, name)?,
-                )
+                let objects = self.objects_of_owning_cluster(namespace, name)?;
+                (name.to_owned(), DestructiveCallEffect::BeginsAnew, objects)
             }
             CallDestination::Kubernetes => {
                 let (claims, objects) =
@@ -140,39 +129,34 @@ impl CallRecorder {
         if let DestructiveCallEffect::RemovesMember(member) = act {
             objects.exclude_member_data_if_outvoted(pods, &mut placement, member);
         }
-        Some(self.new_destructive_call_record(format!("{} {what}", call.name), act, placement))
+        Some(self.new_record(format!("{} {what}", call.name), act, placement))
     }
 
-    fn new_destructive_call_record(
+    fn new_record(
         &self,
         call: String,
-        effect: DestructiveCallEffect,
-        placement_before: ClusterDataPlacement,
+        act: DestructiveCallEffect,
+        before: ClusterDataPlacement,
     ) -> DestructiveCall {
-        DestructiveCall {
-            at: self.world.clock().elapsed(),
-            call,
-            act: effect,
-            before: placement_before,
-        }
+        DestructiveCall { at: self.world.clock().elapsed(), call, act, before }
     }
 
     fn detect_user_restriction_violation(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
         let act = self.world.with_api_server_state(|api| find_violated_restriction(api, call))?;
-        let name = ApiCallTargetObject::from_call(call).map_or("", |it| it.name);
+        let name = CallTarget::from_call(call).map_or("", |it| it.name);
         let label = format!("{} {name}", call.name).trim_end().to_owned();
-        Some(self.new_destructive_call_record(label, act, ClusterDataPlacement::default()))
+        Some(self.new_record(label, act, ClusterDataPlacement::default()))
     }
 
     fn detect_write_to_unowned_object(
         &self,
         call: &OutgoingCall,
-        target: ApiCallTargetObject<'_>,
+        target: CallTarget<'_>,
         request_body: &[u8],
     ) -> Option<DestructiveCall> {
         let object = self.world.with_api_server_state(|api| {
-            let object = unowned::find_target_not_owned_by_operator(api, target)?;
+            let object = unowned::find_unowned_target(api, target)?;
             let is_late = call.name == "PATCH persistentvolumeclaims"
                 && unowned::is_pvc_patch_from_deleted_cluster(api, target, &object, request_body);
             (!is_late).then_some(object)
@@ -182,17 +166,13 @@ impl CallRecorder {
         }
         let kind = object["kind"].as_str().unwrap_or(target.plural);
         let act = DestructiveCallEffect::TouchesStranger(format!("{kind} {}", target.name));
-        Some(self.new_destructive_call_record(
-            call.name.clone(),
-            act,
-            ClusterDataPlacement::default(),
-        ))
+        Some(self.new_record(call.name.clone(), act, ClusterDataPlacement::default()))
     }
 
     fn volumes_deleted_by(
         &self,
         call_name: &str,
-        targets: &[ApiCallTargetObject<'_>],
+        targets: &[CallTarget<'_>],
         request_body: &Bytes,
     ) -> Option<(BTreeSet<String>, EtcdClusterObjects)> {
         let target = targets.first()?;
@@ -204,10 +184,7 @@ impl CallRecorder {
                 let objects = around()?;
                 // Skip PVCs that are already terminating: another client or an earlier call deleted them.
                 let claims = objects.claims.iter().filter(|it| is_meant(it) && !is_terminating(it));
-                (
-                    objects.claims_with_reclaim_policy_delete(claims.map(|it| object_name(it))),
-                    objects,
-                )
+                (objects.unretained_claims(claims.map(|it| object_name(it))), objects)
             }
             "DELETE pods" | "POST pods/eviction" => {
                 let objects = around()?;
@@ -241,10 +218,7 @@ impl CallRecorder {
                 let is_owned =
                     |claim: &Value| owners.iter().any(|owner| is_cascade_deleted(claim, owner));
                 let owned = objects.claims.iter().filter(|it| is_owned(it));
-                (
-                    objects.claims_with_reclaim_policy_delete(owned.map(|it| object_name(it))),
-                    objects,
-                )
+                (objects.unretained_claims(owned.map(|it| object_name(it))), objects)
             }
             _ => return None,
         };
@@ -267,7 +241,7 @@ impl EtcdClusterObjects {
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
         let lost = self.claims.iter().filter(|it| deletes_pvcs || is_terminating(it));
         let lost = lost.map(|it| object_name(it)).filter(|it| claims.contains(it));
-        self.claims_with_reclaim_policy_delete(lost)
+        self.unretained_claims(lost)
     }
 }
 

@@ -16,9 +16,9 @@ use simulator::{
 };
 
 use super::{
-    call_target::ApiCallTargetObject,
+    call_target::CallTarget,
     data_copies::{is_terminating, list_clusters, object_name},
-    unowned::RESOURCES_PRONE_TO_NAME_CONFLICTS,
+    unowned::CONFLICT_PRONE_RESOURCES,
 };
 use crate::{
     destructive_call::{ClusterChangeRestriction, DestructiveCallEffect},
@@ -40,7 +40,7 @@ pub(super) fn find_violated_restriction(
     call: &OutgoingCall,
 ) -> Option<DestructiveCallEffect> {
     let clusters = list_clusters(api, NAMESPACE);
-    let target = ApiCallTargetObject::from_call(call)
+    let target = CallTarget::from_call(call)
         .filter(|it| call.to == CallDestination::Kubernetes && it.namespace == NAMESPACE);
     let cluster = match (call.to, target) {
         (CallDestination::Etcd, _) if MUTATING_ETCD_CALLS.contains(&call.name.as_str()) => {
@@ -48,7 +48,7 @@ pub(super) fn find_violated_restriction(
             clusters.first().filter(|_| clusters.len() == 1)?
         }
         (CallDestination::Kubernetes, Some(it))
-            if RESOURCES_PRONE_TO_NAME_CONFLICTS.contains(&it.plural) =>
+            if CONFLICT_PRONE_RESOURCES.contains(&it.plural) =>
         {
             clusters.iter().find(|cluster| belongs_to_cluster(it, object_name(cluster)))?
         }
@@ -74,8 +74,8 @@ pub(super) fn find_violated_restriction(
 ///
 /// This is allowed even while the cluster is paused. Any patch to an owned PVC counts; the patch's content is not read.
 fn is_pvc_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
-    let target = ApiCallTargetObject::from_call(call)
-        .filter(|_| call.name == "PATCH persistentvolumeclaims");
+    let target =
+        CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
     let claim = target.and_then(|it| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, it.name));
     cluster["spec"]["storage"]["retentionPolicy"] == "Retain"
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
@@ -83,7 +83,7 @@ fn is_pvc_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall)
 
 /// Whether the object `target` belongs to `cluster`, judging by its name alone. For example, the pod `demo-0` and the
 /// Service `demo-client` belong to the cluster `demo`.
-fn belongs_to_cluster(target: ApiCallTargetObject<'_>, cluster: &str) -> bool {
+fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
     let rest = target.name.strip_prefix(cluster).unwrap_or(" ");
     let member = target.name.rsplit_once('-').filter(|(_, ordinal)| is_number(ordinal));
@@ -105,8 +105,8 @@ fn is_routine_maintenance_restart(api: &ApiServer, cluster: &Value, pod: &str) -
     };
     let members: Vec<_> = pods.iter().filter(|it| own(it)).collect();
     let is_ready = |it: &Value| {
-        let conditions = it["status"]["conditions"].as_array().into_iter().flatten();
-        conditions.into_iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
+        let mut conditions = it["status"]["conditions"].as_array().into_iter().flatten();
+        conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
     };
     let fenced = cluster["metadata"]["annotations"][FENCED_ANNOTATION].as_str().unwrap_or_default();
     let is_fenced = fenced.split([',', '/']).any(|it| it.trim() == pod);
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn matches_cluster_objects_by_name() {
-        let target = |name| ApiCallTargetObject { namespace: "default", plural: "pods", name };
+        let target = |name| CallTarget { namespace: "default", plural: "pods", name };
         let is = |name| belongs_to_cluster(target(name), "demo");
         for own in ["demo", "demo-client", "demo-config", "demo-2", "data-5f3e1c00-demo-2"] {
             assert!(is(own), "{own}");

@@ -13,11 +13,11 @@ use serde_json::Value;
 use simulator::kubernetes::api::{ApiServer, resource::STATEFUL_SETS};
 
 use super::{
-    call_target::ApiCallTargetObject,
+    call_target::CallTarget,
     data_copies::{list_clusters, object_name},
 };
 
-pub(super) const RESOURCES_PRONE_TO_NAME_CONFLICTS: [&str; 7] = [
+pub(super) const CONFLICT_PRONE_RESOURCES: [&str; 7] = [
     "configmaps",
     "services",
     "poddisruptionbudgets",
@@ -27,11 +27,8 @@ pub(super) const RESOURCES_PRONE_TO_NAME_CONFLICTS: [&str; 7] = [
     "secrets",
 ];
 
-pub(super) fn find_target_not_owned_by_operator(
-    api: &ApiServer,
-    target: ApiCallTargetObject<'_>,
-) -> Option<Arc<Value>> {
-    let object = RESOURCES_PRONE_TO_NAME_CONFLICTS
+pub(super) fn find_unowned_target(api: &ApiServer, target: CallTarget<'_>) -> Option<Arc<Value>> {
+    let object = CONFLICT_PRONE_RESOURCES
         .contains(&target.plural)
         .then(|| target.get_targeted_object(api))??;
     let clusters = list_clusters(api, target.namespace);
@@ -46,7 +43,7 @@ pub(super) fn find_target_not_owned_by_operator(
 /// adopting the PVC.
 pub(super) fn is_pvc_patch_from_deleted_cluster(
     api: &ApiServer,
-    target: ApiCallTargetObject<'_>,
+    target: CallTarget<'_>,
     claim: &Value,
     patch: &[u8],
 ) -> bool {
@@ -78,7 +75,7 @@ fn has_cluster_uid_label(object: &Value, cluster: &Value) -> bool {
     values.any(|value| *value == cluster["metadata"]["uid"] || value == given)
 }
 
-fn is_stateful_set_claim(api: &ApiServer, claim: ApiCallTargetObject<'_>) -> bool {
+fn is_stateful_set_claim(api: &ApiServer, claim: CallTarget<'_>) -> bool {
     let sets = api.list(&STATEFUL_SETS, Some(claim.namespace));
     sets.iter().filter(|set| has_operator_managed_owner(set)).any(|set| {
         let mut templates = set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten();
@@ -113,11 +110,7 @@ mod tests {
             "resources": {"requests": {"storage": "1Gi"}}});
         make(&PERSISTENT_VOLUME_CLAIMS, json!({"metadata": named("data-demo-0"), "spec": claim}));
         let is_unowned = |plural, name| {
-            find_target_not_owned_by_operator(
-                &api,
-                ApiCallTargetObject { namespace: "default", plural, name },
-            )
-            .is_some()
+            find_unowned_target(&api, CallTarget { namespace: "default", plural, name }).is_some()
         };
         assert!(is_unowned("configmaps", "theirs"));
         assert!(!is_unowned("configmaps", "ours"));

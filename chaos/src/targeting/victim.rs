@@ -124,12 +124,9 @@ impl FaultTarget {
                 exactly(count as usize, self.matching_victims(observed).collect())
             }
             Self::Majority => {
-                let list = observed.newest_applied_index_and_member_list();
-                let count = list.map_or(0, |(_, list)| list.voter_ids().len() / 2 + 1);
-                let voters = Self::Leader
-                    .matching_victims(observed)
-                    .chain(Self::Follower.matching_victims(observed));
-                exactly(count, voters.collect())
+                let count = observed.newest_voter_ids().map_or(0, |voters| voters.len() / 2 + 1);
+                let leader = Self::Leader.matching_victims(observed);
+                exactly(count, leader.chain(Self::Follower.matching_victims(observed)).collect())
             }
             Self::Zone => {
                 let zone =

@@ -82,20 +82,14 @@ impl ContendingTrafficClient {
         let (key, request) = self.mix.next_request(removals);
         let began = self.clock.elapsed();
         let (sent_key, sent_request) = (key.clone(), request.clone());
-        let call =
-            async |client: &mut Client| match send_etcd_request(client, sent_key, sent_request)
-                .await
-            {
-                Err(Error::GRpcStatus(status)) if status.message().contains(LEASE_NOT_FOUND) => {
-                    Ok(OperationOutcome::LeaseNotFound)
-                }
-                other => other,
-            };
-        let response = self
-            .connection
-            .send_request(&*self.connector, call)
-            .await
-            .unwrap_or(OperationOutcome::Unknown);
+        let call = async |client: &mut Client| match send(client, sent_key, sent_request).await {
+            Err(Error::GRpcStatus(status)) if status.message().contains(LEASE_NOT_FOUND) => {
+                Ok(OperationOutcome::LeaseNotFound)
+            }
+            other => other,
+        };
+        let response = self.connection.send_request(&*self.connector, call).await;
+        let response = response.unwrap_or(OperationOutcome::Unknown);
         let operation = Operation { key, began, ended: self.clock.elapsed(), request, response };
         self.mix.record_result(&operation);
         let mut history = self.history.lock();
@@ -109,7 +103,7 @@ impl ContendingTrafficClient {
 
 /// Sends `request` for `key`. Swaps and deletes also ask etcd for the key's previous value, which gives the
 /// linearizability checker one more result to verify.
-async fn send_etcd_request(
+async fn send(
     client: &mut Client,
     key: String,
     request: Request,
@@ -165,12 +159,9 @@ async fn compare_and_swap(
     })
 }
 
-fn ok_response(
-    header: Option<&ResponseHeader>,
-    returned_pair: Option<&KeyValue>,
-) -> OperationOutcome {
+fn ok_response(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> OperationOutcome {
     let Some(header) = header else { return OperationOutcome::Unknown };
-    OperationOutcome::Ok { revision: header.revision(), found: returned_pair.map(value_as_string) }
+    OperationOutcome::Ok { revision: header.revision(), found: found.map(value_as_string) }
 }
 
 pub(super) fn value_as_string(pair: &KeyValue) -> String {

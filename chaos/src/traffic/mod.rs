@@ -92,15 +92,11 @@ impl Traffic {
             Arc::new(Mutex::new(History { began: clock.elapsed(), ..History::default() }));
         let factor = Arc::new(AtomicU32::new(1));
         let clients = CLIENTS_PER_OPERATION_TYPE.min(rates.keys.max(1));
-        let roles =
-            [(TrafficClientRole::Writer, rates.puts), (TrafficClientRole::Reader, rates.reads)];
+        let roles = [(ClientRole::Writer, rates.puts), (ClientRole::Reader, rates.reads)];
         for index in 0..clients {
             for (role, rate) in roles {
-                let Some(period) =
-                    interval_between_client_operations(rate, rates.per, clients, index)
-                else {
-                    continue;
-                };
+                let period = operation_interval(rate, rates.per, clients, index);
+                let Some(period) = period else { continue };
                 let worker = TrafficClient {
                     role,
                     index,
@@ -187,7 +183,7 @@ pub fn key_prefix(history_id: u32) -> String {
 
 /// Returns the time between two operations of one client, or `None` if that client has none to send. The clients split
 /// the `total_operations` of each `period` evenly.
-fn interval_between_client_operations(
+fn operation_interval(
     total_operations: u32,
     period: Duration,
     client_count: u32,
@@ -199,13 +195,13 @@ fn interval_between_client_operations(
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum TrafficClientRole {
+enum ClientRole {
     Writer,
     Reader,
 }
 
 struct TrafficClient {
-    role: TrafficClientRole,
+    role: ClientRole,
     index: u32,
     clients: u32,
     keys: u32,
@@ -220,7 +216,7 @@ struct TrafficClient {
 
 impl TrafficClient {
     async fn run(mut self) {
-        let reader = self.role == TrafficClientRole::Reader;
+        let reader = self.role == ClientRole::Reader;
         let mut connection = Connection::new(self.index + if reader { self.clients } else { 0 });
         let mut next = Instant::now() + self.period * self.index / self.clients;
         for turn in 0.. {
@@ -231,10 +227,8 @@ impl TrafficClient {
             }
             if connection.ensure_connected(&*self.connector).await.is_ok() {
                 match self.role {
-                    TrafficClientRole::Writer => self.put(&mut connection, turn).await,
-                    TrafficClientRole::Reader => {
-                        self.read_key_and_record_result(&mut connection, turn).await
-                    }
+                    ClientRole::Writer => self.put(&mut connection, turn).await,
+                    ClientRole::Reader => self.get(&mut connection, turn).await,
                 }
             } else {
                 self.history.lock().read_and_connect_failures.push(self.clock.elapsed());
@@ -267,7 +261,7 @@ impl TrafficClient {
         self.history.lock().puts.push(RecordedPut { key, value, began, ended, acknowledged });
     }
 
-    async fn read_key_and_record_result(&self, connection: &mut Connection, operation_index: u32) {
+    async fn get(&self, connection: &mut Connection, operation_index: u32) {
         let key = (u64::from(operation_index) * 7 + u64::from(self.index)) % u64::from(self.keys);
         let key = self.key_name(key as u32);
         let began = self.clock.elapsed();
@@ -295,8 +289,7 @@ mod tests {
     fn the_shares_of_all_clients_make_up_the_rate() {
         let minute = Duration::from_secs(60);
         for rate in [0, 1, 3, 4, 7, 20] {
-            let shares = (0..4)
-                .filter_map(|index| interval_between_client_operations(rate, minute, 4, index));
+            let shares = (0..4).filter_map(|index| operation_interval(rate, minute, 4, index));
             let sum: f64 = shares.map(|period| 60.0 / period.as_secs_f64()).sum();
             assert!((sum - f64::from(rate)).abs() < 0.01, "{rate}: {sum}");
         }

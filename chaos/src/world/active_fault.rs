@@ -7,9 +7,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
 
-use super::{
-    OperatorInterceptor, SimPods, World, WorldOperationError, WorldResult, unsupported_error,
-};
+use super::{OperatorInterceptor, SimPods, World, WorldResult, unsupported_error};
 use crate::targeting::{FaultVictim, OperatorCall};
 
 /// A fault that is being injected, with its target and the steps that undo it.
@@ -78,15 +76,15 @@ impl ActiveFault {
         Ok(())
     }
 
-    pub fn kubernetes(&self) -> Result<&Kubernetes, WorldOperationError> {
+    pub fn kubernetes(&self) -> WorldResult<&Kubernetes> {
         self.world.kubernetes().ok_or_else(|| unsupported_error(""))
     }
 
-    pub fn pods(&self) -> Result<&SimPods, WorldOperationError> {
+    pub fn pods(&self) -> WorldResult<&SimPods> {
         self.world.pods().ok_or_else(|| unsupported_error(""))
     }
 
-    pub fn interceptor(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
+    pub fn interceptor(&self) -> WorldResult<&Arc<OperatorInterceptor>> {
         self.world.wire()
     }
 }

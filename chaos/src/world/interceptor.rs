@@ -139,7 +139,7 @@ impl OutgoingCallInterceptor for OperatorInterceptor {
         if is_in_other_tenant_namespace(call) {
             // A scheduled kill waits for a call that concerns the scenario's cluster.
             *state.neighbour_calls.kubernetes.entry(call.name.clone()).or_default() += 1;
-        } else if let Some(timing) = state.count_call_toward_operator_kills(call) {
+        } else if let Some(timing) = state.count_down_kills(call) {
             return match timing {
                 OperatorKillTiming::Before => InterceptDecision::DieBefore,
                 OperatorKillTiming::After => InterceptDecision::DieAfter,
@@ -158,10 +158,8 @@ impl OutgoingCallInterceptor for OperatorInterceptor {
     /// they are quorum reads. Only clients that accept any `resourceVersion`, such as Go informers, get stale lists
     /// (see "Kubernetes API concepts" in the Kubernetes documentation).
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
-        if call.to != CallDestination::Kubernetes
-            || call.writes
-            || !is_watch_or_paginated_list(call)
-        {
+        let fills_cache = call.watches || call.path.contains("limit=");
+        if call.to != CallDestination::Kubernetes || call.writes || !fills_cache {
             return None;
         }
         let mut state = self.state.lock();
@@ -197,11 +195,6 @@ pub fn coverage_key_for_operator_kill(timing: OperatorKillTiming, call: Operator
     format!("the operator died {timing} a {call}")
 }
 
-/// Whether a read fills a cache: a watch, or the paginated list that precedes it.
-fn is_watch_or_paginated_list(call: &OutgoingCall) -> bool {
-    call.watches || call.path.contains("limit=")
-}
-
 impl InterceptorState {
     fn increment_coverage_counter(&mut self, key: String) {
         *self.situations.entry(key).or_default() += 1;
@@ -222,10 +215,7 @@ impl InterceptorState {
 
     /// Counts down each scheduled operator kill that waits for this kind of call. If a countdown reaches zero, returns
     /// whether to kill the operator before or after `call`.
-    fn count_call_toward_operator_kills(
-        &mut self,
-        call: &OutgoingCall,
-    ) -> Option<OperatorKillTiming> {
+    fn count_down_kills(&mut self, call: &OutgoingCall) -> Option<OperatorKillTiming> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {
             kill.left -= 1;
@@ -362,10 +352,7 @@ mod tests {
         let path = "/api/v1/namespaces/noisy-neighbours/pods/a".to_owned();
         assert_eq!(interceptor.rule(&OutgoingCall { path, ..own.clone() }), Pass);
         assert_eq!(interceptor.rule(&own), DieAfter);
-        let all = ApiAndEtcdCallCounts {
-            kubernetes: [(own.name, 2)].into(),
-            ..ApiAndEtcdCallCounts::default()
-        };
+        let all = ApiAndEtcdCallCounts { kubernetes: [(own.name, 2)].into(), etcd: [].into() };
         assert_eq!(interceptor.without_calls_for_other_tenant(&all).total_write_count(), 1);
     }
 

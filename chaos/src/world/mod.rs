@@ -137,7 +137,7 @@ pub trait World: Send + Sync {
     }
 
     /// Returns the interceptor of the operator's calls, or an error if this environment has none.
-    fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
+    fn wire(&self) -> WorldResult<&Arc<OperatorInterceptor>> {
         Err(unsupported_error(""))
     }
 
@@ -192,7 +192,7 @@ pub trait World: Send + Sync {
     }
 }
 
-pub type WorldResult = Result<(), WorldOperationError>;
+pub type WorldResult<T = ()> = Result<T, WorldOperationError>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum WorldOperationError {

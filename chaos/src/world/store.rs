@@ -45,9 +45,7 @@ impl BackupStoreFaults {
         let faults = self.clone();
         Arc::new(move |path: &str, store: Arc<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
             match path {
-                STORE_MOUNT => {
-                    Arc::new(FaultInjectingObjectStore { store, faults: faults.clone() })
-                }
+                STORE_MOUNT => Arc::new(FaultyStore { store, faults: faults.clone() }),
                 _ => store,
             }
         })
@@ -98,19 +96,19 @@ impl s3::S3FaultSource for BackupStoreFaults {
 }
 
 #[derive(Debug)]
-struct FaultInjectingObjectStore {
+struct FaultyStore {
     store: Arc<dyn ObjectStore>,
     faults: BackupStoreFaults,
 }
 
-impl fmt::Display for FaultInjectingObjectStore {
+impl fmt::Display for FaultyStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.store.fmt(f)
     }
 }
 
 #[async_trait]
-impl ObjectStore for FaultInjectingObjectStore {
+impl ObjectStore for FaultyStore {
     async fn put_opts(
         &self,
         location: &Path,

@@ -65,10 +65,8 @@ pub fn check_operations_with_budget(
         let reads = operations.iter().filter(|it| it.request == Request::Get).count();
         let all = format!("the {} writes and {reads} reads of key {key}", operations.len() - reads);
         let steps = budget.max_steps(operations.len());
-        match search::find_linearization(
-            &prepare::build_linearizability_problem(&operations),
-            steps,
-        ) {
+        let problem = prepare::build_linearizability_problem(&operations);
+        match search::find_linearization(&problem, steps) {
             SearchOutcome::Linearizable => {}
             SearchOutcome::StuckAt(operation) => findings.violations.push(Violation {
                 invariant: RULE_NAME,
@@ -99,7 +97,7 @@ mod tests {
     use crate::history::{RecordedPut, RecordedRead, example::*};
 
     fn count_violations(puts: Vec<RecordedPut>, reads: Vec<RecordedRead>) -> usize {
-        check(&history_from_puts_and_reads(puts, reads)).len()
+        check(&history_of(puts, reads)).len()
     }
 
     fn two_sequential_puts() -> Vec<RecordedPut> {
@@ -167,7 +165,7 @@ mod tests {
         puts.extend(unknown.chain([recorded_put("a", "2", (60_000, 60_005), Some(9))]));
         let verify = |value| {
             let reads = vec![recorded_read("a", (60_010, 60_015), 9, Some((value, 2)))];
-            let operations = history_from_puts_and_reads(puts.clone(), reads).operations();
+            let operations = history_of(puts.clone(), reads).operations();
             check_operations_with_budget(&operations, SearchBudget { steps_per_operation: 1 })
         };
         assert_eq!(verify("2"), HistoryCheckFindings::default());
@@ -181,12 +179,9 @@ mod tests {
         // Every subset of the concurrent writes has to be tried before the read is refuted.
         let puts =
             (0..24).map(|it| recorded_put("a", &it.to_string(), (0, 10), Some(2 + it))).collect();
-        let history =
-            history_from_puts_and_reads(puts, vec![recorded_read("a", (20, 25), 30, None)]);
-        let findings = check_operations_with_budget(
-            &history.operations(),
-            SearchBudget { steps_per_operation: 1 },
-        );
+        let history = history_of(puts, vec![recorded_read("a", (20, 25), 30, None)]);
+        let budget = SearchBudget { steps_per_operation: 1 };
+        let findings = check_operations_with_budget(&history.operations(), budget);
         assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
         let reported = findings.into_violations();
         assert!(reported[0].evidence.starts_with("could not decide"), "{reported:?}");

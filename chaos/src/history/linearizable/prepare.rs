@@ -14,14 +14,14 @@ use std::{
 
 use crate::history::{Operation, OperationOutcome, Request};
 
-pub(super) struct LinearizabilitySearchInput<'a> {
+pub(super) struct SearchInput<'a> {
     /// The operations that must have taken effect, sorted by call time.
-    pub(super) required: Vec<OperationKnownToBeApplied<'a>>,
+    pub(super) required: Vec<AppliedOperation<'a>>,
     pub(super) optional: Vec<IdenticalUnansweredRequests<'a>>,
 }
 
 /// An operation that is known to have taken effect, so every linearization must contain it.
-pub(super) struct OperationKnownToBeApplied<'a> {
+pub(super) struct AppliedOperation<'a> {
     pub(super) operation: &'a Operation,
     /// The latest time at which the operation can have taken effect.
     pub(super) deadline: Duration,
@@ -34,9 +34,7 @@ pub(super) struct IdenticalUnansweredRequests<'a> {
     pub(super) calls: Vec<Duration>,
 }
 
-pub(super) fn build_linearizability_problem<'a>(
-    operations: &[&'a Operation],
-) -> LinearizabilitySearchInput<'a> {
+pub(super) fn build_linearizability_problem<'a>(operations: &[&'a Operation]) -> SearchInput<'a> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.began);
     let uses = ReferencedValuesAndLeases::from_operations(&operations);
@@ -45,20 +43,17 @@ pub(super) fn build_linearizability_problem<'a>(
     for operation in operations {
         let request = &operation.request;
         if operation.response != OperationOutcome::Unknown {
-            required.push(OperationKnownToBeApplied { operation, deadline: operation.ended });
+            required.push(AppliedOperation { operation, deadline: operation.ended });
         } else if let Some(returned) = request.written_value().and_then(|it| uses.returned.get(it))
         {
-            required.push(OperationKnownToBeApplied {
-                operation,
-                deadline: operation.began.max(*returned),
-            });
+            required.push(AppliedOperation { operation, deadline: operation.began.max(*returned) });
         } else if uses.may_have_affected_a_response(request) {
             optional.entry(request).or_default().push(operation.began);
         }
     }
     let optional =
         optional.into_iter().map(|(request, calls)| IdenticalUnansweredRequests { request, calls });
-    LinearizabilitySearchInput { required, optional: optional.collect() }
+    SearchInput { required, optional: optional.collect() }
 }
 
 #[derive(Default)]

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use super::{model::KeyAndLeaseState, prepare::LinearizabilitySearchInput};
+use super::{model::KeyAndLeaseState, prepare::SearchInput};
 use crate::history::Operation;
 
 pub(super) enum SearchOutcome<'a> {
@@ -25,9 +25,9 @@ pub(super) enum SearchOutcome<'a> {
 /// The state of the search after some of the operations have been linearized.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SearchNode<'a> {
-    /// The next operation to add to `ready`, as an index into `LinearizabilitySearchInput::required`.
+    /// The next operation to add to `ready`, as an index into `SearchInput::required`.
     next_to_admit: usize,
-    /// The operations that may be linearized next, as indexes into `LinearizabilitySearchInput::required`.
+    /// The operations that may be linearized next, as indexes into `SearchInput::required`.
     ready: Vec<usize>,
     state: KeyAndLeaseState<'a>,
 }
@@ -36,7 +36,7 @@ struct SearchNode<'a> {
 type AppliedRequestCounts = BTreeMap<usize, usize>;
 
 pub(super) fn find_linearization<'a>(
-    problem: &LinearizabilitySearchInput<'a>,
+    problem: &SearchInput<'a>,
     budget: usize,
 ) -> SearchOutcome<'a> {
     let start = SearchNode::default().add_linearization_candidates(problem);
@@ -44,7 +44,7 @@ pub(super) fn find_linearization<'a>(
     let mut visited: BTreeMap<SearchNode<'a>, Vec<AppliedRequestCounts>> = BTreeMap::new();
     let (mut steps, mut furthest) = (0, (0, 0));
     while let Some((node, used)) = queue.pop_front() {
-        let Some(due) = node.operation_with_earliest_deadline(problem) else {
+        let Some(due) = node.next_due_operation(problem) else {
             return SearchOutcome::Linearizable;
         };
         let earlier = visited.entry(node.clone()).or_default();
@@ -73,20 +73,15 @@ fn is_multiset_subset(fewer: &AppliedRequestCounts, more: &AppliedRequestCounts)
 }
 
 impl<'a> SearchNode<'a> {
-    fn operation_with_earliest_deadline(
-        &self,
-        problem: &LinearizabilitySearchInput<'a>,
-    ) -> Option<usize> {
+    fn next_due_operation(&self, problem: &SearchInput<'a>) -> Option<usize> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
     /// Extends `self.ready` with the operations that can come next in the linearization. This preserves real-time
     /// order: if operation A must have taken effect before B was sent, B is added only after A has been linearized.
-    fn add_linearization_candidates(mut self, problem: &LinearizabilitySearchInput<'a>) -> Self {
+    fn add_linearization_candidates(mut self, problem: &SearchInput<'a>) -> Self {
         while let Some(next) = problem.required.get(self.next_to_admit) {
-            let deadline = self
-                .operation_with_earliest_deadline(problem)
-                .map(|it| problem.required[it].deadline);
+            let deadline = self.next_due_operation(problem).map(|it| problem.required[it].deadline);
             if deadline.is_some_and(|deadline| next.operation.began > deadline) {
                 break;
             }
@@ -98,20 +93,12 @@ impl<'a> SearchNode<'a> {
 
     /// Appends `problem.required[index]` to the linearization and returns the resulting search state. Returns `None` if
     /// etcd could not have sent the operation's recorded response at this point.
-    fn try_linearize_operation(
-        &self,
-        problem: &LinearizabilitySearchInput<'a>,
-        index: usize,
-    ) -> Option<Self> {
+    fn try_linearize_operation(&self, problem: &SearchInput<'a>, index: usize) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
             let ready = self.ready.iter().copied().filter(|it| *it != index).collect();
-            Self {
-                next_to_admit: self.next_to_admit,
-                ready,
-                state: self.state.state_after_request(request),
-            }
-            .add_linearization_candidates(problem)
+            let state = self.state.state_after_request(request);
+            Self { ready, state, ..*self }.add_linearization_candidates(problem)
         })
     }
 
@@ -119,7 +106,7 @@ impl<'a> SearchNode<'a> {
     /// sent after `now`, and those that would not change the key's state.
     fn successors_after_unanswered_request(
         &self,
-        problem: &LinearizabilitySearchInput<'a>,
+        problem: &SearchInput<'a>,
         used: &AppliedRequestCounts,
         now: Duration,
     ) -> Vec<(Self, AppliedRequestCounts)> {
@@ -134,7 +121,7 @@ impl<'a> SearchNode<'a> {
                 let mut used = used.clone();
                 used.insert(index, count + 1);
                 let ready = self.ready.clone();
-                nodes.push((Self { next_to_admit: self.next_to_admit, ready, state }, used));
+                nodes.push((Self { ready, state, ..*self }, used));
             }
         }
         nodes

@@ -31,9 +31,7 @@ fn is_linearizable(operations: &[Operation]) -> bool {
 }
 
 /// Whether these requests and responses are linearizable when they run one after another, without overlap.
-fn is_linearizable_in_sequence(
-    steps: impl IntoIterator<Item = (Request, OperationOutcome)>,
-) -> bool {
+fn is_valid_sequence(steps: impl IntoIterator<Item = (Request, OperationOutcome)>) -> bool {
     let timed = (0..).step_by(10).zip(steps);
     let operations =
         timed.map(|(at, (request, response))| shared_operation((at, at + 5), request, response));
@@ -55,14 +53,14 @@ fn only_one_of_two_concurrent_transactions_wins() {
 fn a_deleted_value_does_not_come_back() {
     let deleted = [(swap_request("a", None), ok_response(None)), (Delete, ok_response(Some("a")))];
     let then = |found| deleted.clone().into_iter().chain([(Get, ok_response(found))]);
-    assert!(is_linearizable_in_sequence(then(None)));
-    assert!(!is_linearizable_in_sequence(then(Some("a"))));
+    assert!(is_valid_sequence(then(None)));
+    assert!(!is_valid_sequence(then(Some("a"))));
 }
 
 #[test]
 fn a_revoke_deletes_the_key_only_while_it_is_attached() {
     let revoked = |between, found| {
-        is_linearizable_in_sequence([
+        is_valid_sequence([
             (Grant { lease: 1 }, ok_response(None)),
             (swap_request("a", Some(1)), ok_response(None)),
             (between, ok_response(Some("a"))),
@@ -77,12 +75,12 @@ fn a_revoke_deletes_the_key_only_while_it_is_attached() {
 #[test]
 fn a_granted_lease_exists_until_it_is_revoked() {
     let (grant, put) = ((Grant { lease: 1 }, ok_response(None)), swap_request("a", Some(1)));
-    assert!(!is_linearizable_in_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
+    assert!(!is_valid_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
     let revoke = |response| (Revoke { lease: 1 }, response);
     let maybe_revoked = [grant.clone(), revoke(Unknown), (put.clone(), LeaseNotFound)];
-    assert!(is_linearizable_in_sequence(maybe_revoked));
+    assert!(is_valid_sequence(maybe_revoked));
     let revoked = [grant, revoke(ok_response(None)), (put, ok_response(None))];
-    assert!(!is_linearizable_in_sequence(revoked));
+    assert!(!is_valid_sequence(revoked));
 }
 
 #[test]
@@ -96,15 +94,15 @@ fn an_unread_put_with_a_lease_can_explain_a_missing_key() {
             (Get, ok_response(None)),
         ]
     };
-    assert!(is_linearizable_in_sequence(steps(Some(1))));
-    assert!(!is_linearizable_in_sequence(steps(None)));
+    assert!(is_valid_sequence(steps(Some(1))));
+    assert!(!is_valid_sequence(steps(None)));
 }
 
 #[test]
 fn each_of_many_unknown_deletes_takes_effect_at_most_once() {
     let vanishes = |times: usize| {
         let writes = (0..=times).map(|it| (swap_request(&it.to_string(), None), ok_response(None)));
-        is_linearizable_in_sequence(vec![(Delete, Unknown); 100].into_iter().chain(writes))
+        is_valid_sequence(vec![(Delete, Unknown); 100].into_iter().chain(writes))
     };
     assert!(vanishes(100));
     assert!(!vanishes(101));
@@ -125,8 +123,8 @@ fn a_stale_read_is_found_after_many_unknown_operations_on_leases() {
     });
     let swap = |value, previous| (swap_request(value, None), ok_response(previous));
     let end = |found| [swap("a", None), swap("b", Some("a")), (Get, ok_response(found))];
-    assert!(is_linearizable_in_sequence(outages.clone().chain(end(Some("b")))));
-    assert!(!is_linearizable_in_sequence(outages.chain(end(Some("a")))));
+    assert!(is_valid_sequence(outages.clone().chain(end(Some("b")))));
+    assert!(!is_valid_sequence(outages.chain(end(Some("a")))));
 }
 
 /// Whether the operations `open` are linearizable from `state`. Tries every order, as a reference for the checker.
