@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::{Cluster, ObservationWithEndpoint, User};
 
 /// Maps each kind of cluster change to the EtcdCluster spec field that it sets, as a JSON pointer such as `/size`.
-const SPEC_FIELD_FOR_EACH_CHANGE_KIND: [(ChangeableClusterSetting, &str); 5] = [
+const SPEC_FIELDS: [(ChangeableClusterSetting, &str); 5] = [
     (ChangeableClusterSetting::Size, "/size"),
     (ChangeableClusterSetting::Version, "/version"),
     (ChangeableClusterSetting::Memory, "/resources/limits/memory"),
@@ -45,9 +45,8 @@ impl User {
         let changes =
             changes.map(|(key, it)| (format!("change.{}", key.name()), it.render(&examples)));
         let dry_run = PatchParams::default().dry_run().validation_strict();
-        for (key, patch) in
-            [("create".to_owned(), cluster_manifest.clone())].into_iter().chain(changes)
-        {
+        let create = ("create".to_owned(), cluster_manifest.clone());
+        for (key, patch) in [create].into_iter().chain(changes) {
             if let Err(kube::Error::Api(status)) =
                 self.clusters_api().patch(&cluster.name, &dry_run, &Patch::Merge(patch)).await
                 && let Some(at) = status.message.find("unknown field")
@@ -79,14 +78,9 @@ pub(super) fn translate_manifest(adapter: &Adapter, etcd_cluster: &Value, image:
 }
 
 /// Converts a patch of an EtcdCluster's spec into a patch for another operator's resource. `None` if unsupported.
-pub(super) fn translate_spec_patch_for_adapter(
-    adapter: &Adapter,
-    name: &str,
-    spec: &Value,
-) -> Option<Value> {
-    let (change, value) = SPEC_FIELD_FOR_EACH_CHANGE_KIND
-        .iter()
-        .find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
+pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
+    let (change, value) =
+        SPEC_FIELDS.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
     let template = adapter.change.get(change)?;
     Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }
@@ -96,7 +90,7 @@ pub(super) fn translate_spec_patch_for_adapter(
 /// - Clears `forbidden_acts`, because the rules behind those violations apply only to this project's operator.
 /// - Ignores pod memory limits and volume sizes that the spec does not set, so that any default is accepted.
 /// - Fills in an empty `endpoint` host with the address of a ready pod, taken from `addresses`.
-pub(super) fn adapt_observation_for_third_party(
+pub(super) fn adapt_observation(
     mut observation: Observation,
     endpoint: Option<ClientEndpoint>,
     addresses: &[Option<String>],
@@ -109,12 +103,11 @@ pub(super) fn adapt_observation_for_third_party(
             pod.volume_size.take_if(|_| resource.volume_size.is_none());
         }
     }
-    let endpoint = endpoint.and_then(|endpoint| match endpoint.host.as_str() {
-        "" => Some(ClientEndpoint {
-            host: preferred_pod_address(&observation, addresses)?,
-            ..endpoint
-        }),
-        _ => Some(endpoint),
+    let endpoint = endpoint.and_then(|mut endpoint| {
+        if endpoint.host.is_empty() {
+            endpoint.host = preferred_pod_address(&observation, addresses)?;
+        }
+        Some(endpoint)
     });
     (observation, endpoint)
 }

@@ -37,8 +37,7 @@ impl User {
             "pvc" => PVCS,
             _ => return Err(self.unsupported_in_world_error(&doing)),
         };
-        let deleted =
-            self.namespaced_dynamic_api(kind).delete(name, &DeleteParams::default()).await;
+        let deleted = self.api_for(kind).delete(name, &DeleteParams::default()).await;
         ignore_not_found_or_conflict(deleted.map(drop)).context(&doing)
     }
 }

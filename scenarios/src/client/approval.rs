@@ -64,7 +64,7 @@ impl User {
             pods::list_member_pods(self.world.kube(), &self.namespace, cluster, None).await?;
         let patch = json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}});
         for (pod, _) in found {
-            let patched = merge_patch(&self.namespaced_dynamic_api(PODS), &pod.name, &patch).await;
+            let patched = merge_patch(&self.api_for(PODS), &pod.name, &patch).await;
             patched.context("annotate the members' pods")?;
         }
         Ok(())

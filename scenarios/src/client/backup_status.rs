@@ -33,13 +33,12 @@ impl User {
     }
 
     async fn list_backups(&self) -> UserResult<Vec<Arc<Value>>> {
-        let found =
-            match self.namespaced_dynamic_api(ETCD_BACKUPS).list(&ListParams::default()).await {
-                Ok(found) => found.items,
-                // This operator release has no EtcdBackup CRD.
-                Err(Error::Api(status)) if status.code == 404 => Vec::new(),
-                Err(error) => return Err(kubernetes_error("list the EtcdBackups", error)),
-            };
+        let found = match self.api_for(ETCD_BACKUPS).list(&ListParams::default()).await {
+            Ok(found) => found.items,
+            // This operator release has no EtcdBackup CRD.
+            Err(Error::Api(status)) if status.code == 404 => Vec::new(),
+            Err(error) => return Err(kubernetes_error("list the EtcdBackups", error)),
+        };
         let objects = found.into_iter().map(|it| serde_json::to_value(it).map(Arc::new));
         objects.collect::<Result<_, _>>().context("read the EtcdBackups")
     }

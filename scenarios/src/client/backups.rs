@@ -60,8 +60,7 @@ impl User {
                 "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}},
             },
         });
-        create_if_absent(&self.namespaced_dynamic_api(PVCS), claim, "create a volume for backups")
-            .await
+        create_if_absent(&self.api_for(PVCS), claim, "create a volume for backups").await
     }
 
     /// Enables backups and drills (restore tests) on the same cron schedule.
@@ -83,7 +82,7 @@ impl User {
     }
 
     pub(super) async fn patch_cluster(&self, name: &str, patch: Value) -> WorldResult {
-        let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
+        let clusters = self.api_for(ETCD_CLUSTERS);
         merge_patch(&clusters, name, &patch).await.context("patch the EtcdCluster")
     }
 
@@ -97,8 +96,7 @@ impl User {
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
             "spec": {"clusterRef": {"name": cluster.name}, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}},
         });
-        let backups = self.namespaced_dynamic_api(ETCD_BACKUPS);
-        create_if_absent(&backups, backup, "create the EtcdBackup").await?;
+        create_if_absent(&self.api_for(ETCD_BACKUPS), backup, "create the EtcdBackup").await?;
         *self.last_backup.lock() = Some(RequestedBackup { name, content });
         Ok(())
     }
@@ -141,8 +139,7 @@ impl User {
     }
 
     pub(super) async fn cluster_id(&self, name: &str) -> UserResult<String> {
-        let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
-        let found = clusters.get(name).await.context("read the EtcdCluster")?;
+        let found = self.api_for(ETCD_CLUSTERS).get(name).await.context("read the EtcdCluster")?;
         Ok(found.data["status"]["clusterID"].as_str().unwrap_or_default().to_owned())
     }
 
@@ -163,7 +160,7 @@ impl User {
         let Some(backup) = self.last_backup.lock().clone() else {
             return Ok(Some("no backup was requested".to_owned()));
         };
-        let backups = self.namespaced_dynamic_api(ETCD_BACKUPS);
+        let backups = self.api_for(ETCD_BACKUPS);
         let found = backups.get(&backup.name).await.context("read the EtcdBackup")?;
         let status = &found.data["status"];
         let text = |field: &str| status[field].as_str().unwrap_or("none").to_owned();
@@ -177,8 +174,7 @@ impl User {
         let expected = self.last_backup.lock().clone().map(|backup| backup.content);
         let read = async |client: &mut Etcd| {
             let response = client.get(KEY_WRITTEN_BEFORE_BACKUP, None).await?;
-            let value = response.kvs().first().map(|it| it.value().to_vec());
-            Ok(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
+            Ok(response.kvs().first().map(|it| String::from_utf8_lossy(it.value()).into_owned()))
         };
         let found = self.retry_etcd_request(read).await?;
         Ok((found != expected).then(|| {

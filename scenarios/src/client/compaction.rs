@@ -11,7 +11,6 @@ use etcd_client::{Client, DeleteOptions, Error};
 use super::User;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-const REVISION_COMPACTED_ERROR_TEXT: &str = "compacted";
 
 impl User {
     pub(crate) async fn delete_test_client_keys(&self, history: u32) -> WorldResult {
@@ -26,11 +25,7 @@ impl User {
             let now = client.get("scenarios/compact", None).await?;
             let revision = now.header().map_or(0, |header| header.revision());
             match client.compact(revision, None).await {
-                Err(Error::GRpcStatus(status))
-                    if status.message().contains(REVISION_COMPACTED_ERROR_TEXT) =>
-                {
-                    Ok(())
-                }
+                Err(Error::GRpcStatus(status)) if status.message().contains("compacted") => Ok(()),
                 other => other.map(drop),
             }
         })

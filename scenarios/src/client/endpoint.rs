@@ -39,6 +39,8 @@ const ENDPOINT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// quorum.
 const LOGIN_TIMEOUT: Duration = Duration::from_millis(700);
 
+const NO_ENDPOINT_ERROR: &str = "the EtcdCluster status has no client endpoint yet";
+
 type DialFuture = BoxFuture<Result<Client, String>>;
 
 impl EtcdEndpointConnector {
@@ -97,16 +99,12 @@ impl EtcdEndpointConnector {
     }
 
     pub(super) async fn connect_with_secret(&self, secret: &str) -> Result<Client, String> {
-        let endpoint = self
-            .reported
-            .lock()
-            .clone()
-            .ok_or("the EtcdCluster status has no client endpoint yet")?;
+        let endpoint = self.reported.lock().clone().ok_or(NO_ENDPOINT_ERROR)?;
         let endpoint = ClientEndpoint { secret: Some(secret.to_owned()), ..endpoint };
         self.app_dialer.dial(&endpoint, &endpoint.host, endpoint.port).await
     }
 
-    pub(super) fn dial_member(&self, address: &str) -> BoxFuture<Result<Client, String>> {
+    pub(super) fn dial_member(&self, address: &str) -> DialFuture {
         let reported = self.reported.lock().clone();
         let endpoint = reported.unwrap_or_else(|| ClientEndpoint {
             host: address.to_owned(),
@@ -123,7 +121,7 @@ impl EtcdEndpointConnector {
 }
 
 impl Connector for EtcdEndpointConnector {
-    fn open(&self, _client: u32) -> BoxFuture<Result<Client, String>> {
+    fn open(&self, _client: u32) -> DialFuture {
         let dial = |dialer: &MemberDialer, endpoint: ClientEndpoint| {
             self.with_login(dialer.dial(&endpoint, &endpoint.host, endpoint.port))
         };
@@ -137,17 +135,13 @@ impl Connector for EtcdEndpointConnector {
                     None => second.await,
                 }
             }),
-            (None, None) => Box::pin(async {
-                Err("the EtcdCluster status has no client endpoint yet".to_owned())
-            }),
+            (None, None) => Box::pin(async { Err(NO_ENDPOINT_ERROR.to_owned()) }),
         }
     }
 }
 
 /// Connects to etcd and tries one read. Returns the client if both succeed within `ENDPOINT_PROBE_TIMEOUT`.
-async fn connect_and_try_read(
-    connection_attempt: BoxFuture<Result<Client, String>>,
-) -> Option<Client> {
+async fn connect_and_try_read(connection_attempt: DialFuture) -> Option<Client> {
     let probe = async {
         let mut client = connection_attempt.await.ok()?;
         client.get("scenarios/serving", None).await.ok()?;

@@ -12,10 +12,10 @@ use tonic::Code;
 
 use super::{
     Cluster, KubeErrorContext, User, UserResult, backups::create_if_absent,
-    manual_edits::GroupVersionKindPlural,
+    manual_edits::ResourceType,
 };
 
-const ETCD_USERS: GroupVersionKindPlural = ("etcd.etcd.io", "v1alpha1", "EtcdUser", "etcdusers");
+const ETCD_USERS: ResourceType = ("etcd.etcd.io", "v1alpha1", "EtcdUser", "etcdusers");
 
 /// The name of the EtcdUser, which is also its key prefix.
 const ETCD_USER_NAME: &str = "tenant";
@@ -54,12 +54,11 @@ impl User {
                 "permissions": [{"prefix": format!("{ETCD_USER_NAME}/")}],
             },
         });
-        create_if_absent(&self.namespaced_dynamic_api(ETCD_USERS), user, "create the EtcdUser")
-            .await
+        create_if_absent(&self.api_for(ETCD_USERS), user, "create the EtcdUser").await
     }
 
     pub(crate) async fn delete_etcd_user(&self) -> WorldResult {
-        self.delete_by_type_and_name(ETCD_USERS, ETCD_USER_NAME, "delete the EtcdUser").await
+        self.delete_named(ETCD_USERS, ETCD_USER_NAME, "delete the EtcdUser").await
     }
 
     /// Tries two writes as the EtcdUser, and returns a message if a result is wrong. A write inside the user's key
@@ -68,19 +67,17 @@ impl User {
         &self,
         expect_access: bool,
     ) -> UserResult<Option<String>> {
-        let users = self.namespaced_dynamic_api(ETCD_USERS);
-        let user = users.get_opt(ETCD_USER_NAME).await.context("read the EtcdUser")?;
+        let user = self.api_for(ETCD_USERS).get_opt(ETCD_USER_NAME).await;
+        let user = user.context("read the EtcdUser")?;
         let status = user.map(|user| user.data["status"].clone()).unwrap_or_default();
         if let Some(secret) = status["secretName"].as_str() {
             *self.etcd_user_secret.lock() = Some(secret.to_owned());
         }
         let Some(secret) = self.etcd_user_secret.lock().clone() else {
             let conditions = &status["conditions"];
-            let why = format!(
-                "the EtcdUser has no certificate yet. Its status conditions are \
-                {conditions}"
-            );
-            return Ok(Some(why));
+            return Ok(Some(format!(
+                "the EtcdUser has no certificate yet. Its status conditions are {conditions}"
+            )));
         };
         let mut client = match self.endpoint.connect_with_secret(&secret).await {
             Ok(client) => client,

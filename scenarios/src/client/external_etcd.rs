@@ -83,7 +83,7 @@ impl User {
     }
 
     async fn orphan_pods_of_external_members(&self) -> WorldResult {
-        let sets = self.namespaced_dynamic_api(STATEFUL_SETS);
+        let sets = self.api_for(STATEFUL_SETS);
         let deleted = sets.delete(EXTERNAL_ETCD_NAME, &DeleteParams::orphan()).await;
         ignore_not_found_or_conflict(deleted.map(drop))
             .context("delete the external members' StatefulSet")
@@ -94,11 +94,8 @@ impl User {
         self.issue_certificates_with_cluster_cas(&cluster.name).await?;
         for ordinal in 0..size {
             let url = self.external_peer_url(ordinal);
-            let initial = self
-                .retry_etcd_request(async |client| {
-                    add_learner_and_get_initial_cluster(client, &url).await
-                })
-                .await?;
+            let initial =
+                self.retry_etcd_request(async |client| ensure_learner(client, &url).await).await?;
             self.apply_external_members(cluster, ordinal + 1, &initial, "existing").await?;
             self.retry_etcd_request(async |client| promote_learner(client, &url).await).await?;
         }
@@ -149,10 +146,8 @@ impl User {
 
     fn external_peer_url(&self, ordinal: u32) -> String {
         let scheme = self.external_security.lock().url_scheme();
-        format!(
-            "{scheme}://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380",
-            self.external_etcd_service_host()
-        )
+        let service = self.external_etcd_service_host();
+        format!("{scheme}://{EXTERNAL_ETCD_NAME}-{ordinal}.{service}:2380")
     }
 
     fn external_etcd_command(
@@ -224,7 +219,7 @@ impl User {
             },
         });
         for (kind, object) in [(SERVICES, service), (STATEFUL_SETS, set)] {
-            let objects = self.namespaced_dynamic_api(kind);
+            let objects = self.api_for(kind);
             let params = PatchParams::apply("user").force();
             let applied = objects.patch(EXTERNAL_ETCD_NAME, &params, &Patch::Apply(&object)).await;
             applied.context("apply the external members' manifest")?;
@@ -238,10 +233,7 @@ impl User {
 }
 
 /// Adds a learner with the peer URL `url` unless it exists, and returns its `--initial-cluster` value.
-async fn add_learner_and_get_initial_cluster(
-    client: &mut Etcd,
-    url: &str,
-) -> Result<String, Error> {
+async fn ensure_learner(client: &mut Etcd, url: &str) -> Result<String, Error> {
     let mut members = client.member_list().await?.members().to_vec();
     if !members.iter().any(|it| it.peer_urls().iter().any(|it| it == url)) {
         let learner = MemberAddOptions::new().with_is_learner();

@@ -149,8 +149,7 @@ impl User {
 
     pub(crate) async fn remove_peer_ca_key_from_join_secret(&self) -> WorldResult {
         let patch = json!({"data": {"peer-ca.key": null}});
-        let patched =
-            merge_patch(&self.namespaced_dynamic_api(SECRETS), JOIN_SECRET_NAME, &patch).await;
+        let patched = merge_patch(&self.api_for(SECRETS), JOIN_SECRET_NAME, &patch).await;
         patched.context("remove peer-ca.key from the join Secret")
     }
 
@@ -168,7 +167,7 @@ impl User {
 
     pub(crate) async fn remove_join_config_and_secret(&self, cluster: &str) -> WorldResult {
         self.patch_cluster(cluster, json!({"spec": {"bootstrap": null}})).await?;
-        let secrets = self.namespaced_dynamic_api(SECRETS);
+        let secrets = self.api_for(SECRETS);
         let deleted = secrets.delete(JOIN_SECRET_NAME, &DeleteParams::default()).await;
         chaos::inspect::ignore_not_found_or_conflict(deleted.map(drop))
             .context("delete the Secret with the credentials for joining the external cluster")
@@ -183,7 +182,7 @@ impl User {
 
     /// Creates the Secret `name`, or adds `data` to it.
     async fn apply_secret(&self, name: &str, data: Value) -> WorldResult {
-        let secrets = self.namespaced_dynamic_api(SECRETS);
+        let secrets = self.api_for(SECRETS);
         let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data});
         let doing = "write a Secret with credentials for the external etcd cluster";
         super::backups::create_if_absent(&secrets, secret.clone(), doing).await?;

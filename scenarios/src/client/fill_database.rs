@@ -35,7 +35,7 @@ impl User {
             match client.put(key, vec![b'.'; FILLER_VALUE_BYTES], None).await {
                 Ok(_) => {}
                 Err(error) if error.to_string().contains(NO_SPACE_ERROR) => return Ok(()),
-                Err(error) => return Err(etcd_error_to_world_error(&error)),
+                Err(error) => return Err(WorldOperationError::etcd_request_failed(error)),
             }
         }
         Ok(())
@@ -47,7 +47,7 @@ impl User {
         }
         let client =
             self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request_failed)?;
-        delete_and_compact(client).await.map_err(|it| etcd_error_to_world_error(&it))
+        delete_and_compact(client).await.map_err(WorldOperationError::etcd_request_failed)
     }
 
     /// Makes the simulated database look `bytes` larger, without real writes. Pass 0 to undo this. Retries while no
@@ -77,8 +77,4 @@ async fn delete_and_compact(mut client: Client) -> Result<(), Error> {
     let revision = deleted.header().map_or(0, |header| header.revision());
     let physically = CompactionOptions::new().with_physical();
     client.compact(revision, Some(physically)).await.map(drop)
-}
-
-fn etcd_error_to_world_error(error: &Error) -> WorldOperationError {
-    WorldOperationError::etcd_request_failed(error)
 }

@@ -29,8 +29,7 @@ impl User {
         let (mut members, mut newest) = (Vec::new(), 0);
         for (pod, address) in pods {
             let address = address.ok_or_else(|| format!("pod {} has no address", pod.name))?;
-            let mut client =
-                await_member_response(&pod.name, self.endpoint.dial_member(&address)).await?;
+            let mut client = await_response(&pod.name, self.endpoint.dial_member(&address)).await?;
             newest = newest.max(read_revision(&pod.name, &mut client).await?);
             members.push((pod.name, client));
         }
@@ -43,7 +42,7 @@ impl User {
                      {newest}"
                 )));
             }
-            let response = await_member_response(&name, client.hash_kv(newest)).await?;
+            let response = await_response(&name, client.hash_kv(newest)).await?;
             hashes.push((name, response.compact_version(), response.hash()));
         }
         let (_, since, first) = hashes.first().ok_or("there are no pods")?;
@@ -53,25 +52,20 @@ impl User {
                 .to_owned());
         }
         let each: Vec<_> = hashes.iter().map(|(name, _, it)| format!("{name} {it:08x}")).collect();
-        let differ = hashes.iter().any(|(_, _, hash)| hash != first);
-        Ok(differ.then(|| {
-            format!(
-                "the members' data differs. At revision {newest} the hashes are {}",
-                each.join(", ")
-            )
-        }))
+        let each = each.join(", ");
+        let why = format!("the members' data differs. At revision {newest} the hashes are {each}");
+        Ok(hashes.iter().any(|(_, _, hash)| hash != first).then_some(why))
     }
 }
 
 /// Returns the member's revision. The read is linearizable, so the revision includes all earlier writes.
 async fn read_revision(name: &str, client: &mut Client) -> Result<i64, String> {
-    let read = await_member_response(name, client.get("scenarios/barrier", None)).await?;
-    read.header()
-        .map(|it| it.revision())
-        .ok_or_else(|| format!("member {name} returned no revision"))
+    let read = await_response(name, client.get("scenarios/barrier", None)).await?;
+    let header = read.header().ok_or_else(|| format!("member {name} returned no revision"))?;
+    Ok(header.revision())
 }
 
-async fn await_member_response<T>(
+async fn await_response<T>(
     member_name: &str,
     request: impl Future<Output = Result<T, impl Display>>,
 ) -> Result<T, String> {

@@ -11,22 +11,20 @@ use serde_json::{Value, json};
 
 use super::{
     CONFIG_MAPS, DISRUPTION_BUDGETS, KubeErrorContext, SERVICES, STATEFUL_SETS, User, UserResult,
-    manual_edits::{GroupVersionKindPlural, PODS, PVCS},
+    manual_edits::{PODS, PVCS, ResourceType},
 };
 use crate::oracles::objects::FlattenedObjectFields;
 
-const NETWORK_POLICIES: GroupVersionKindPlural =
+const NETWORK_POLICIES: ResourceType =
     ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
 
 impl User {
     /// Returns the distinct sizes that the PVCs of the EtcdCluster `name` request.
     pub(crate) async fn read_pvc_sizes(&self, name: &str) -> UserResult<BTreeSet<String>> {
         let params = ListParams::default().labels(&format!("app.kubernetes.io/instance={name}"));
-        let claims = self.namespaced_dynamic_api(PVCS).list(&params).await.context("list PVCs")?;
-        Ok(claims
-            .iter()
-            .map(|it| it.data["spec"]["resources"]["requests"]["storage"].to_string())
-            .collect())
+        let claims = self.api_for(PVCS).list(&params).await.context("list PVCs")?;
+        let sizes = claims.iter().map(|it| &it.data["spec"]["resources"]["requests"]["storage"]);
+        Ok(sizes.map(Value::to_string).collect())
     }
 
     /// Reads an EtcdCluster's pods and owned objects, such as its StatefulSet and Services. Returns their field values,
@@ -41,7 +39,7 @@ impl User {
         let kinds =
             [STATEFUL_SETS, SERVICES, CONFIG_MAPS, DISRUPTION_BUDGETS, NETWORK_POLICIES, PODS];
         for kind in kinds {
-            let found = self.namespaced_dynamic_api(kind).list(&ListParams::default()).await;
+            let found = self.api_for(kind).list(&ListParams::default()).await;
             for object in found.context(&format!("list {}", kind.3))? {
                 let mut owners = object.metadata.owner_references.iter().flatten();
                 let is_owned = match kind {

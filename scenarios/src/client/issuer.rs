@@ -9,20 +9,19 @@ use serde_json::{Value, json};
 use super::{
     Cluster, KubeErrorContext, User,
     backups::create_if_absent,
-    manual_edits::{GroupVersionKindPlural, SECRETS, merge_patch},
+    manual_edits::{ResourceType, SECRETS, merge_patch},
 };
 
 /// The name of the Issuer and of its CA Secret.
-pub(super) const CERT_MANAGER_ISSUER_NAME: &str = "company";
+pub(super) const ISSUER_NAME: &str = "company";
 
-const ISSUERS: GroupVersionKindPlural = ("cert-manager.io", "v1", "Issuer", "issuers");
-const CERTIFICATES: GroupVersionKindPlural =
-    ("cert-manager.io", "v1", "Certificate", "certificates");
+const ISSUERS: ResourceType = ("cert-manager.io", "v1", "Issuer", "issuers");
+const CERTIFICATES: ResourceType = ("cert-manager.io", "v1", "Certificate", "certificates");
 
 impl User {
     pub(crate) async fn create_and_use_issuer(&self, cluster: &Cluster) -> WorldResult {
         self.install_issuer().await?;
-        self.set_issuer_ref(cluster, CERT_MANAGER_ISSUER_NAME).await
+        self.set_issuer_ref(cluster, ISSUER_NAME).await
     }
 
     /// Installs cert-manager, with a CA issuer.
@@ -32,11 +31,10 @@ impl User {
         installed.transpose().context("install cert-manager")?;
         self.write_issuer_ca().await?;
         let issuer = json!({
-            "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": CERT_MANAGER_ISSUER_NAME},
-            "spec": {"ca": {"secretName": CERT_MANAGER_ISSUER_NAME}},
+            "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": ISSUER_NAME},
+            "spec": {"ca": {"secretName": ISSUER_NAME}},
         });
-        let issuers = self.namespaced_dynamic_api(ISSUERS);
-        create_if_absent(&issuers, issuer, "create the cert-manager Issuer").await
+        create_if_absent(&self.api_for(ISSUERS), issuer, "create the cert-manager Issuer").await
     }
 
     /// Gives the issuer a new CA certificate and key, and renews all certificates immediately.
@@ -54,25 +52,21 @@ impl User {
 
     async fn write_issuer_ca(&self) -> WorldResult {
         let doing = "create the issuer's CA";
-        let signers = ClusterCas::new(CERT_MANAGER_ISSUER_NAME, self.now()).context(doing)?;
+        let signers = ClusterCas::new(ISSUER_NAME, self.now()).context(doing)?;
         let CertKeyPair { certificate, key } = signers.clients.current;
         let secret = json!({
-            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": CERT_MANAGER_ISSUER_NAME},
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": ISSUER_NAME},
             "type": "kubernetes.io/tls", "stringData": {"tls.crt": certificate, "tls.key": key},
         });
         let params = PatchParams::apply("user").force();
-        let secrets = self.namespaced_dynamic_api(SECRETS);
-        secrets
-            .patch(CERT_MANAGER_ISSUER_NAME, &params, &Patch::Apply(secret))
-            .await
-            .map(drop)
-            .context(doing)
+        let secrets = self.api_for(SECRETS);
+        secrets.patch(ISSUER_NAME, &params, &Patch::Apply(secret)).await.map(drop).context(doing)
     }
 
     /// Triggers renewal like `cmctl renew --all`. cert-manager does not reissue on its own when the CA changes.
     async fn renew_certificates(&self) -> WorldResult {
         let doing = "ask cert-manager to renew the certificates";
-        let certificates = self.namespaced_dynamic_api(CERTIFICATES);
+        let certificates = self.api_for(CERTIFICATES);
         for certificate in certificates.list(&ListParams::default()).await.context(doing)? {
             let name = certificate.metadata.name.clone().unwrap_or_default();
             let conditions = certificate.data["status"]["conditions"].as_array();

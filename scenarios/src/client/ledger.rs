@@ -21,11 +21,7 @@ impl User {
     pub(crate) fn start_lost_write_detector(&self) -> Arc<Mutex<ClientWriteLedger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());
-        self.world.spawn(Box::pin(run_lost_write_detector(
-            Arc::downgrade(&ledger),
-            endpoint,
-            clock,
-        )));
+        self.world.spawn(Box::pin(detect_lost_writes(Arc::downgrade(&ledger), endpoint, clock)));
         ledger
     }
 
@@ -37,7 +33,7 @@ impl User {
     }
 }
 
-async fn run_lost_write_detector(
+async fn detect_lost_writes(
     ledger: Weak<Mutex<ClientWriteLedger>>,
     endpoint: Arc<dyn Connector>,
     clock: Clock,
@@ -53,10 +49,10 @@ async fn run_lost_write_detector(
                         response.header().map_or((0, 0), |it| (it.revision(), it.cluster_id()));
                     ledger.lock().acknowledge(id, revision, cluster_id);
                 }
-                Ok(response) => ledger.lock().record_failed_compare_and_swap(
-                    write_id_from_failed_compare(&response),
-                    clock.elapsed(),
-                ),
+                Ok(response) => {
+                    let stored = stored_write_id(&response);
+                    ledger.lock().record_failed_compare_and_swap(stored, clock.elapsed());
+                }
                 // The outcome is unknown. The next comparison shows whether the write was applied.
                 Err(_) => {}
             }
@@ -74,7 +70,7 @@ fn compare_and_swap(expected: Option<WriteId>, id: WriteId) -> Txn {
     Txn::new().when([compare]).and_then([put]).or_else([TxnOp::get(WRITE_LEDGER_KEY, None)])
 }
 
-fn write_id_from_failed_compare(response: &TxnResponse) -> Option<WriteId> {
+fn stored_write_id(response: &TxnResponse) -> Option<WriteId> {
     let TxnOpResponse::Get(found) = response.op_responses().pop()? else { return None };
     found.kvs().first()?.value_str().ok()?.parse().ok()
 }

@@ -88,16 +88,15 @@ impl User {
         let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
         let doing = format!("apply {kind} {name}");
         let types = TypeMeta { api_version: text(&object["apiVersion"]), kind };
-        let url = self
-            .discover_url_path_for_kind(&types, object["metadata"]["namespace"].as_str(), &doing)
-            .await?;
+        let url =
+            self.discover_url(&types, object["metadata"]["namespace"].as_str(), &doing).await?;
         let params = PatchParams::apply("kubectl").force();
         let request = Request::new(url).patch(&name, &params, &Patch::Apply(object));
         let request = request.context(&doing)?.map(|_| manifest.to_string().into_bytes());
         self.world.kube().request_text(request).await.map(drop).context(&doing)
     }
 
-    async fn discover_url_path_for_kind(
+    async fn discover_url(
         &self,
         types: &TypeMeta,
         namespace: Option<&str>,
@@ -125,7 +124,7 @@ impl User {
         let name = format!("{cluster}-{ordinal}");
         let value = self.expand_placeholders(cluster, value).await?;
         let patch = json!({"metadata": {"annotations": {key: value}}});
-        let pods = self.namespaced_dynamic_api(PODS);
+        let pods = self.api_for(PODS);
         merge_patch(&pods, &name, &patch).await.context(&format!("annotate pod {name}"))
     }
 
@@ -139,7 +138,7 @@ impl User {
 
     /// Returns the completed EtcdBackups of a cluster, with the highest revision last.
     pub(crate) async fn completed_backups(&self, cluster: &str) -> UserResult<Vec<Value>> {
-        let found = self.namespaced_dynamic_api(ETCD_BACKUPS).list(&ListParams::default()).await;
+        let found = self.api_for(ETCD_BACKUPS).list(&ListParams::default()).await;
         let found = found.context("list the EtcdBackups")?;
         let mut backups: Vec<Value> = found.items.iter().map(|it| json!(it)).collect();
         backups.retain(|it| {
@@ -157,10 +156,8 @@ impl User {
         if !text.contains("${") {
             return Ok(text.to_owned());
         }
-        self.placeholder_values(cluster)
-            .await?
-            .expand(text)
-            .context("fill in a `${...}` placeholder in the scenario")
+        let values = self.placeholder_values(cluster).await?;
+        values.expand(text).context("fill in a `${...}` placeholder in the scenario")
     }
 
     async fn expand_yaml_placeholders(

@@ -19,43 +19,40 @@ use serde_json::Value;
 use super::{Cluster, KubeErrorContext, User, UserResult};
 
 /// A Kubernetes resource type as `(group, version, kind, plural)`.
-pub(crate) type GroupVersionKindPlural = (&'static str, &'static str, &'static str, &'static str);
+pub(crate) type ResourceType = (&'static str, &'static str, &'static str, &'static str);
 
-pub(crate) const STATEFUL_SETS: GroupVersionKindPlural =
-    ("apps", "v1", "StatefulSet", "statefulsets");
-pub(crate) const CONFIG_MAPS: GroupVersionKindPlural = ("", "v1", "ConfigMap", "configmaps");
-pub(crate) const SECRETS: GroupVersionKindPlural = ("", "v1", "Secret", "secrets");
-pub(crate) const SERVICES: GroupVersionKindPlural = ("", "v1", "Service", "services");
-pub(super) const PODS: GroupVersionKindPlural = ("", "v1", "Pod", "pods");
-pub(super) const PVCS: GroupVersionKindPlural =
-    ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims");
-pub(super) const ETCD_CLUSTERS: GroupVersionKindPlural =
+pub(crate) const STATEFUL_SETS: ResourceType = ("apps", "v1", "StatefulSet", "statefulsets");
+pub(crate) const CONFIG_MAPS: ResourceType = ("", "v1", "ConfigMap", "configmaps");
+pub(crate) const SECRETS: ResourceType = ("", "v1", "Secret", "secrets");
+pub(crate) const SERVICES: ResourceType = ("", "v1", "Service", "services");
+pub(super) const PODS: ResourceType = ("", "v1", "Pod", "pods");
+pub(super) const PVCS: ResourceType = ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims");
+pub(super) const ETCD_CLUSTERS: ResourceType =
     ("etcd.etcd.io", "v1alpha1", "EtcdCluster", "etcdclusters");
-pub(super) const ETCD_BACKUPS: GroupVersionKindPlural =
+pub(super) const ETCD_BACKUPS: ResourceType =
     ("etcd.etcd.io", "v1alpha1", "EtcdBackup", "etcdbackups");
-pub(super) const RESOURCE_QUOTAS: GroupVersionKindPlural =
-    ("", "v1", "ResourceQuota", "resourcequotas");
-pub(super) const LIMIT_RANGES: GroupVersionKindPlural = ("", "v1", "LimitRange", "limitranges");
-pub(crate) const DISRUPTION_BUDGETS: GroupVersionKindPlural =
+pub(super) const RESOURCE_QUOTAS: ResourceType = ("", "v1", "ResourceQuota", "resourcequotas");
+pub(super) const LIMIT_RANGES: ResourceType = ("", "v1", "LimitRange", "limitranges");
+pub(crate) const DISRUPTION_BUDGETS: ResourceType =
     ("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets");
 
 impl User {
-    pub(super) fn namespaced_dynamic_api(
+    pub(super) fn api_for(
         &self,
-        (group, version, kind, plural): GroupVersionKindPlural,
+        (group, version, kind, plural): ResourceType,
     ) -> Api<DynamicObject> {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
         Api::namespaced_with(self.world.kube(), &self.namespace, &resource)
     }
 
-    pub(super) async fn delete_by_type_and_name(
+    pub(super) async fn delete_named(
         &self,
-        kind: GroupVersionKindPlural,
+        kind: ResourceType,
         name: &str,
         error_context: &str,
     ) -> WorldResult {
-        let api = self.namespaced_dynamic_api(kind);
+        let api = self.api_for(kind);
         api.delete(name, &DeleteParams::default()).await.map(drop).context(error_context)
     }
 
@@ -64,10 +61,10 @@ impl User {
         &self,
         cluster: &Cluster,
         error_context: &impl ToString,
-        kind: GroupVersionKindPlural,
+        kind: ResourceType,
         patch: Option<Value>,
     ) -> WorldResult {
-        let (error_context, api) = (error_context.to_string(), self.namespaced_dynamic_api(kind));
+        let (error_context, api) = (error_context.to_string(), self.api_for(kind));
         if kind == SECRETS {
             // The record of a joined cluster's CA is deleted too, so clients need the cluster's own certificate.
             self.endpoint.set_client_certificate(None);
@@ -87,8 +84,7 @@ impl User {
     }
 
     pub(crate) async fn delete_ca_secret(&self, cluster: &str) -> WorldResult {
-        self.delete_by_type_and_name(SECRETS, &format!("{cluster}-ca"), "delete the CA Secret")
-            .await
+        self.delete_named(SECRETS, &format!("{cluster}-ca"), "delete the CA Secret").await
     }
 
     /// Deletes the PVCs that the cluster's pods use, regardless of their owner.

@@ -77,7 +77,7 @@ pub struct User {
     external_cache: Mutex<ParsedClusterCache>,
     external_security: Mutex<external_security::ExternalEtcdSecuritySettings>,
     endpoint: Arc<EtcdEndpointConnector>,
-    faults: Arc<FaultInjector>,
+    pub(crate) faults: Arc<FaultInjector>,
     last_observed: Mutex<Option<String>>,
     saved_approval: Mutex<Option<ApprovalAnnotation>>,
     user_objects: Mutex<Vec<user_objects::UserObjectAsCreated>>,
@@ -199,11 +199,7 @@ impl User {
             ..Observation::default()
         };
         if self.world.adapter().is_some() {
-            return Ok(adapter_mapping::adapt_observation_for_third_party(
-                observation,
-                endpoint,
-                &addresses,
-            ));
+            return Ok(adapter_mapping::adapt_observation(observation, endpoint, &addresses));
         }
         Ok((observation, endpoint))
     }

@@ -26,22 +26,17 @@ impl User {
         &self,
         cluster: &Cluster,
     ) -> WorldResult {
-        self.create_cluster_in_other_namespace(
-            cluster,
-            "invalid",
-            json!({"size": 12, "version": "latest"}),
-        )
-        .await?;
+        self.create_neighbour(cluster, "invalid", json!({"size": 12, "version": "latest"})).await?;
         let restore = json!({"bootstrap": {"restore": {"backupRef": {"name": "?watch=true"}}}});
-        self.create_cluster_in_other_namespace(cluster, "reference", restore).await?;
+        self.create_neighbour(cluster, "reference", restore).await?;
         let windows = json!([{"schedule": "0 2 31 6 *", "duration": "1h"}]);
         let never_opens = json!({"size": 0, "maintenance": {"windows": windows}});
-        self.create_cluster_in_other_namespace(cluster, "window", never_opens).await
+        self.create_neighbour(cluster, "window", never_opens).await
     }
 
     pub(crate) async fn create_neighbour_with_large_spec(&self, cluster: &Cluster) -> WorldResult {
         let patch = json!({"size": 0, "padding": "x".repeat(LARGE_SPEC_BYTES)});
-        self.create_cluster_in_other_namespace(cluster, "large", patch).await
+        self.create_neighbour(cluster, "large", patch).await
     }
 
     pub(crate) async fn create_neighbour_cluster_with_deep_spec(
@@ -50,12 +45,7 @@ impl User {
     ) -> WorldResult {
         // The spec itself is the first level.
         let nested = (1..OVERLY_NESTED_SPEC_DEPTH).fold(json!(1), |inner, _| json!({"a": inner}));
-        self.create_cluster_in_other_namespace(
-            cluster,
-            "deep",
-            json!({"size": 0, "padding": nested}),
-        )
-        .await
+        self.create_neighbour(cluster, "deep", json!({"size": 0, "padding": nested})).await
     }
 
     pub(crate) async fn create_clusters_joining_hanging_endpoint(
@@ -76,24 +66,15 @@ impl User {
         }
         for number in 0..count {
             let suffix = format!("hanging-{number}");
-            self.create_cluster_in_other_namespace(
-                cluster,
-                &suffix,
-                spec_patch_to_join_cluster(UNRESPONSIVE_HOST),
-            )
-            .await?;
+            self.create_neighbour(cluster, &suffix, spec_patch_to_join_cluster(UNRESPONSIVE_HOST))
+                .await?;
         }
         Ok(())
     }
 
     pub(crate) async fn attempt_join_from_other_namespace(&self, cluster: &Cluster) -> WorldResult {
         let service = format!("{}-client.{}.svc.cluster.local", cluster.name, self.namespace);
-        self.create_cluster_in_other_namespace(
-            cluster,
-            "joining",
-            spec_patch_to_join_cluster(&service),
-        )
-        .await
+        self.create_neighbour(cluster, "joining", spec_patch_to_join_cluster(&service)).await
     }
 
     fn simulated_kubernetes_or_error(&self) -> UserResult<&Kubernetes> {
@@ -103,12 +84,7 @@ impl User {
     }
 
     /// Creates an EtcdCluster in another namespace: a one-member copy of `cluster` without TLS, with `patch` merged in.
-    async fn create_cluster_in_other_namespace(
-        &self,
-        cluster: &Cluster,
-        suffix: &str,
-        patch: Value,
-    ) -> WorldResult {
+    async fn create_neighbour(&self, cluster: &Cluster, suffix: &str, patch: Value) -> WorldResult {
         self.simulated_kubernetes_or_error()?;
         let has_namespace = std::mem::replace(&mut *self.has_neighbours.lock(), true);
         if !has_namespace {

@@ -71,10 +71,8 @@ impl User {
 
     async fn merge_into_spec(&self, name: &str, spec: Value, operation: &str) -> WorldResult {
         let patch = match self.world.adapter() {
-            Some(adapter) => {
-                adapter_mapping::translate_spec_patch_for_adapter(adapter, name, &spec)
-                    .ok_or_else(|| self.unsupported_in_world_error(operation))?
-            }
+            Some(adapter) => adapter_mapping::translate_patch(adapter, name, &spec)
+                .ok_or_else(|| self.unsupported_in_world_error(operation))?,
             None => json!({"spec": spec}),
         };
         merge_patch(&self.clusters_api(), name, &patch).await.context(operation)

@@ -29,7 +29,7 @@ pub(super) struct RecordedKeysAtRevision {
     /// When the keys were recorded, as time since the run started.
     at: Duration,
     then: Timestamp,
-    keys: BTreeMap<Vec<u8>, KeyValueAtRestoreTarget>,
+    keys: BTreeMap<Vec<u8>, RecordedValue>,
     /// The ID of the lease on `LEASED_KEY`.
     lease: i64,
     /// Whether a restore to this target was requested and is not verified yet.
@@ -37,7 +37,7 @@ pub(super) struct RecordedKeysAtRevision {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct KeyValueAtRestoreTarget {
+struct RecordedValue {
     value: Vec<u8>,
     created: i64,
     modified: i64,
@@ -45,7 +45,7 @@ struct KeyValueAtRestoreTarget {
     lease: i64,
 }
 
-impl std::fmt::Display for KeyValueAtRestoreTarget {
+impl std::fmt::Display for RecordedValue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { value, created, modified, version, lease } = self;
         write!(f, "\"{}\" ", value.escape_ascii())?;
@@ -54,7 +54,7 @@ impl std::fmt::Display for KeyValueAtRestoreTarget {
     }
 }
 
-impl From<&KeyValue> for KeyValueAtRestoreTarget {
+impl From<&KeyValue> for RecordedValue {
     fn from(kv: &KeyValue) -> Self {
         Self {
             value: kv.value().to_vec(),
@@ -74,7 +74,7 @@ impl User {
         interval: Span,
     ) -> WorldResult {
         self.ensure_backup_pvc().await?;
-        let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
+        let clusters = self.api_for(ETCD_CLUSTERS);
         let found = clusters.get(&cluster.name).await.context("read the EtcdCluster")?;
         let known = found.data["spec"]["backup"]["schedule"].as_str();
         let options = json!({
@@ -114,8 +114,8 @@ impl User {
         let Some((at, then)) = recorded else {
             return Ok(Some("the scenario must run `record a restore target` first".to_owned()));
         };
-        let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
-        let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
+        let found =
+            self.api_for(ETCD_CLUSTERS).get(cluster).await.context("read the EtcdCluster")?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
             return Ok(Some(format!(
@@ -193,8 +193,7 @@ impl User {
     ) -> UserResult<Option<String>> {
         let read = self.retry_etcd_request(async |client| {
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
-            let keys =
-                all.kvs().iter().map(|kv| (kv.key().to_vec(), KeyValueAtRestoreTarget::from(kv)));
+            let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), RecordedValue::from(kv)));
             let keys: BTreeMap<_, _> = keys.collect();
             let lease = client.lease_time_to_live(target.lease, None).await?.granted_ttl();
             Ok((keys, lease))
@@ -213,9 +212,8 @@ impl User {
                 )));
             }
         }
-        if let Some(key) =
-            keys.keys().find(|key| require_exact_match && !target.keys.contains_key(*key))
-        {
+        let added = keys.keys().find(|key| require_exact_match && !target.keys.contains_key(*key));
+        if let Some(key) = added {
             let key = String::from_utf8_lossy(key);
             return Ok(Some(format!(
                 "key {key} still exists after the restore, although it did not exist at the \

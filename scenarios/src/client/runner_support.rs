@@ -5,17 +5,15 @@ use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use chaos::{
     Observation,
-    faults::Fault,
     history::{History, read_back},
-    targeting::FaultVictim,
     traffic::{Connector, Traffic, TrafficRates, Watcher},
-    world::{WorldOperationError, WorldResult},
+    world::WorldOperationError,
 };
 use simulator::kubernetes::api::CreateDeleteCounts;
 
 use super::{
     Cluster, User, UserResult, external_names, inventory, issuer, second_cluster_name,
-    third_party_tools, user_objects,
+    third_party_tools, user_objects::UserObjectAsCreated,
 };
 
 /// How often the test client re-reads etcd's address from the cluster status while it checks for lost writes.
@@ -37,32 +35,9 @@ impl User {
         tokio::time::sleep(duration).await;
     }
 
-    /// Injects a fault. For a fault that targets a member, the caller supplies the `victim`.
-    pub(crate) async fn inject_fault(
-        &self,
-        cluster: &Cluster,
-        fault: Fault,
-        victim: Option<&FaultVictim>,
-    ) -> WorldResult {
-        self.faults.start_fault(&cluster.name, fault, victim).await
-    }
-
-    pub(crate) async fn heal_fault(
-        &self,
-        fault: &Fault,
-        victim: Option<&FaultVictim>,
-    ) -> WorldResult {
-        self.faults.end_fault(fault, victim).await
-    }
-
     /// Ends all active faults, and returns an error message for each that could not be undone.
     pub(crate) async fn heal_all_faults(&self) -> Vec<String> {
         self.faults.undo_all_faults().await
-    }
-
-    /// Whether a fault prevents the operator from working, or did so very recently.
-    pub(crate) fn is_operator_impaired_by_fault(&self) -> bool {
-        self.faults.is_operator_impaired()
     }
 
     /// Observes the cluster. An unresponsive member is not an error.
@@ -90,20 +65,19 @@ impl User {
     ) -> UserResult<LeftoverObjects> {
         let mut left = LeftoverObjects::default();
         let second_cluster = second_cluster_name(&cluster.name);
-        let own: Vec<String> = self
-            .user_objects
-            .lock()
-            .iter()
-            .map(user_objects::UserObjectAsCreated::kind_name_and_uid)
-            .collect();
+        let own: Vec<String> =
+            self.user_objects.lock().iter().map(UserObjectAsCreated::kind_name_and_uid).collect();
+        let other_names = [
+            second_cluster.as_str(),
+            super::BACKUP_PVC_NAME,
+            third_party_tools::USER_SERVICE_NAME,
+            external_names::EXTERNAL_ETCD_NAME,
+            issuer::ISSUER_NAME,
+        ];
         for object in inventory::list_objects(&*self.world, &self.namespace).await? {
             if self.before.contains(&object.identity)
                 || own.contains(&object.identity)
-                || object.name_contains_cluster_name(&second_cluster)
-                || object.name_contains_cluster_name(super::BACKUP_PVC_NAME)
-                || object.name_contains_cluster_name(third_party_tools::USER_SERVICE_NAME)
-                || object.name_contains_cluster_name(external_names::EXTERNAL_ETCD_NAME)
-                || object.name_contains_cluster_name(issuer::CERT_MANAGER_ISSUER_NAME)
+                || other_names.iter().any(|name| object.name_contains_cluster_name(name))
             {
                 continue;
             }

@@ -23,20 +23,15 @@ pub(super) const USER_SERVICE_NAME: &str = "way-in-of-ours";
 const LABEL_SELECTED_BY_USER_SERVICE: &str = "scenarios/way-in";
 
 /// The name of the ResourceQuota that limits the pod count to the cluster size.
-const POD_COUNT_RESOURCE_QUOTA_NAME: &str = "just-fits";
+const POD_QUOTA_NAME: &str = "just-fits";
 
 impl User {
     pub(crate) async fn delete_pod_quota(&self) -> WorldResult {
-        self.delete_by_type_and_name(
-            RESOURCE_QUOTAS,
-            POD_COUNT_RESOURCE_QUOTA_NAME,
-            "delete the ResourceQuota",
-        )
-        .await
+        self.delete_named(RESOURCE_QUOTAS, POD_QUOTA_NAME, "delete the ResourceQuota").await
     }
 
     pub(crate) async fn recreate_backup_objects(&self) -> WorldResult {
-        let backups = self.namespaced_dynamic_api(ETCD_BACKUPS);
+        let backups = self.api_for(ETCD_BACKUPS);
         let found = backups.list(&ListParams::default()).await.context("list the EtcdBackups")?;
         for backup in found {
             let (name, doing) = (backup.name_any(), "copy an EtcdBackup");
@@ -64,11 +59,10 @@ impl User {
         let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
         let pods = found.data["spec"]["size"].to_string();
         let quota = json!({
-            "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_COUNT_RESOURCE_QUOTA_NAME},
+            "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_QUOTA_NAME},
             "spec": {"hard": {"pods": pods}},
         });
-        let quotas = self.namespaced_dynamic_api(RESOURCE_QUOTAS);
-        create_if_absent(&quotas, quota, "create the ResourceQuota").await
+        create_if_absent(&self.api_for(RESOURCE_QUOTAS), quota, "create the ResourceQuota").await
     }
 
     pub(crate) async fn create_user_service(&self, cluster: &str) -> WorldResult {
@@ -77,8 +71,7 @@ impl User {
             "apiVersion": "v1", "kind": "Service", "metadata": {"name": USER_SERVICE_NAME},
             "spec": {"selector": labels, "ports": [{"port": 2379}]},
         });
-        create_if_absent(&self.namespaced_dynamic_api(SERVICES), service, "create a Service")
-            .await?;
+        create_if_absent(&self.api_for(SERVICES), service, "create a Service").await?;
         let patch = json!({"spec": {"podTemplate": {"metadata": {"labels": labels}}}});
         merge_patch(&self.clusters_api(), cluster, &patch).await.context("label the pods")?;
         *self.has_label_service.lock() = true;
@@ -97,7 +90,7 @@ impl User {
         let pods = match self.read_simulated_objects(cluster) {
             Some(stored) => stored.pods,
             None => {
-                let found = self.namespaced_dynamic_api(PODS).list(&ListParams::default()).await;
+                let found = self.api_for(PODS).list(&ListParams::default()).await;
                 let found = found.context("list the pods")?;
                 let pods = found.items.into_iter().map(serde_json::to_value);
                 pods.filter_map(|pod| pod.ok().map(Arc::new)).collect()

@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 use super::{
     KubeErrorContext, User, UserOwnedObject, UserResult,
     manual_edits::{
-        CONFIG_MAPS, DISRUPTION_BUDGETS, GroupVersionKindPlural, LIMIT_RANGES, RESOURCE_QUOTAS,
-        SERVICES,
+        CONFIG_MAPS, DISRUPTION_BUDGETS, LIMIT_RANGES, RESOURCE_QUOTAS, ResourceType, SERVICES,
     },
     objects::UserObjectKind,
 };
@@ -28,7 +27,7 @@ impl UserObjectAsCreated {
     }
 }
 
-fn resource_type(object: &UserOwnedObject) -> GroupVersionKindPlural {
+fn resource_type(object: &UserOwnedObject) -> ResourceType {
     match object.kind {
         UserObjectKind::ConfigMap => CONFIG_MAPS,
         UserObjectKind::Service => SERVICES,
@@ -47,7 +46,7 @@ impl User {
         let doing = format!("create the {user_object}");
         let object: DynamicObject =
             serde_json::from_value(user_object_manifest(&user_object)).context(&doing)?;
-        let api = self.namespaced_dynamic_api(resource_type(&user_object));
+        let api = self.api_for(resource_type(&user_object));
         let created = api.create(&PostParams::default(), &object).await;
         let object = serde_json::to_value(created.context(&doing)?).context(&doing)?;
         self.user_objects.lock().push(UserObjectAsCreated { own: user_object, object });
@@ -60,12 +59,8 @@ impl User {
     ) -> WorldResult {
         let Some(user_object) = user_object else { return Ok(()) };
         self.user_objects.lock().retain(|created| created.own != user_object);
-        self.delete_by_type_and_name(
-            resource_type(&user_object),
-            &user_object.name,
-            &format!("delete the {user_object}"),
-        )
-        .await
+        let doing = format!("delete the {user_object}");
+        self.delete_named(resource_type(&user_object), &user_object.name, &doing).await
     }
 
     /// Describes how the object was modified or deleted since its creation, or returns `None` if it is unchanged.
@@ -75,7 +70,7 @@ impl User {
     ) -> UserResult<Option<String>> {
         let own = &created.own;
         let doing = format!("read the {own}");
-        let api = self.namespaced_dynamic_api(resource_type(own));
+        let api = self.api_for(resource_type(own));
         let found = api.get_opt(&own.name).await.context(&doing)?;
         let Some(found) = found else { return Ok(Some(format!("the {own} was deleted"))) };
         let found = serde_json::to_value(found).context(&doing)?;

@@ -3,6 +3,7 @@
 use chaos::json_path;
 use serde_json::Value;
 
+use self::SpecValidity::{Invalid, Unknown, Valid};
 use super::{ScenarioInputTable, TestValuesForSpecField, placeholder};
 
 /// Whether a spec is valid according to the values listed in `table.yaml`. The variants are ordered from best to worst.
@@ -27,9 +28,9 @@ impl ScenarioInputTable {
             values.iter().all(|(path, value)| json_path::get(spec, path) == Some(value))
         });
         let of_rules = match (has_conflict, breaks_rule) {
-            (true, _) => SpecValidity::Invalid,
-            (_, true) => SpecValidity::Unknown,
-            _ => SpecValidity::Valid,
+            (true, _) => Invalid,
+            (_, true) => Unknown,
+            _ => Valid,
         };
         of_rules.max(self.validity_of_subfields(spec, "", spec))
     }
@@ -38,20 +39,18 @@ impl ScenarioInputTable {
         let children = object.as_object().into_iter().flatten();
         let each =
             children.map(|(key, it)| self.validity_of_field(spec, &format!("{prefix}{key}"), it));
-        each.max().unwrap_or(SpecValidity::Unknown)
+        each.max().unwrap_or(Unknown)
     }
 
     fn validity_of_field(&self, spec: &Value, path: &str, value: &Value) -> SpecValidity {
         if let Some(prescribed) = self.value_forced_by_other_field(spec, path) {
-            return if prescribed == value { SpecValidity::Valid } else { SpecValidity::Unknown };
+            return if prescribed == value { Valid } else { Unknown };
         }
         let is_group = self.fields_under(path).any(|(row, _)| row != path);
         if is_group && value.as_object().is_some_and(|it| !it.is_empty()) {
             return self.validity_of_subfields(spec, &format!("{path}."), value);
         }
-        self.fields
-            .get(path)
-            .map_or(SpecValidity::Unknown, |field| field.validity_of_value(spec, value))
+        self.fields.get(path).map_or(Unknown, |field| field.validity_of_value(spec, value))
     }
 }
 
@@ -63,11 +62,11 @@ impl TestValuesForSpecField {
             _ => valid == value,
         };
         if self.invalid.contains(value) {
-            SpecValidity::Invalid
+            Invalid
         } else if copied == Some(value) || self.valid.iter().any(matches) {
-            SpecValidity::Valid
+            Valid
         } else {
-            SpecValidity::Unknown
+            Unknown
         }
     }
 }

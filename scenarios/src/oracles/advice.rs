@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 use chaos::observation::ObservedCluster;
 use operator::cluster::identity::MAINTENANCE_ANNOTATION;
 
+use self::RecommendedKubectlCommand::{Annotate, Delete};
 use crate::inputs::placeholder;
 
 /// The minimum time before the simulated user runs the same recommended command again.
@@ -31,8 +32,7 @@ pub(crate) fn recommended_commands(
         let mut commands =
             condition.message.split('`').skip(1).step_by(2).filter(|it| !is_quoted(it));
         let deletions: Vec<_> = commands.clone().filter_map(parse_delete_command).collect();
-        let delete =
-            (!deletions.is_empty()).then_some(RecommendedKubectlCommand::Delete(deletions));
+        let delete = (!deletions.is_empty()).then_some(Delete(deletions));
         commands.find_map(parse_annotate_command).or(delete)
     })
 }
@@ -58,7 +58,7 @@ fn parse_annotate_command(command: &str) -> Option<RecommendedKubectlCommand> {
     // Placeholders stand for the time that the shell would insert and the backup name that the user would.
     let value = value.replace("$(date -u +%FT%TZ)", "${time}");
     let value = value.replace("BACKUP", placeholder::BACKUP_NAME_PLACEHOLDER);
-    Some(RecommendedKubectlCommand::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
+    Some(Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
 }
 
 fn parse_delete_command(command: &str) -> Option<(String, String)> {
@@ -106,12 +106,11 @@ impl RecommendedCommandScheduler {
         let policy = self.policy?;
         if self.pending.is_none() {
             let is_wanted = |advice: &RecommendedKubectlCommand| {
-                let is_maintenance = matches!(advice, RecommendedKubectlCommand::Annotate { key, .. } if key == MAINTENANCE_ANNOTATION);
+                let is_maintenance =
+                    matches!(advice, Annotate { key, .. } if key == MAINTENANCE_ANNOTATION);
+                let last_run = self.done.get(advice);
                 (policy.approves_maintenance || !is_maintenance)
-                    && self
-                        .done
-                        .get(advice)
-                        .is_none_or(|at| now >= *at + RECOMMENDED_COMMAND_REPEAT_DELAY)
+                    && last_run.is_none_or(|at| now >= *at + RECOMMENDED_COMMAND_REPEAT_DELAY)
             };
             self.pending = recommended_commands(resource).find(is_wanted).map(|it| (it, now));
         }
@@ -133,7 +132,7 @@ mod tests {
     }
 
     fn annotate(key: &str, value: &str) -> RecommendedKubectlCommand {
-        RecommendedKubectlCommand::Annotate { key: key.to_owned(), value: value.to_owned() }
+        Annotate { key: key.to_owned(), value: value.to_owned() }
     }
 
     const ANNOTATE_COMMAND: &str = "kubectl annotate etcdcluster demo -n a --overwrite";
@@ -149,7 +148,7 @@ mod tests {
         assert_eq!(read(&time), Some(annotate("a", "${time}")));
         let deletions = [("pvc", "a"), ("pod", "b")].map(|(a, b)| (a.to_owned(), b.to_owned()));
         let message = "`kubectl delete pvc a` and `kubectl delete pod b`";
-        assert_eq!(read(message), Some(RecommendedKubectlCommand::Delete(deletions.into())));
+        assert_eq!(read(message), Some(Delete(deletions.into())));
         assert_eq!(read("see `kubectl logs demo-0`"), None);
         let mut quoting = resource_with_message("the annotation has \"`kubectl delete pod a`\"");
         quoting.annotations.insert("a".to_owned(), "`kubectl delete pod a`".to_owned());
@@ -171,15 +170,10 @@ mod tests {
         let (mut reader, at) = (RecommendedCommandScheduler::default(), Duration::from_secs);
         let advises = resource_with_message(&format!("`{ANNOTATE_COMMAND} a=1`"));
         let silent = resource_with_message("all is well");
-        assert_eq!(
-            reader.take_due_recommended_command(&advises, at(0)),
-            None,
-            "advice is ignored at first"
-        );
-        reader.set_policy(Some(StatusAdviceFollowingPolicy {
-            delay: at(30),
-            approves_maintenance: false,
-        }));
+        let first = reader.take_due_recommended_command(&advises, at(0));
+        assert_eq!(first, None, "advice is ignored at first");
+        let policy = StatusAdviceFollowingPolicy { delay: at(30), approves_maintenance: false };
+        reader.set_policy(Some(policy));
         assert_eq!(reader.take_due_recommended_command(&advises, at(1)), None);
         assert_eq!(reader.take_due_recommended_command(&silent, at(31)), Some(annotate("a", "1")));
         assert_eq!(reader.take_due_recommended_command(&advises, at(62)), None);

@@ -143,14 +143,8 @@ mod tests {
     #[test]
     fn clusters_differ_by_their_settings_and_not_by_their_identity() {
         let first = sample_objects("demo", "0123abcd", 134_217_728);
-        assert_eq!(
-            first.first_differing_path_and_values(&sample_objects(
-                "other",
-                "9999ffff",
-                134_217_728
-            )),
-            None
-        );
+        let renamed = sample_objects("other", "9999ffff", 134_217_728);
+        assert_eq!(first.first_differing_path_and_values(&renamed), None);
         let larger = sample_objects("other", "9999ffff", 268_435_456);
         let [path, ..] = first.first_differing_path_and_values(&larger).expect("the quota differs");
         assert_eq!(path, "ConfigMap/NAME.data.NAME-0.yaml.quota-backend-bytes");

@@ -19,7 +19,7 @@ const SPEC_REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The condition reasons that the operator reports when a spec is valid, but cannot be applied to the cluster in its
 /// current state. An example is a request to shrink the volumes.
-const INAPPLICABLE_SPEC_CONDITION_REASONS: [&str; 6] = [
+const INAPPLICABLE_SPEC_REASONS: [&str; 6] = [
     // A reason of `CertificatesValid`, for example when TLS is disabled while EtcdUsers exist.
     "Refused",
     "UpgradePathRefused",
@@ -30,7 +30,7 @@ const INAPPLICABLE_SPEC_CONDITION_REASONS: [&str; 6] = [
 ];
 
 /// Returns the reason and message of the condition that rejects this EtcdCluster's current spec, if there is one.
-pub(crate) fn spec_rejection_reason_and_message(cluster: &Value) -> Option<(&str, &str)> {
+pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
     let conditions = cluster["status"]["conditions"].as_array()?.iter();
     let current = conditions.filter(|it| {
         // Conditions have no `observedGeneration` before the cluster has started.
@@ -39,8 +39,7 @@ pub(crate) fn spec_rejection_reason_and_message(cluster: &Value) -> Option<(&str
     let mut reasons =
         current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
     reasons.find(|(reason, _)| {
-        INVALID_SPEC_REASONS.contains(reason)
-            || INAPPLICABLE_SPEC_CONDITION_REASONS.contains(reason)
+        INVALID_SPEC_REASONS.contains(reason) || INAPPLICABLE_SPEC_REASONS.contains(reason)
     })
 }
 
@@ -92,7 +91,7 @@ impl SpecComplianceOracle {
         // The operator correctly refuses to start the cluster until the Secret of `secretRef` exists.
         let awaits_secret =
             cluster["spec"]["tls"]["secretRef"].is_object() && cluster["status"]["tls"].is_null();
-        let invalid = spec_rejection_reason_and_message(cluster).filter(|(reason, _)| {
+        let invalid = spec_rejection(cluster).filter(|(reason, _)| {
             INVALID_SPEC_REASONS.contains(reason) && !has_fault && !awaits_secret
         });
         self.rejected = self.rejected.filter(|(it, _)| *it == generation && invalid.is_some());
@@ -117,7 +116,7 @@ impl SpecComplianceOracle {
         if !resource.awaits_approval || restarts_anyway {
             self.frozen_version = None;
         } else if observed.check_converged(resource.wanted).is_ok()
-            && spec_rejection_reason_and_message(cluster_json).is_none()
+            && spec_rejection(cluster_json).is_none()
         {
             let frozen = self.frozen_version.take().filter(|(uid, _)| *uid == resource.uid);
             self.frozen_version = frozen.or(Some((resource.uid.clone(), resource.version.clone())));

@@ -24,16 +24,13 @@ pub(crate) fn stored_revisions(
     lineage: &DataHistoryId,
 ) -> Option<BackedUpRevisions> {
     let history = &format!("{}-{}", lineage.cluster_id, lineage.recoveries);
-    let mut log: Vec<(i64, i64)> = objects
-        .iter()
-        .filter_map(|(path, _)| parse_log_file_revision_range(path, history))
-        .collect();
+    let log = objects.iter().filter_map(|(path, _)| parse_log_file_revision_range(path, history));
+    let mut log: Vec<(i64, i64)> = log.collect();
     log.sort_unstable();
     let manifests = objects.iter().filter(|(path, _)| path.ends_with(".json"));
     let manifests = manifests.filter_map(|(_, text)| serde_json::from_slice::<Value>(text).ok());
-    let snapshots = manifests
-        .filter(|it| is_backup_of_same_cluster_history(it, lineage, history))
-        .filter_map(|manifest| {
+    let snapshots =
+        manifests.filter(|it| is_of_same_history(it, lineage, history)).filter_map(|manifest| {
             let file = manifest["path"].as_str()?.rsplit('/').next()?;
             objects.iter().find(|(path, _)| path.ends_with(file))?;
             manifest["revision"].as_i64()
@@ -49,11 +46,7 @@ pub(crate) fn stored_revisions(
 /// Whether a backup's `manifest` matches `lineage`: the same etcd cluster, after the same number of quorum recoveries.
 ///
 /// `history_id` is `lineage` formatted as `CLUSTER_ID-RECOVERY_COUNT`.
-fn is_backup_of_same_cluster_history(
-    manifest: &Value,
-    lineage: &DataHistoryId,
-    history_id: &str,
-) -> bool {
+fn is_of_same_history(manifest: &Value, lineage: &DataHistoryId, history_id: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history_id;
     }

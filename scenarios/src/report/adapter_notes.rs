@@ -25,16 +25,10 @@ pub struct AdapterNotes {
 impl AdapterNotes {
     #[must_use]
     pub fn to_report_lines(&self) -> Vec<String> {
-        let left_out = self.left_out.iter().map(|it| {
-            format!(
-                "skipped `{it}` because this operator does not \
-                 support it"
-            )
-        });
-        let unscored = self
-            .unscored
-            .iter()
-            .map(|it| format!("the operator {it} (this does not affect its score)"));
+        let skipped = |it| format!("skipped `{it}` because this operator does not support it");
+        let left_out = self.left_out.iter().map(skipped);
+        let unscored = |it| format!("the operator {it} (this does not affect its score)");
+        let unscored = self.unscored.iter().map(unscored);
         let lacking = self.not_modelled.iter().map(|it| {
             format!(
                 "the run may have failed only because the simulator lacks a feature. To find \

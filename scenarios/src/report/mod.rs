@@ -184,10 +184,8 @@ impl Report {
 
     /// Returns one line for each [`UntestedFault`], plus one if clients ran but no write was acknowledged.
     pub(crate) fn why_run_is_incompletely_tested(&self) -> Vec<String> {
-        let no_write = self
-            .traffic
-            .filter(|it| it.acknowledged == 0)
-            .map(|_| NO_ACKNOWLEDGED_WRITE_MESSAGE.to_owned());
+        let no_write = self.traffic.filter(|it| it.acknowledged == 0);
+        let no_write = no_write.map(|_| NO_ACKNOWLEDGED_WRITE_MESSAGE.to_owned());
         self.untested.iter().map(ToString::to_string).chain(no_write).collect()
     }
 

@@ -14,8 +14,9 @@ use crate::report::{AdapterNotes, ScoreCardFailureCategory, Verdict};
 /// matches for kind" when the API server does not serve a kind.
 const SIMULATOR_LIMITATION_ERROR_TEXTS: [&str; 2] = ["not modelled", "no matches for kind"];
 
-/// The maximum `(lines, characters per line)` of the operator's log to quote in a failure report.
-const LOG_EXCERPT_MAX_LINES_AND_WIDTH: (usize, usize) = (3, 500);
+/// The maximum number of lines, and of characters per line, of the operator's log to quote in a failure report.
+const LOG_EXCERPT_LINES: usize = 3;
+const LOG_EXCERPT_WIDTH: usize = 500;
 
 #[derive(Default)]
 pub(super) struct ThirdPartyOperatorFindings {
@@ -32,7 +33,7 @@ impl ScenarioRun<'_> {
     /// The exit is tolerated only if the operator runs as a separate process and a fault is affecting it. Most
     /// operators exit on purpose when they lose their Lease or their connection to the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
-        if self.user.world.program().is_none() || !self.user.is_operator_impaired_by_fault() {
+        if self.user.world.program().is_none() || !self.user.faults.is_operator_impaired() {
             let category = Some(ScoreCardFailureCategory::GetsThere);
             return Err(RunFailure { category, ..RunFailure::new(Verdict::Crash, reason) });
         }
@@ -46,7 +47,7 @@ impl ScenarioRun<'_> {
     /// Reads back the acknowledged writes after a failure, so that the score card can still report data loss.
     pub(super) async fn read_back_writes_after_failure(&mut self) {
         if self.user.world.program().is_some() && self.history_violations.is_empty() {
-            match self.user.read_back_writes(&self.clone_client_request_history()).await {
+            match self.user.read_back_writes(&self.clone_history()).await {
                 Ok(read) => self.history_violations.extend(read.lost.into_iter().take(1)),
                 Err(_) => self.findings.unread = true,
             }
@@ -57,15 +58,12 @@ impl ScenarioRun<'_> {
     pub(super) fn operator_log_excerpt(&self) -> Vec<String> {
         let is_frame =
             |line: &str| line.starts_with(char::is_whitespace) || !line.contains([' ', '{', '\t']);
-        let mut lines = self.operator_log();
+        let mut lines = self.user.world.program().map(|it| it.last_lines()).unwrap_or_default();
         lines.retain(|line| !is_frame(line));
         let panic = lines.iter().position(|line| line.starts_with("panic: "));
-        let last = lines
-            .iter()
-            .skip(panic.unwrap_or(lines.len().saturating_sub(LOG_EXCERPT_MAX_LINES_AND_WIDTH.0)));
-        let shown =
-            |line: &String| format!("operator: {line:.*}", LOG_EXCERPT_MAX_LINES_AND_WIDTH.1);
-        last.take(LOG_EXCERPT_MAX_LINES_AND_WIDTH.0).map(shown).collect()
+        let first = panic.unwrap_or(lines.len().saturating_sub(LOG_EXCERPT_LINES));
+        let excerpt = lines.iter().skip(first).take(LOG_EXCERPT_LINES);
+        excerpt.map(|line| format!("operator: {line:.LOG_EXCERPT_WIDTH$}")).collect()
     }
 
     /// Returns a warning for each expression in the adapter file that never returned a value. These expressions read a
@@ -85,10 +83,6 @@ impl ScenarioRun<'_> {
         warnings.collect()
     }
 
-    fn operator_log(&self) -> Vec<String> {
-        self.user.world.program().map(|it| it.last_lines()).unwrap_or_default()
-    }
-
     pub(super) async fn notes_on_third_party_operator(
         &self,
         run_result: &StepResult,
@@ -105,16 +99,14 @@ impl ScenarioRun<'_> {
             self.findings.is_not_idle.then_some("keeps making API calls while the cluster is idle");
         let unscored: BTreeSet<_> = acts.chain(restless).collect();
         let is_stuck = run_result.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
+        let overstated = self.findings.ready.longest_ready_overcount_duration();
         Some(AdapterNotes {
             left_out: Vec::new(),
             unscored: unscored.into_iter().map(str::to_owned).collect(),
             not_modelled: if is_stuck { self.find_simulator_limitation().await } else { None },
             unread: self.findings.unread,
             stopped_by: run_result.as_ref().err().and_then(|it| it.category),
-            overstated_ms: u64::try_from(
-                self.findings.ready.longest_ready_overcount_duration().as_millis(),
-            )
-            .unwrap_or(u64::MAX),
+            overstated_ms: u64::try_from(overstated.as_millis()).unwrap_or(u64::MAX),
         })
     }
 
@@ -128,8 +120,7 @@ impl ScenarioRun<'_> {
         });
         let containers = statuses.flatten().flatten();
         let waiting = containers.filter_map(|it| it["state"]["waiting"]["message"].as_str());
-        let warnings =
-            self.warning_event_labels_and_messages().await.into_iter().map(|(_, message)| message);
+        let warnings = self.warning_events().await.into_iter().map(|(_, message)| message);
         warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
             let start = SIMULATOR_LIMITATION_ERROR_TEXTS.iter().find_map(|it| text.find(it))?;
             Some(format!("{:.200}", &text[start..]))

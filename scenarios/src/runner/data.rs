@@ -35,7 +35,7 @@ impl ScenarioRun<'_> {
                 let differs = self.with_api_retries(async |user, _| {
                     user.find_point_in_time_restore_mismatch().await
                 });
-                fail_on_data_mismatch(expectation, differs.await?)?;
+                fail_if_unsafe(expectation, differs.await?)?;
                 self.start_traffic_with_empty_history();
                 Ok(())
             }
@@ -49,12 +49,12 @@ impl ScenarioRun<'_> {
                 let check = async |user: &User, _: &Cluster| {
                     user.describe_restored_test_key_mismatch().await
                 };
-                fail_on_data_mismatch(expectation, self.with_api_retries(check).await?)
+                fail_if_unsafe(expectation, self.with_api_retries(check).await?)
             }
             Expectation::MomentReadable => {
                 let check =
                     async |user: &User, _: &Cluster| user.find_restore_target_key_problem().await;
-                fail_on_data_mismatch(expectation, self.with_api_retries(check).await?)
+                fail_if_unsafe(expectation, self.with_api_retries(check).await?)
             }
             Expectation::SameData => self.check_members_consistent(expectation).await,
             // `dispatch_expectation` handles all other expectations.
@@ -70,15 +70,12 @@ impl ScenarioRun<'_> {
         };
         let within = Span::from_millis(HASH_COMPARE_TIMEOUT_MS).unwrap_or(Span::SECOND);
         self.poll_until_met(expectation, within, lacks).await?;
-        fail_on_data_mismatch(expectation, difference.take())
+        fail_if_unsafe(expectation, difference.take())
     }
 }
 
-/// Fails the run with a safety violation if there is a `mismatch`, which says how the data differs from `expectation`.
-pub(super) fn fail_on_data_mismatch(
-    expectation: &Expectation,
-    mismatch: Option<String>,
-) -> StepResult {
+/// Fails the run with a safety violation if there is a `mismatch`, which says how `expectation` was broken.
+pub(super) fn fail_if_unsafe(expectation: &Expectation, mismatch: Option<String>) -> StepResult {
     let Some(what) = mismatch else { return Ok(()) };
     let reason = format!("`{expectation}` failed: {what}");
     Err(RunFailure::new(Verdict::Safety, reason))

@@ -9,7 +9,7 @@ use chaos::{
     world::{ApiAndEtcdCallCounts, WorldOperationError},
 };
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_on_data_mismatch};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_if_unsafe};
 use crate::{
     client::User,
     report::{Verdict, run::RunEvent},
@@ -103,10 +103,7 @@ impl ScenarioRun<'_> {
     async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
-            && !self
-                .check_client_request_history(&self.clone_client_request_history())
-                .violations
-                .is_empty()
+            && !self.check_history(&self.clone_history()).violations.is_empty()
         {
             // A read may have seen a write that is still in flight, and so is not in the request log yet. Wait for such
             // writes, then check again.
@@ -114,7 +111,7 @@ impl ScenarioRun<'_> {
             let remaining = self.violations();
             violations.retain(|it| remaining.iter().any(|other| other.invariant == it.invariant));
         }
-        violations.first().map_or(Ok(()), |it| Err(failure_from_safety_violation(expectation, it)))
+        fail_if_unsafe(expectation, violations.first().map(ToString::to_string))
     }
 
     async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {
@@ -213,8 +210,7 @@ impl ScenarioRun<'_> {
             excused |= observed.check_voters_healthy_and_agreeing(member_count).is_err();
             if !excused {
                 let settled = observed.check_converged(member_count);
-                settled
-                    .map_err(|missing| failure_from_broken_expectation(expectation, &missing))?;
+                settled.map_err(|missing| did_not_hold(expectation, &missing))?;
             }
             self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
@@ -246,13 +242,11 @@ impl ScenarioRun<'_> {
             self.observe_and_check_invariants().await?;
             let Some(observed) = &self.last else { continue };
             let converged = observed.check_converged(member_count);
-            converged.map_err(|missing| failure_from_broken_expectation(expectation, &missing))?;
+            converged.map_err(|missing| did_not_hold(expectation, &missing))?;
             let before = first.get_or_insert_with(|| observed.clone());
-            if pod_uids_restarts_and_member_ids(before)
-                != pod_uids_restarts_and_member_ids(observed)
-            {
+            if pod_identities(before) != pod_identities(observed) {
                 let what = "a pod or member was replaced or restarted";
-                return Err(failure_from_broken_expectation(expectation, what));
+                return Err(did_not_hold(expectation, what));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
@@ -265,13 +259,13 @@ impl ScenarioRun<'_> {
                 let Some((now, (since, before))) = self.user.world.calls().zip(calls) else {
                     return Ok(());
                 };
-                let made = self.requests_counted_against_idle_limit(now.increase_since(&before));
+                let made = self.idle_limited_requests(now.increase_since(&before));
                 let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
                     self.findings.is_not_idle |= rest.is_err();
                     return Ok(());
                 }
-                return rest.map_err(|what| failure_from_broken_expectation(expectation, &what));
+                return rest.map_err(|what| did_not_hold(expectation, &what));
             }
             let missing = "checking that the cluster stays stable".to_owned();
             (self.emit)(RunEvent::Waiting { at, missing });
@@ -280,10 +274,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Returns the Kubernetes API requests in `calls` that count towards the request limit for an idle operator.
-    fn requests_counted_against_idle_limit(
-        &self,
-        calls: ApiAndEtcdCallCounts,
-    ) -> BTreeMap<String, u64> {
+    fn idle_limited_requests(&self, calls: ApiAndEtcdCallCounts) -> BTreeMap<String, u64> {
         let mut requests = calls.kubernetes;
         // Reconciling an EtcdCluster in another namespace also reads objects in this one, for example to check that it
         // may join this cluster. GETs therefore do not count if there is such an EtcdCluster.
@@ -309,11 +300,8 @@ impl ScenarioRun<'_> {
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(failure_from_broken_expectation(
-                    expectation,
-                    "the volumes were deleted together with the \
-                     cluster",
-                ));
+                let what = "the volumes were deleted together with the cluster";
+                return Err(did_not_hold(expectation, what));
             }
             if too_much.is_empty() {
                 return Ok(());
@@ -326,36 +314,35 @@ impl ScenarioRun<'_> {
     async fn check_user_objects_untouched(&mut self, expectation: &Expectation) -> StepResult {
         let touched =
             self.with_api_retries(async |user, _| user.describe_changed_user_objects().await);
-        fail_on_data_mismatch(expectation, touched.await?.into_iter().next())
+        fail_if_unsafe(expectation, touched.await?.into_iter().next())
     }
 
     fn check_no_write_stall(&self, expectation: &Expectation, max_stall: Span) -> StepResult {
         let now = self.user.elapsed();
-        let stall = self.clone_client_request_history().longest_stall(self.step_began, now);
+        let stall = self.clone_history().longest_stall(self.step_began, now);
         if stall <= max_stall.duration() {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
-        Err(failure_from_broken_expectation(expectation, &what))
+        Err(did_not_hold(expectation, &what))
     }
 
     fn check_failed_requests(&self, expectation: &Expectation, max_failures: u32) -> StepResult {
-        let failed =
-            self.clone_client_request_history().count_failed_requests_since(self.step_began);
+        let failed = self.clone_history().count_failed_requests_since(self.step_began);
         if failed <= max_failures as usize {
             return Ok(());
         }
-        Err(failure_from_broken_expectation(expectation, &format!("{failed} requests failed")))
+        Err(did_not_hold(expectation, &format!("{failed} requests failed")))
     }
 
     async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
         let deadline =
             self.user.elapsed() + FIRST_ACKNOWLEDGED_WRITE_TIMEOUT + self.traffic_rate_period;
-        while self.clone_client_request_history().acknowledged_puts().next().is_none() {
+        while self.clone_history().acknowledged_puts().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
             self.wait_for_next_poll(expectation, deadline, missing.to_owned()).await?;
         }
-        let history = self.clone_client_request_history();
+        let history = self.clone_history();
         let result = self.user.read_back_writes(&history).await?;
         self.add_timeline_note(format!(
             "clients: {} acknowledged writes read back, {} lost{}",
@@ -369,9 +356,9 @@ impl ScenarioRun<'_> {
                 ),
             },
         ));
-        let lost = result.lost.first().cloned();
+        let lost = result.lost.first().map(ToString::to_string);
         self.history_violations.extend(result.lost);
-        lost.map_or(Ok(()), |violation| Err(failure_from_safety_violation(expectation, &violation)))
+        fail_if_unsafe(expectation, lost)
     }
 }
 
@@ -395,7 +382,10 @@ fn check_status_mentions(observed: &Observation, text: &str) -> Result<(), Strin
     if resource.conditions.iter().any(|it| it.reason.contains(text) || it.message.contains(text)) {
         return Ok(());
     }
-    Err(describe_conditions(observed))
+    let conditions = resource.conditions.iter();
+    let reported: Vec<String> =
+        conditions.map(|it| format!("{} (\"{}\")", it.reason, it.message)).collect();
+    Err(format!("the status says only: {}", reported.join(", ")))
 }
 
 /// Returns the completion time of the last drill (restore test), if it passed.
@@ -403,15 +393,8 @@ pub(super) fn last_passed_drill_time(observed: &Observation) -> Option<String> {
     observed.resource.as_ref()?.drilled.clone()
 }
 
-fn describe_conditions(observed: &Observation) -> String {
-    let conditions = observed.resource.iter().flat_map(|it| &it.conditions);
-    let reported: Vec<String> =
-        conditions.map(|it| format!("{} (\"{}\")", it.reason, it.message)).collect();
-    format!("the status says only: {}", reported.join(", "))
-}
-
 /// Returns each pod's UID, restart count and member ID, which must not change in a stable cluster.
-fn pod_uids_restarts_and_member_ids(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
+fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
     let pods = observed.pods.iter();
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
@@ -421,13 +404,6 @@ pub(super) fn expectation_timeout_failure(expectation: &Expectation, missing: &s
     RunFailure { unmet: Some(missing.to_owned()), ..RunFailure::new(Verdict::Liveness, reason) }
 }
 
-fn failure_from_broken_expectation(expectation: &Expectation, reason: &str) -> RunFailure {
+fn did_not_hold(expectation: &Expectation, reason: &str) -> RunFailure {
     RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not hold: {reason}"))
-}
-
-fn failure_from_safety_violation(
-    expectation: &Expectation,
-    violation: &chaos::Violation,
-) -> RunFailure {
-    RunFailure::new(Verdict::Safety, format!("`{expectation}` failed: {violation}"))
 }

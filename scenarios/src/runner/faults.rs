@@ -86,17 +86,17 @@ impl ScenarioRun<'_> {
     async fn move_network_faults_to_new_pods(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.retarget_faults_to_replacement_pods(observed) {
-            self.add_fault_timeline_entry(format!(
+            self.add_fault_note(format!(
                 "fault: a pod was replaced, and `{fault}` continues on the new pod. The fault \
                  affects {now}"
             ));
-            self.user.heal_fault(&fault, Some(&before)).await?;
-            self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;
+            self.user.faults.end_fault(&fault, Some(&before)).await?;
+            self.user.faults.start_fault(&self.scenario.cluster.name, fault, Some(&now)).await?;
         }
         Ok(())
     }
 
-    fn add_fault_timeline_entry(&mut self, message: String) {
+    fn add_fault_note(&mut self, message: String) {
         self.add_timeline_entry(TimelineEntrySource::Fault, message);
     }
 
@@ -160,7 +160,7 @@ impl ScenarioRun<'_> {
         must_inject: bool,
     ) -> StepResult {
         let suffix = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
-        self.add_fault_timeline_entry(format!("fault: {fault}{suffix}"));
+        self.add_fault_note(format!("fault: {fault}{suffix}"));
         let now = self.user.elapsed();
         self.faults.count_fault_injection(&fault);
         if self.faults.extend_fault_if_active(&fault, victim.as_ref(), now) {
@@ -168,7 +168,7 @@ impl ScenarioRun<'_> {
         }
         self.record_expected_fault_damage(&fault);
         let (cluster, world) = (&self.scenario.cluster, &*self.user.world);
-        match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
+        match self.user.faults.start_fault(&cluster.name, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
                 self.add_timeline_note(format!(
                     "skipped a fault that this test environment cannot inject: {what}"
@@ -176,13 +176,11 @@ impl ScenarioRun<'_> {
                 return Ok(());
             }
             Err(failed @ Kubernetes { .. }) if !must_inject && !world.patience().is_zero() => {
-                self.add_fault_timeline_entry(format!(
-                    "could not inject the fault `{fault}`: {failed}"
-                ));
+                self.add_fault_note(format!("could not inject the fault `{fault}`: {failed}"));
                 return Ok(());
             }
             Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.scenario.unscripted => {
-                self.add_fault_timeline_entry(format!("fault: skipped, {failed}"));
+                self.add_fault_note(format!("fault: skipped, {failed}"));
                 self.record_fault_without_target(&fault);
                 return Ok(());
             }
@@ -207,12 +205,9 @@ impl ScenarioRun<'_> {
         };
         let Some(observed) = &self.last else { return Ok(Vec::new()) };
         let world = &*self.user.world;
-        let choice = fault
-            .derive_seed(world.seed(), self.faults.injection_count_for_fault_kind(fault))
-            .derive("victim")
-            .0;
-        let can_hit =
-            |victim: &FaultVictim| can_inject_fault_into_pod(fault, world, observed, victim);
+        let injections = self.faults.injection_count_for_fault_kind(fault);
+        let choice = fault.derive_seed(world.seed(), injections).derive("victim").0;
+        let can_hit = |victim: &FaultVictim| can_inject_into(fault, world, observed, victim);
         let mut victims: Vec<FaultVictim> = match fault.peer() {
             Some(peer) => target.choose_victim_pair(peer, observed, choice).into_iter().collect(),
             None if target.accepts_any_member() && !target.selects_multiple_members() => {
@@ -235,11 +230,8 @@ impl ScenarioRun<'_> {
         let circumstance = ClusterStateAtFault::from_observation(self.last.as_ref());
         let met = format!("{} {}", fault.kind_name(), circumstance.label());
         *self.situations.entry(met).or_default() += 1;
-        let about = if fault.duration().is_some() {
-            DiagramMarkerKind::FaultBegins
-        } else {
-            DiagramMarkerKind::Fault
-        };
+        let about =
+            fault.duration().map_or(DiagramMarkerKind::Fault, |_| DiagramMarkerKind::FaultBegins);
         let pod = victim.map(|victim| victim.pod.clone());
         self.emit_diagram_marker(about, fault.to_string(), pod);
     }
@@ -266,7 +258,7 @@ impl ScenarioRun<'_> {
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found no target among the existing pods ({there})");
-        self.add_fault_timeline_entry(format!("fault: {reason}"));
+        self.add_fault_note(format!("fault: {reason}"));
         if must_inject && !fault.has_random_target() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
@@ -277,14 +269,14 @@ impl ScenarioRun<'_> {
     async fn heal_fault(&mut self, injected: UnhealedFault) -> StepResult {
         let (fault, victim) = (&injected.fault, injected.victim.as_ref());
         let now = self.user.elapsed();
-        match self.user.heal_fault(fault, victim).await {
+        match self.user.faults.end_fault(fault, victim).await {
             // Retry later: another fault may be blocking the API server.
             Err(Kubernetes { .. }) if now < injected.until + self.user.world.patience() => {
                 self.faults.track_active_fault(injected);
             }
             healed => {
                 healed?;
-                self.add_fault_timeline_entry(format!("fault ended: {fault}"));
+                self.add_fault_note(format!("fault ended: {fault}"));
                 self.faults.record_fault_end(victim, self.user.elapsed());
                 let pod = victim.map(|victim| victim.pod.clone());
                 self.emit_diagram_marker(DiagramMarkerKind::FaultEnds, fault.to_string(), pod);
@@ -296,14 +288,13 @@ impl ScenarioRun<'_> {
 
 /// Whether `fault` can be injected into the pod `victim`. A fault with a random target also requires a pod on which it
 /// has an effect: a scheduled pod for node and data-loss faults, and a running pod for all others.
-fn can_inject_fault_into_pod(
+fn can_inject_into(
     fault: &Fault,
     world: &dyn World,
     observed: &Observation,
     victim: &FaultVictim,
 ) -> bool {
     let definition = fault.definition();
-    // Node faults and data-loss faults need a scheduled pod. All other faults need a running pod.
     let has_effect = if definition.place == FaultLocation::Node || definition.destroys_data {
         !victim.node.is_empty()
     } else {

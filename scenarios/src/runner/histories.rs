@@ -58,14 +58,12 @@ fn allowed_key_removals(request: &RunRequest) -> AllowedKeyRemovalMethods {
 
 impl ScenarioRun<'_> {
     /// Runs every check on a log of client requests, including that the watch client saw the logged writes.
-    pub(super) fn check_client_request_history(&self, history: &History) -> HistoryCheckFindings {
+    pub(super) fn check_history(&self, history: &History) -> HistoryCheckFindings {
         let mut findings = history.check_with_search_budget(self.ended_histories.budget);
         if let Some(watcher) = &self.watcher {
-            let watched = watch_delivery::check_watch_delivery(
-                history,
-                &watcher.received_writes(),
-                self.user.elapsed(),
-            );
+            let now = self.user.elapsed();
+            let watched =
+                watch_delivery::check_watch_delivery(history, &watcher.received_writes(), now);
             findings.violations.extend(watched.violations);
             findings.undecided.extend(watched.undecided);
         }
@@ -73,8 +71,7 @@ impl ScenarioRun<'_> {
     }
 
     pub(super) fn check_finished_history(&mut self, history: &History) {
-        let HistoryCheckFindings { violations, undecided } =
-            self.check_client_request_history(history);
+        let HistoryCheckFindings { violations, undecided } = self.check_history(history);
         self.history_violations.extend(violations);
         let ended = &mut self.ended_histories;
         ended.undecided = ended.undecided.take().or(undecided.into_iter().next());

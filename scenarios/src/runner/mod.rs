@@ -37,7 +37,10 @@ use crate::{
     },
     scenario::{
         self, Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
-        actions::{EffectOnClusterData, external::CREATE_UNMANAGED_OBJECT},
+        actions::EffectOnClusterData::{
+            Begins, BeginsAgain, Ends, GoesBack, Moves, Returns, Stays,
+        },
+        actions::external::CREATE_UNMANAGED_OBJECT,
         slot::SlotValue,
     },
 };
@@ -286,11 +289,11 @@ impl ScenarioRun<'_> {
             return self.perform_user_action_if_allowed(action).await;
         }
         match action.row.data {
-            EffectOnClusterData::Ends => {
+            Ends => {
                 self.stop_traffic().await;
                 self.cluster_deleted_at = Some(self.user.elapsed());
             }
-            EffectOnClusterData::GoesBack => {
+            GoesBack => {
                 self.stop_traffic().await;
                 self.allowed_cluster_id_changes += 1;
             }
@@ -298,27 +301,24 @@ impl ScenarioRun<'_> {
         }
         self.with_api_retries(async |user, cluster| (action.row.act)(user, cluster, action).await)
             .await?;
+        let retains_volumes = self.scenario.cluster.volumes == VolumeRetention::Kept;
         match action.row.data {
-            EffectOnClusterData::Moves => self.record_time_and_size_before_resize(),
+            Moves => self.record_time_and_size_before_resize(),
             // The new cluster may start with data from a backup or from retained volumes.
-            EffectOnClusterData::BeginsAgain
-                if self.bootstraps_from_backup || self.retains_volumes_on_deletion() =>
-            {
+            BeginsAgain if self.bootstraps_from_backup || retains_volumes => {
                 self.start_traffic_with_empty_history();
             }
-            EffectOnClusterData::Begins | EffectOnClusterData::BeginsAgain => {
+            Begins | BeginsAgain => {
                 self.bootstraps_from_backup = false;
                 self.highest_revision = 0;
                 self.start_traffic(0);
                 self.start_key_watcher();
             }
-            EffectOnClusterData::Returns => {
+            Returns => {
                 self.bootstraps_from_backup = true;
                 self.start_traffic_with_empty_history();
             }
-            EffectOnClusterData::Stays
-            | EffectOnClusterData::GoesBack
-            | EffectOnClusterData::Ends => {}
+            Stays | GoesBack | Ends => {}
         }
         Ok(())
     }
@@ -328,10 +328,6 @@ impl ScenarioRun<'_> {
         self.last_resize = before.map(|before| (self.user.elapsed(), before.wanted));
     }
 
-    fn retains_volumes_on_deletion(&self) -> bool {
-        self.scenario.cluster.volumes == VolumeRetention::Kept
-    }
-
     /// Starts a client that keeps an etcd watch open across restores, if the scenario has traffic and a restore.
     fn start_key_watcher(&mut self) {
         let instructions = self.scenario.instructions();
@@ -339,22 +335,16 @@ impl ScenarioRun<'_> {
             Instruction::Do(Action::User(action)) => Some(action.row.data),
             _ => None,
         });
-        let is_restored = effects
-            .any(|it| matches!(it, EffectOnClusterData::Returns | EffectOnClusterData::GoesBack));
+        let is_restored = effects.any(|it| matches!(it, Returns | GoesBack));
         let watches = is_restored && self.scenario.traffic.is_some();
         self.watcher = watches.then(|| self.user.start_key_watcher());
     }
 
-    /// Starts the test clients, if the scenario has traffic. `history_number` identifies their request log.
-    fn start_traffic(&mut self, history_number: u32) {
+    /// Starts the test clients, if the scenario has traffic. `history` identifies their request log.
+    fn start_traffic(&mut self, history: u32) {
         self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
-            self.user.start_traffic(TrafficRates {
-                puts,
-                reads,
-                per: self.traffic_rate_period,
-                keys,
-                history: history_number,
-            })
+            let per = self.traffic_rate_period;
+            self.user.start_traffic(TrafficRates { puts, reads, per, keys, history })
         });
         if let Some(traffic) = &self.traffic {
             traffic.history().after = self.highest_revision;
@@ -420,31 +410,16 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn emit_diagram_marker(
-        &mut self,
-        kind: DiagramMarkerKind,
-        label: String,
-        pod_name: Option<String>,
-    ) {
+    fn emit_diagram_marker(&mut self, about: DiagramMarkerKind, what: String, pod: Option<String>) {
         let at = self.user.elapsed();
-        (self.emit)(RunEvent::Marked(DiagramMarker {
-            at,
-            about: kind,
-            what: label,
-            whom: pod_name,
-        }));
+        (self.emit)(RunEvent::Marked(DiagramMarker { at, about, what, whom: pod }));
     }
 
-    /// Adds the changes since the last observation, and `split_brain_messages`, to the timeline. If a drill (restore
+    /// Adds the changes since the last observation, and `split_brains`, to the timeline. If a drill (restore
     /// test) has just passed, also increments the drill count.
-    fn add_changes_to_timeline(
-        &mut self,
-        observed: &Observation,
-        split_brain_messages: Vec<String>,
-    ) {
+    fn add_changes_to_timeline(&mut self, observed: &Observation, split_brains: Vec<String>) {
         let changes = timeline::describe_observation_changes(self.last.as_ref(), observed);
-        let split_brains =
-            split_brain_messages.into_iter().map(|what| (TimelineEntrySource::Other, what));
+        let split_brains = split_brains.into_iter().map(|what| (TimelineEntrySource::Other, what));
         for (kind, what) in changes.into_iter().chain(split_brains) {
             self.add_timeline_entry_at(observed.at, kind, what);
         }
@@ -465,13 +440,8 @@ impl ScenarioRun<'_> {
         self.add_timeline_entry_at(self.user.elapsed(), source, message);
     }
 
-    fn add_timeline_entry_at(
-        &mut self,
-        elapsed: Duration,
-        source: TimelineEntrySource,
-        message: String,
-    ) {
-        let entry = TimelineEntry { at: elapsed, what: message, kind: source };
+    fn add_timeline_entry_at(&mut self, at: Duration, kind: TimelineEntrySource, what: String) {
+        let entry = TimelineEntry { at, what, kind };
         self.timeline.push(entry.clone());
         (self.emit)(RunEvent::Happened(entry));
     }
@@ -486,7 +456,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Returns a copy of the clients' request log, so that they can keep running while the copy is checked.
-    fn clone_client_request_history(&self) -> History {
+    fn clone_history(&self) -> History {
         self.traffic.as_ref().map(|traffic| traffic.history().clone()).unwrap_or_default()
     }
 
@@ -494,9 +464,7 @@ impl ScenarioRun<'_> {
         let mut all = self.monitor.violations().to_vec();
         all.extend(self.user.world.noticed());
         all.extend(self.history_violations.iter().cloned());
-        all.extend(
-            self.check_client_request_history(&self.clone_client_request_history()).violations,
-        );
+        all.extend(self.check_history(&self.clone_history()).violations);
         all
     }
 

@@ -10,6 +10,8 @@ use chaos::{
     targeting::{AwaitedClusterState, FaultTrigger, FaultVictim},
 };
 
+use self::FaultStartCondition::{Again, At, Postponed};
+
 #[derive(Debug, Default)]
 pub struct FaultSchedule {
     announced: Vec<(FaultStartCondition, ScheduledFault)>,
@@ -54,8 +56,8 @@ impl FaultSchedule {
     pub fn schedule(&mut self, scheduled: ScheduledFault, now: Duration) {
         use FaultTrigger::*;
         let due = match scheduled.trigger {
-            Now => FaultStartCondition::At(now),
-            In(span) | Every(span, _) => FaultStartCondition::At(now + span.duration()),
+            Now => At(now),
+            In(span) | Every(span, _) => At(now + span.duration()),
             When(situation) => FaultStartCondition::When(situation),
         };
         self.announced.push((due, scheduled));
@@ -65,7 +67,7 @@ impl FaultSchedule {
     pub fn postpone_until_target_exists(&mut self, fault: Fault) {
         let scheduled = ScheduledFault { trigger: FaultTrigger::Now, fault };
         if !self.announced.iter().any(|(_, known)| *known == scheduled) {
-            self.announced.push((FaultStartCondition::Postponed, scheduled));
+            self.announced.push((Postponed, scheduled));
         }
     }
 
@@ -82,8 +84,8 @@ impl FaultSchedule {
     #[must_use]
     pub fn next_event_time(&self) -> Option<Duration> {
         let comes = self.announced.iter().filter_map(|(due, _)| match due {
-            FaultStartCondition::At(at) | FaultStartCondition::Again(at) => Some(*at),
-            FaultStartCondition::When(_) | FaultStartCondition::Postponed => None,
+            At(at) | Again(at) => Some(*at),
+            FaultStartCondition::When(_) | Postponed => None,
         });
         comes.chain(self.next_end_time()).min()
     }
@@ -98,11 +100,7 @@ impl FaultSchedule {
     pub fn take_due(&mut self, now: Duration, observed: Option<&Observation>) -> Vec<Fault> {
         let taken: Vec<_> =
             self.announced.extract_if(.., |(due, _)| due.is_met(now, observed)).collect();
-        self.announced.extend(
-            taken
-                .iter()
-                .filter_map(|(_, scheduled)| next_occurrence_of_repeating_fault(*scheduled, now)),
-        );
+        self.announced.extend(taken.iter().filter_map(|(_, fired)| next_repetition(*fired, now)));
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
@@ -168,8 +166,7 @@ impl FaultSchedule {
     /// Returns the scenario lines of the scheduled faults that have not fired yet.
     #[must_use]
     pub fn describe_pending_faults(&self) -> Vec<String> {
-        let faults =
-            self.announced.iter().filter(|(due, _)| !matches!(due, FaultStartCondition::Again(_)));
+        let faults = self.announced.iter().filter(|(due, _)| !matches!(due, Again(_)));
         faults.map(|(_, scheduled)| scheduled.to_string()).collect()
     }
 
@@ -223,18 +220,18 @@ fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Optio
     Some(ends)
 }
 
-fn next_occurrence_of_repeating_fault(
+fn next_repetition(
     fired: ScheduledFault,
     now: Duration,
 ) -> Option<(FaultStartCondition, ScheduledFault)> {
     let FaultTrigger::Every(span, times) = fired.trigger else { return None };
     let at = now + span.duration();
     let trigger = match times {
-        None => return Some((FaultStartCondition::Again(at), fired)),
+        None => return Some((Again(at), fired)),
         Some(0 | 1) => return None,
         Some(times) => FaultTrigger::Every(span, Some(times - 1)),
     };
-    Some((FaultStartCondition::At(at), ScheduledFault { trigger, ..fired }))
+    Some((At(at), ScheduledFault { trigger, ..fired }))
 }
 
 #[cfg(test)]
@@ -261,16 +258,9 @@ mod tests {
     fn repeated_fault_extends_the_active_one() {
         let mut schedule = FaultSchedule::default();
         schedule.record_start(pause_fault(10), victim("a"), seconds(0));
-        assert!(schedule.extend_fault_if_active(
-            &pause_fault(10),
-            victim("a").as_ref(),
-            seconds(5)
-        ));
-        assert!(!schedule.extend_fault_if_active(
-            &pause_fault(10),
-            victim("b").as_ref(),
-            seconds(5)
-        ));
+        let (again, now) = (pause_fault(10), seconds(5));
+        assert!(schedule.extend_fault_if_active(&again, victim("a").as_ref(), now));
+        assert!(!schedule.extend_fault_if_active(&again, victim("b").as_ref(), now));
         let young = schedule.describe_faults_younger_than(seconds(3), seconds(2));
         assert_eq!(young, [pause_fault(10).to_string()]);
         assert!(schedule.describe_faults_younger_than(seconds(3), seconds(3)).is_empty());
@@ -284,10 +274,8 @@ mod tests {
         let mut schedule = FaultSchedule::default();
         schedule.postpone_until_target_exists(pause_fault(1));
         schedule.postpone_until_target_exists(pause_fault(1));
-        assert_eq!(
-            (schedule.next_event_time(), schedule.describe_pending_faults().len()),
-            (None, 1)
-        );
+        assert_eq!(schedule.next_event_time(), None);
+        assert_eq!(schedule.describe_pending_faults().len(), 1);
         assert_eq!(schedule.take_due(seconds(0), None), [pause_fault(1)]);
         assert!(schedule.describe_pending_faults().is_empty());
     }

@@ -19,9 +19,8 @@ pub(super) fn format_unhealthy_conditions(conditions: &[Condition]) -> Vec<Strin
 /// Formats the unhealthy conditions whose status or reason changed since `before`.
 pub(super) fn changed_conditions(before: &[Condition], now: &[Condition]) -> Vec<String> {
     let is_known = |new: &&Condition| {
-        before
-            .iter()
-            .any(|it| it.kind == new.kind && it.reason == new.reason && it.holds == new.holds)
+        let mut same_kind = before.iter().filter(|it| it.kind == new.kind);
+        same_kind.any(|it| it.reason == new.reason && it.holds == new.holds)
     };
     format_conditions(now.iter().filter(|it| !it.is_healthy() && !is_known(it)))
 }
@@ -63,7 +62,7 @@ impl ScenarioRun<'_> {
         let conditions = format_unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
         let mut summary: Vec<String> = conditions.collect();
-        let warnings = self.warning_event_labels_and_messages().await;
+        let warnings = self.warning_events().await;
         let is_new =
             |(_, message): &&(String, String)| !summary.iter().any(|it| it.contains(message));
         let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
@@ -74,7 +73,7 @@ impl ScenarioRun<'_> {
         summary
     }
 
-    pub(super) async fn warning_event_labels_and_messages(&self) -> Vec<(String, String)> {
+    pub(super) async fn warning_events(&self) -> Vec<(String, String)> {
         tokio::select! {
             biased;
             warnings = self.user.list_distinct_warning_events() => warnings.unwrap_or_default(),

@@ -11,12 +11,12 @@ use chaos::{
 use super::status_summary;
 use crate::report::TimelineEntrySource::{self, Operator, Other, Status};
 
-type TimelineMessage = (TimelineEntrySource, String);
+type Messages = Vec<(TimelineEntrySource, String)>;
 
 pub(super) fn describe_observation_changes(
     before: Option<&Observation>,
     now: &Observation,
-) -> Vec<TimelineMessage> {
+) -> Messages {
     let nothing = Observation::default();
     let before = before.unwrap_or(&nothing);
     let mut lines = Vec::new();
@@ -31,7 +31,7 @@ pub(super) fn describe_observation_changes(
 fn describe_etcd_cluster_changes(
     before: Option<&ObservedCluster>,
     now: Option<&ObservedCluster>,
-    lines: &mut Vec<TimelineMessage>,
+    lines: &mut Messages,
 ) {
     match (before, now) {
         (Some(_), None) => lines.push((Other, "the EtcdCluster is gone".to_owned())),
@@ -54,11 +54,7 @@ fn describe_etcd_cluster_changes(
     }
 }
 
-fn describe_pod_changes(
-    before: &[ObservedPod],
-    now: &[ObservedPod],
-    lines: &mut Vec<TimelineMessage>,
-) {
+fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Messages) {
     for pod in before.iter().filter(|pod| now.iter().all(|it| it.uid != pod.uid)) {
         lines.push((Other, format!("pod {} is gone", pod.name)));
     }
@@ -80,11 +76,7 @@ fn describe_pod_changes(
 }
 
 /// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
-fn describe_member_removals(
-    before: &Observation,
-    now: &Observation,
-    lines: &mut Vec<TimelineMessage>,
-) {
+fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Messages) {
     for call in &now.destructive_calls {
         let DestructiveCallEffect::RemovesMember(id) = call.act else { continue };
         let members = members_by_id(before);
@@ -93,11 +85,7 @@ fn describe_member_removals(
     }
 }
 
-fn describe_membership_changes(
-    before: &Observation,
-    now: &Observation,
-    lines: &mut Vec<TimelineMessage>,
-) {
+fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Messages) {
     let applied = |observed: &Observation| {
         observed.newest_applied_index_and_member_list().map(|(applied, _)| applied)
     };
@@ -107,8 +95,8 @@ fn describe_membership_changes(
     let (known, still) = (members_by_id(before), members_by_id(now));
     for (id, member) in &known {
         if !still.contains_key(id) {
-            lines
-                .push((Other, format!("etcd: member {} is removed", display_name(member, before))));
+            let name = display_name(member, before);
+            lines.push((Other, format!("etcd: member {name} is removed")));
         }
     }
     for (id, member) in &still {
@@ -135,33 +123,23 @@ fn members_by_id(observed: &Observation) -> BTreeMap<u64, &ListedMember> {
 
 /// Returns the member's name, falling back to its pod's name and then its hex ID.
 fn display_name(member: &ListedMember, observed: &Observation) -> String {
-    let pod =
-        observed.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == member.id));
-    match (member.name.as_str(), pod) {
-        ("", Some(pod)) => pod.name.clone(),
-        ("", None) => format!("{:x}", member.id),
-        (name, _) => name.to_owned(),
-    }
+    if member.name.is_empty() { pod_name_or_id(member.id, observed) } else { member.name.clone() }
 }
 
-fn describe_leader_change(
-    before: &Observation,
-    now: &Observation,
-    lines: &mut Vec<TimelineMessage>,
-) {
+fn pod_name_or_id(id: u64, observed: &Observation) -> String {
+    let pod = observed.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == id));
+    pod.map_or_else(|| format!("{id:x}"), |pod| pod.name.clone())
+}
+
+fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Messages) {
     let of = |observed: &Observation| {
         let newest = observed.member_statuses().max_by_key(|member| member.applied)?;
         Some(newest.leader)
     };
-    let (known, leader) = (of(before), of(now));
-    match leader {
-        Some(0) if known != leader => lines.push((Other, "etcd: no leader".to_owned())),
-        Some(id) if known != leader => {
-            let pod = now.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == id));
-            let name = pod.map_or_else(|| format!("{id:x}"), |pod| pod.name.clone());
-            lines.push((Other, format!("etcd: {name} leads")));
-        }
-        _ => {}
+    match of(now).filter(|leader| Some(*leader) != of(before)) {
+        Some(0) => lines.push((Other, "etcd: no leader".to_owned())),
+        Some(id) => lines.push((Other, format!("etcd: {} leads", pod_name_or_id(id, now)))),
+        None => {}
     }
 }
 

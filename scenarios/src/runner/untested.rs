@@ -5,7 +5,14 @@ use chaos::faults::Fault;
 
 use super::{OBSERVE_INTERVAL, ScenarioRun, StepResult};
 use crate::{
-    report::{ScoreCardFailureCategory, UntestedFault, UntestedFaultReason, Verdict},
+    report::{
+        ScoreCardFailureCategory::{self, Data, GetsThere, Manners},
+        UntestedFault,
+        UntestedFaultReason::{
+            self, CalledOff, HitNobody, LastedNoTime, NothingExpected, RunWasOver, Skipped,
+        },
+        Verdict,
+    },
     scenario::Expectation,
 };
 
@@ -15,8 +22,7 @@ impl ScenarioRun<'_> {
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
-                stopped.category =
-                    self.category_of_failed_expectation(expectation, stopped.verdict);
+                stopped.category = self.failure_category(expectation, stopped.verdict);
             }
             for fault in self.faults.describe_pending_faults() {
                 self.add_timeline_note(format!(
@@ -31,7 +37,7 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    fn category_of_failed_expectation(
+    fn failure_category(
         &self,
         failed: &Expectation,
         verdict: Verdict,
@@ -42,11 +48,11 @@ impl ScenarioRun<'_> {
             }
             Expectation::NothingLeft { .. }
             | Expectation::OnlyVolumesLeft { .. }
-            | Expectation::OwnUntouched => ScoreCardFailureCategory::Manners,
+            | Expectation::OwnUntouched => Manners,
             Expectation::WritesReadable | Expectation::SameData if verdict == Verdict::Safety => {
-                ScoreCardFailureCategory::Data
+                Data
             }
-            _ => ScoreCardFailureCategory::GetsThere,
+            _ => GetsThere,
         })
     }
 
@@ -54,33 +60,27 @@ impl ScenarioRun<'_> {
     pub(super) fn record_cancelled_faults_as_untested(&mut self) {
         let young = self.faults.describe_faults_younger_than(OBSERVE_INTERVAL, self.user.elapsed());
         self.unchecked_faults.retain(|fault| !young.contains(fault));
-        self.record_untested_faults(
-            self.faults.describe_pending_faults(),
-            UntestedFaultReason::CalledOff,
-        );
-        self.record_untested_faults(young, UntestedFaultReason::LastedNoTime);
+        self.record_untested_faults(self.faults.describe_pending_faults(), CalledOff);
+        self.record_untested_faults(young, LastedNoTime);
     }
 
     /// Records that `fault` was not tested because it found no target. Does nothing in a soak run, to limit memory use.
     pub(super) fn record_fault_without_target(&mut self, fault: &Fault) {
         if !self.skips_unsupported {
-            self.record_untested_faults(vec![fault.to_string()], UntestedFaultReason::HitNobody);
+            self.record_untested_faults(vec![fault.to_string()], HitNobody);
         }
     }
 
     pub(super) fn record_skipped_line(&mut self, line: &impl ToString, reason: &str) {
         self.add_timeline_note(format!("skipped `{}`: {reason}", line.to_string()));
-        self.record_untested_faults(vec![line.to_string()], UntestedFaultReason::Skipped);
+        self.record_untested_faults(vec![line.to_string()], Skipped);
     }
 
     /// Returns the faults that never triggered or were never checked. Call at the end of a passing run.
     pub(super) fn take_untested_faults(&mut self) -> Vec<UntestedFault> {
-        self.record_untested_faults(
-            self.faults.describe_pending_faults(),
-            UntestedFaultReason::RunWasOver,
-        );
+        self.record_untested_faults(self.faults.describe_pending_faults(), RunWasOver);
         let unchecked_faults = std::mem::take(&mut self.unchecked_faults);
-        self.record_untested_faults(unchecked_faults, UntestedFaultReason::NothingExpected);
+        self.record_untested_faults(unchecked_faults, NothingExpected);
         std::mem::take(&mut self.untested)
     }
 

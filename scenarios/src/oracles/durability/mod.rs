@@ -11,6 +11,7 @@ use chaos::Violation;
 use jiff::Timestamp;
 use operator::cluster::identity::{RECOVER_QUORUM_ANNOTATION, USE_VOLUMES_ANNOTATION};
 
+use self::DataRecoveryRequestKind::{NewCluster, QuorumRecovery, Restore, ReuseVolumes};
 use super::ledger::AcknowledgedWriteLoss;
 
 const NO_UNREQUESTED_LOSS_INVARIANT: &str =
@@ -19,7 +20,7 @@ const REJECTION_IS_FINAL_INVARIANT: &str = "a rejected request never takes effec
 
 /// How long a restore or recovery request must look rejected before the test treats it as rejected. This gives the
 /// operator time to finish a check or retry. A fault resets the timer.
-const RESTORE_OR_RECOVERY_REJECTION_CONFIRMATION_DELAY: Duration = Duration::from_secs(20);
+const REJECTION_CONFIRMATION_DELAY: Duration = Duration::from_secs(20);
 
 /// Identifies one continuous history of a cluster's data. A restore, quorum recovery or new cluster starts another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,18 +105,15 @@ impl RecoveryRequest {
     /// Names the annotation, scenario line or spec field with which the user made this request.
     fn describe_source(&self) -> String {
         let key = match self.kind {
-            DataRecoveryRequestKind::QuorumRecovery => RECOVER_QUORUM_ANNOTATION,
-            DataRecoveryRequestKind::ReuseVolumes => USE_VOLUMES_ANNOTATION,
+            QuorumRecovery => RECOVER_QUORUM_ANNOTATION,
+            ReuseVolumes => USE_VOLUMES_ANNOTATION,
             // The value of a restore request is either an annotation value or a scenario line.
-            DataRecoveryRequestKind::Restore | DataRecoveryRequestKind::NewCluster => {
-                return format!("`{}`", self.value);
-            }
+            Restore | NewCluster => return format!("`{}`", self.value),
         };
         format!("the annotation `{key}={}`", self.value)
     }
 
     fn has_taken_effect(&self, current: &DataHistoryId) -> bool {
-        use DataRecoveryRequestKind::*;
         let before = &self.lineage_at_request;
         let is_replaced = current.uid != before.uid || current.cluster_id != before.cluster_id;
         match self.kind {
@@ -128,19 +126,14 @@ impl RecoveryRequest {
         observation.is_undisturbed
             && match self.kind {
                 // An approval applies to one outage, and the cluster is available.
-                DataRecoveryRequestKind::QuorumRecovery => true,
-                DataRecoveryRequestKind::Restore => {
-                    observation.rejects_restore || self.is_withdrawn
-                }
-                DataRecoveryRequestKind::NewCluster | DataRecoveryRequestKind::ReuseVolumes => {
-                    false
-                }
+                QuorumRecovery => true,
+                Restore => observation.rejects_restore || self.is_withdrawn,
+                NewCluster | ReuseVolumes => false,
             }
     }
 
     fn may_still_take_effect(&self) -> bool {
-        self.rejected_at.is_none()
-            || self.kind == DataRecoveryRequestKind::Restore && !self.is_withdrawn
+        self.rejected_at.is_none() || self.kind == Restore && !self.is_withdrawn
     }
 
     fn allows_loss(&self, loss: &AcknowledgedWriteLoss) -> bool {
@@ -171,8 +164,8 @@ pub(crate) struct PendingRecoveryRequests(Vec<RecoveryRequest>);
 
 impl PendingRecoveryRequests {
     pub(crate) fn add(&mut self, request: RecoveryRequest) {
-        if request.kind == DataRecoveryRequestKind::ReuseVolumes && request.floor.is_some() {
-            self.0.retain(|it| it.kind != DataRecoveryRequestKind::NewCluster);
+        if request.kind == ReuseVolumes && request.floor.is_some() {
+            self.0.retain(|it| it.kind != NewCluster);
         }
         self.0.push(request);
     }
@@ -183,7 +176,7 @@ impl PendingRecoveryRequests {
     }
 
     pub(crate) fn has_pending_restore(&self) -> bool {
-        let mut restores = self.0.iter().filter(|it| it.kind == DataRecoveryRequestKind::Restore);
+        let mut restores = self.0.iter().filter(|it| it.kind == Restore);
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
     }
 
@@ -208,11 +201,11 @@ impl PendingRecoveryRequests {
             }
             if request.done_at.is_some() || !request.appears_rejected(observation) {
                 request.looks_rejected_since = None;
-            } else if observation.at
-                >= *request.looks_rejected_since.get_or_insert(observation.at)
-                    + RESTORE_OR_RECOVERY_REJECTION_CONFIRMATION_DELAY
-            {
-                request.rejected_at = request.rejected_at.or(request.looks_rejected_since);
+                continue;
+            }
+            let since = *request.looks_rejected_since.get_or_insert(observation.at);
+            if observation.at >= since + REJECTION_CONFIRMATION_DELAY {
+                request.rejected_at.get_or_insert(since);
             }
         }
         // A loss is detected only at the next write. Keep a finished request until that write is acknowledged, so that

@@ -4,12 +4,8 @@ use super::*;
 use crate::oracles::ledger::AcknowledgedWrite;
 
 fn lineage(cluster_id: &str, recoveries: u64) -> DataHistoryId {
-    DataHistoryId {
-        uid: "u".to_owned(),
-        cluster_id: cluster_id.to_owned(),
-        recoveries,
-        since: None,
-    }
+    let cluster_id = cluster_id.to_owned();
+    DataHistoryId { uid: "u".to_owned(), cluster_id, recoveries, since: None }
 }
 
 fn requests_with(kind: DataRecoveryRequestKind, floor: Option<i64>) -> PendingRecoveryRequests {
@@ -23,12 +19,8 @@ fn requests_with(kind: DataRecoveryRequestKind, floor: Option<i64>) -> PendingRe
 /// Returns the invariant that is violated if the writes from `revision` on are lost.
 fn violation(requests: &PendingRecoveryRequests, revision: i64) -> Option<&'static str> {
     let write = AcknowledgedWrite { revision, sent: Duration::ZERO };
-    let loss = AcknowledgedWriteLoss {
-        at: Duration::from_secs(99),
-        count: 1,
-        oldest: write,
-        newest: write,
-    };
+    let at = Duration::from_secs(99);
+    let loss = AcknowledgedWriteLoss { at, count: 1, oldest: write, newest: write };
     requests.check_write_loss_is_allowed(&loss).map(|it| it.invariant)
 }
 
@@ -49,11 +41,9 @@ fn observation_at<'a>(
 
 #[test]
 fn a_loss_needs_a_request_and_must_stay_above_its_floor() {
-    assert_eq!(
-        violation(&PendingRecoveryRequests::default(), 5),
-        Some(NO_UNREQUESTED_LOSS_INVARIANT)
-    );
-    let mut open = requests_with(DataRecoveryRequestKind::QuorumRecovery, Some(10));
+    let none = PendingRecoveryRequests::default();
+    assert_eq!(violation(&none, 5), Some(NO_UNREQUESTED_LOSS_INVARIANT));
+    let mut open = requests_with(QuorumRecovery, Some(10));
     assert_eq!(violation(&open, 11), None);
     assert_eq!(violation(&open, 10), Some(NO_AVOIDABLE_WRITE_LOSS_INVARIANT));
     open.allow_any_write_loss();
@@ -64,7 +54,7 @@ fn a_loss_needs_a_request_and_must_stay_above_its_floor() {
 fn a_restore_that_stays_rejected_or_withdrawn_allows_no_loss() {
     let (same, value) = (lineage("1f", 0), "1f/a".to_owned());
     let after = |change: fn(RecoveryOutcomeEvidence<'_>) -> RecoveryOutcomeEvidence<'_>| {
-        let mut open = requests_with(DataRecoveryRequestKind::Restore, None);
+        let mut open = requests_with(Restore, None);
         for seconds in [1, 30] {
             open.update_request_states(&change(observation_at(seconds, &same, Some(&value))));
         }
@@ -82,8 +72,7 @@ fn a_restore_that_stays_rejected_or_withdrawn_allows_no_loss() {
 
 #[test]
 fn a_request_closes_once_a_write_has_reached_its_result() {
-    let (mut open, recovered) =
-        (requests_with(DataRecoveryRequestKind::QuorumRecovery, None), lineage("1f", 1));
+    let (mut open, recovered) = (requests_with(QuorumRecovery, None), lineage("1f", 1));
     open.update_request_states(&observation_at(5, &recovered, None));
     let after_write = |written, at| RecoveryOutcomeEvidence {
         last_write: Some(Duration::from_secs(written)),
@@ -97,18 +86,16 @@ fn a_request_closes_once_a_write_has_reached_its_result() {
 
 #[test]
 fn reusing_volumes_revokes_the_permission_to_start_empty() {
-    let mut open = requests_with(DataRecoveryRequestKind::NewCluster, None);
+    let mut open = requests_with(NewCluster, None);
     assert_eq!(violation(&open, 5), None);
     let floor = Some(RevisionThatMustSurvive { revision: 9, because: "the volumes had revision" });
-    let kind = DataRecoveryRequestKind::ReuseVolumes;
-    open.add(RecoveryRequest::new(kind, "u".to_owned(), floor, lineage("1f", 0)));
+    open.add(RecoveryRequest::new(ReuseVolumes, "u".to_owned(), floor, lineage("1f", 0)));
     assert_eq!(violation(&open, 5), Some(NO_AVOIDABLE_WRITE_LOSS_INVARIANT));
 }
 
 #[test]
 fn clients_resume_once_a_restore_is_withdrawn() {
-    let (mut open, same) =
-        (requests_with(DataRecoveryRequestKind::Restore, None), lineage("1f", 0));
+    let (mut open, same) = (requests_with(Restore, None), lineage("1f", 0));
     open.update_request_states(&observation_at(1, &same, None));
     assert!(open.may_still_discard_writes(), "the restore may have started");
     open.update_request_states(&observation_at(30, &same, None));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use chaos::faults::RUN_OTHER_OPERATOR_VERSION;
 
-use super::offered::{first_line_needing_our_operator, wait_instruction_for_skipped_expectation};
+use super::offered::{first_line_needing_our_operator, wait_instead_of};
 use crate::scenario::{
     Action, Expectation, Instruction, Scenario, Span, actions::manual_changes::DELETE_PVCS,
 };
@@ -54,19 +54,13 @@ pub fn relax_timeouts_and_expectations(mut scenario: Scenario) -> Scenario {
     let needs_repair = scenario.instructions().any(destroys);
     let more = if needs_repair { EXTRA_TIME_FOR_DATA_REPAIR } else { EXTRA_TIMEOUT_FOR_SCORING };
     for step in &mut scenario.steps {
-        step.instructions = step
-            .instructions
-            .drain(..)
-            .flat_map(|it| relax_expectation_for_scoring(it, more))
-            .collect();
+        let instructions = step.instructions.drain(..);
+        step.instructions = instructions.flat_map(|it| relax_expectation(it, more)).collect();
     }
     scenario
 }
 
-fn relax_expectation_for_scoring(
-    instruction: Instruction,
-    extra_time: Duration,
-) -> Vec<Instruction> {
+fn relax_expectation(instruction: Instruction, extra_time: Duration) -> Vec<Instruction> {
     let Instruction::Expect(mut expectation) = instruction else { return vec![instruction] };
     let mut eased = Vec::new();
     match &mut expectation {
@@ -74,7 +68,7 @@ fn relax_expectation_for_scoring(
         Expectation::NoStall { .. }
         | Expectation::FailedRequests { .. }
         | Expectation::Condition { .. } => {
-            return wait_instruction_for_skipped_expectation(&expectation).into_iter().collect();
+            return wait_instead_of(&expectation).into_iter().collect();
         }
         Expectation::Members { within, .. }
         | Expectation::NothingLeft { within }
@@ -85,7 +79,7 @@ fn relax_expectation_for_scoring(
         Expectation::Stays { count, .. } => {
             if let Some(within) = span_from_duration(extra_time) {
                 let settles = Expectation::Members { count: *count, within };
-                eased.extend(wait_instruction_for_skipped_expectation(&settles));
+                eased.extend(wait_instead_of(&settles));
                 eased.push(Instruction::Expect(settles));
             }
         }

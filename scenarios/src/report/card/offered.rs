@@ -76,17 +76,13 @@ pub fn first_line_needing_our_operator(scenario: &Scenario) -> Option<String> {
         (cluster.quota_follows, "the quota follows the volumes"),
     ];
     let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
-    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if spec_change_if_operator_independent(action).is_none());
+    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if change_if_portable(action).is_none());
     heading.or_else(|| scenario.instructions().find(is_ours).map(ToString::to_string))
 }
 
-fn spec_change_if_operator_independent(
-    action: &UserAction,
-) -> Option<Option<ChangeableClusterSetting>> {
-    OPERATOR_INDEPENDENT_ACTIONS
-        .iter()
-        .find(|(words, _)| *words == action.row.words)
-        .map(|(_, change)| *change)
+fn change_if_portable(action: &UserAction) -> Option<Option<ChangeableClusterSetting>> {
+    let found = OPERATOR_INDEPENDENT_ACTIONS.iter().find(|(words, _)| *words == action.row.words);
+    found.map(|(_, change)| *change)
 }
 
 /// Removes the lines of `scenario` that the operator under test does not support. `adapter` describes that operator.
@@ -99,9 +95,8 @@ pub fn remove_unsupported_scenario_lines(
 ) -> Result<ScenarioReducedToSupportedLines, UnsupportedScenarioLine> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    let back = (is_scenario_line_unsupported(adapter, DOWNGRADE_FEATURE_NAME)
-        && has_downgrade(scenario))
-    .then(|| DOWNGRADE_FEATURE_NAME.to_owned());
+    let back = (is_unsupported(adapter, DOWNGRADE_FEATURE_NAME) && has_downgrade(scenario))
+        .then(|| DOWNGRADE_FEATURE_NAME.to_owned());
     if let Some(sentence) = first_line_needing_our_operator(scenario).or(size).or(back) {
         return Err(UnsupportedScenarioLine(sentence));
     }
@@ -119,7 +114,7 @@ pub fn remove_unsupported_scenario_lines(
             was_deleted |= data == EffectOnClusterData::Ends;
             let begins =
                 matches!(data, EffectOnClusterData::Begins | EffectOnClusterData::BeginsAgain);
-            if was_deleted && begins && is_scenario_line_unsupported(adapter, volumes) {
+            if was_deleted && begins && is_unsupported(adapter, volumes) {
                 return Err(UnsupportedScenarioLine(volumes.to_owned()));
             }
             match instruction {
@@ -155,25 +150,23 @@ fn has_downgrade(scenario: &Scenario) -> bool {
 
 fn supports_action(adapter: &Adapter, action: &Action) -> bool {
     let lacks_template = |action: &UserAction| {
-        let change = spec_change_if_operator_independent(action).flatten();
+        let change = change_if_portable(action).flatten();
         change.is_some_and(|change| !adapter.change.contains_key(&change))
     };
     match action {
         Action::User(action) if lacks_template(action) => false,
-        Action::Strike(strike) => !is_scenario_line_unsupported(adapter, &strike.fault.to_string()),
-        _ => !is_scenario_line_unsupported(adapter, &action.to_string()),
+        Action::Strike(strike) => !is_unsupported(adapter, &strike.fault.to_string()),
+        _ => !is_unsupported(adapter, &action.to_string()),
     }
 }
 
 fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     match expectation {
-        _ if is_scenario_line_unsupported(adapter, &expectation.to_string()) => false,
+        _ if is_unsupported(adapter, &expectation.to_string()) => false,
         Expectation::NothingLeft { .. } => {
-            !is_scenario_line_unsupported(adapter, DELETE_PVCS_WITH_CLUSTER_FEATURE)
+            !is_unsupported(adapter, DELETE_PVCS_WITH_CLUSTER_FEATURE)
         }
-        Expectation::OnlyVolumesLeft { .. } => {
-            !is_scenario_line_unsupported(adapter, RETAIN_PVCS_FEATURE_NAME)
-        }
+        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, RETAIN_PVCS_FEATURE_NAME),
         Expectation::Condition { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
@@ -187,20 +180,18 @@ fn replacement_for_unsupported_check(
     expectation: &Expectation,
 ) -> Option<Instruction> {
     use Expectation::{NothingLeft, OnlyVolumesLeft};
-    let lacks = |feature: &str| is_scenario_line_unsupported(adapter, feature);
+    let lacks = |feature: &str| is_unsupported(adapter, feature);
     let other = match *expectation {
         NothingLeft { within } if lacks(DELETE_PVCS_WITH_CLUSTER_FEATURE) => {
             OnlyVolumesLeft { within }
         }
         OnlyVolumesLeft { within } if lacks(RETAIN_PVCS_FEATURE_NAME) => NothingLeft { within },
-        _ => return wait_instruction_for_skipped_expectation(expectation),
+        _ => return wait_instead_of(expectation),
     };
     supports_expectation(adapter, &other).then_some(Instruction::Expect(other))
 }
 
-pub(super) fn wait_instruction_for_skipped_expectation(
-    expectation: &Expectation,
-) -> Option<Instruction> {
+pub(super) fn wait_instead_of(expectation: &Expectation) -> Option<Instruction> {
     let longest = u64::try_from(expectation.max_check_duration().as_millis()).ok()?;
     Span::from_millis(longest.min(MAX_WAIT_FOR_SKIPPED_EXPECTATION_MS))
         .map(|span| Instruction::Do(Action::Wait(span)))
@@ -208,7 +199,7 @@ pub(super) fn wait_instruction_for_skipped_expectation(
 
 /// Whether the operator under test lacks support for `scenario_line`. `adapter.cannot` lists the prefixes of
 /// unsupported lines.
-fn is_scenario_line_unsupported(adapter: &Adapter, scenario_line: &str) -> bool {
+fn is_unsupported(adapter: &Adapter, scenario_line: &str) -> bool {
     // An adapter may still use the older scenario syntax.
     let older = sentence_in_older_wording(scenario_line);
     let mut wordings = older.as_deref().into_iter().chain([scenario_line]);

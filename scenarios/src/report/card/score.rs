@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde_json::Value;
 
+use self::ScoreCardFailureCategory::{Data, GetsThere, Manners, Service, Status};
 use crate::report::AdapterNotes;
 pub use crate::report::ScoreCardFailureCategory;
 
@@ -49,7 +50,7 @@ impl ScoredRun {
         }
         self.not_judged = self.remarks.not_modelled.clone().or(self.not_judged);
         if self.not_judged.is_some() {
-            self.wrong.remove(&ScoreCardFailureCategory::GetsThere);
+            self.wrong.remove(&GetsThere);
         }
         self.never_came = items("never_came").map(text).collect();
         self.took_ms = report["world_ms"].as_u64().unwrap_or_default();
@@ -107,21 +108,16 @@ impl ScoreCard {
             format!("for information only: the operator {practices}")
         };
         let skipped = self.not_offered.len();
+        let not_offered =
+            format!("{skipped} of the scenarios need features that the operator lacks");
         let inconclusive = self.runs.len() - self.conclusive_runs().count();
         vec![
-            line(ScoreCardFailureCategory::Data, "lost or put at risk", &unread),
-            line(
-                ScoreCardFailureCategory::Service,
-                "the operator's actions put etcd's quorum at risk",
-                &gap,
-            ),
-            (ScoreCardFailureCategory::GetsThere.name(), self.convergence_summary()),
-            line(ScoreCardFailureCategory::Status, "inaccurate for too long", &overcount),
-            line(ScoreCardFailureCategory::Manners, bad_manners, ""),
-            (
-                "not offered",
-                format!("{skipped} of the scenarios need features that the operator lacks"),
-            ),
+            line(Data, "lost or put at risk", &unread),
+            line(Service, "the operator's actions put etcd's quorum at risk", &gap),
+            (GetsThere.name(), self.convergence_summary()),
+            line(Status, "inaccurate for too long", &overcount),
+            line(Manners, bad_manners, ""),
+            ("not offered", not_offered),
             ("inconclusive", format!("{inconclusive} of the runs")),
             ("not scored", unscored),
         ]
@@ -130,7 +126,7 @@ impl ScoreCard {
     fn convergence_summary(&self) -> String {
         let mut scenarios: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
         for run in self.conclusive_runs() {
-            let converged = !run.wrong.contains_key(&ScoreCardFailureCategory::GetsThere);
+            let converged = !run.wrong.contains_key(&GetsThere);
             scenarios.entry(&run.story).or_default().insert(converged);
         }
         let count = |seen: &[bool]| scenarios.values().filter(|it| it.iter().eq(seen)).count();

@@ -67,12 +67,11 @@ impl LoggedReconcilePlans {
     /// decisions logged since the cluster was last polled. If none matches, tries the last decision before those.
     #[must_use]
     pub fn plans_that_may_have_caused_call(&self, call: &str) -> Vec<&LoggedPlannerDecision> {
-        let new: Vec<_> =
-            self.new.iter().filter(|plan| plan.is_api_call_part_of_action(call)).collect();
+        let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();
         if !new.is_empty() {
             return new;
         }
-        self.previous.iter().filter(|plan| plan.is_api_call_part_of_action(call)).collect()
+        self.previous.iter().filter(|plan| plan.makes_call(call)).collect()
     }
 
     /// Returns the newly logged plans. If there are none, returns the previous plan, which is then still in effect.
@@ -83,7 +82,7 @@ impl LoggedReconcilePlans {
 }
 
 impl LoggedPlannerDecision {
-    fn is_api_call_part_of_action(&self, call: &str) -> bool {
+    fn makes_call(&self, call: &str) -> bool {
         let mut entries = API_CALLS_BY_OPERATOR_ACTION.iter();
         entries
             .any(|(action, calls)| self.action.as_deref() == Some(action) && calls.contains(&call))
@@ -174,27 +173,19 @@ mod tests {
             tracing::debug!(target: "operator::x", cluster, rule, action, waiting, "planned");
         });
         let plan = LoggedPlannerDecision::with_action("add members", "AddLearner");
-        assert_eq!(
-            take_logged_plans(),
-            LoggedReconcilePlans { previous: None, new: vec![plan.clone()] }
-        );
-        assert_eq!(
-            take_logged_plans(),
-            LoggedReconcilePlans { previous: Some(plan), new: Vec::new() }
-        );
+        let first = LoggedReconcilePlans { previous: None, new: vec![plan.clone()] };
+        assert_eq!(take_logged_plans(), first);
+        let second = LoggedReconcilePlans { previous: Some(plan), new: Vec::new() };
+        assert_eq!(take_logged_plans(), second);
         assert_eq!(captured_errors(), [""; 0]);
     }
 
     #[test]
     fn a_call_is_attributed_to_the_plan_whose_action_makes_it() {
-        let (add, promote) = (
-            LoggedPlannerDecision::with_action("a", "AddLearner"),
-            LoggedPlannerDecision::with_action("b", "Promote"),
-        );
-        let new = vec![
-            promote.clone(),
-            LoggedPlannerDecision::with_waiting_reason("c", "LearnerStarting"),
-        ];
+        let add = LoggedPlannerDecision::with_action("a", "AddLearner");
+        let promote = LoggedPlannerDecision::with_action("b", "Promote");
+        let wait = LoggedPlannerDecision::with_waiting_reason("c", "LearnerStarting");
+        let new = vec![promote.clone(), wait];
         let plans = LoggedReconcilePlans { previous: Some(add.clone()), new };
         assert_eq!(plans.plans_that_may_have_caused_call("MemberPromote"), [&promote]);
         assert_eq!(plans.plans_that_may_have_caused_call("MemberAdd"), [&add]);

@@ -51,8 +51,7 @@ impl ClusterSnapshot {
         new_calls: Option<&ApiAndEtcdCallCounts>,
     ) -> Self {
         let resource = observed.resource.as_ref();
-        let margin = observed.newest_applied_index_and_member_list().map(|(_, list)| {
-            let voters = list.voter_ids();
+        let margin = observed.newest_voter_ids().map(|voters| {
             let answer = observed.member_statuses().filter(|it| voters.contains(&it.id)).count();
             answer as i64 - (voters.len() as i64 / 2 + 1)
         });

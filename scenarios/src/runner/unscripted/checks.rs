@@ -50,10 +50,9 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         match oracle {
             _ if self.oracles.is_at_dead_end => {
-                self.record_skipped_line(
-                    expectation,
-                    "the run is at a dead end, for the reason given at an earlier skipped check",
-                );
+                let why =
+                    "the run is at a dead end, for the reason given at an earlier skipped check";
+                self.record_skipped_line(expectation, why);
                 Ok(())
             }
             _ if self.oracles.is_creation_rejected
@@ -83,18 +82,16 @@ impl ScenarioRun<'_> {
             let now = self.user.elapsed();
             match progress(self).await? {
                 Done => return Ok(()),
-                DeadEnd(why)
-                    if now
-                        >= *dead_end_since.get_or_insert(now)
-                            + UNMEETABLE_EXPECTATION_GRACE_PERIOD =>
-                {
-                    let why =
-                        format!("even a correct operator would fail this check, because {why}");
-                    self.record_skipped_line(expectation, &why);
-                    self.oracles.is_at_dead_end = true;
-                    return Ok(());
+                DeadEnd(why) => {
+                    let since = *dead_end_since.get_or_insert(now);
+                    if now >= since + UNMEETABLE_EXPECTATION_GRACE_PERIOD {
+                        let why =
+                            format!("even a correct operator would fail this check, because {why}");
+                        self.record_skipped_line(expectation, &why);
+                        self.oracles.is_at_dead_end = true;
+                        return Ok(());
+                    }
                 }
-                DeadEnd(_) => {}
                 Waiting(missing) if now >= deadline => {
                     return Err(expectation_timeout_failure(expectation, &missing));
                 }
@@ -125,8 +122,7 @@ impl ScenarioRun<'_> {
                 && resource.conditions.iter().any(|it| it.reason == "OutsideWindow");
             // An unfinished join can leave a learner, and a learner's pod is never ready.
             let mut unready = observed.pods.iter().filter(|pod| !pod.ready);
-            let keeps_members = (join_waits
-                || spec::spec_rejection_reason_and_message(&run.oracles.object).is_some())
+            let keeps_members = (join_waits || spec::spec_rejection(&run.oracles.object).is_some())
                 && unready.all(|pod| {
                     !observed.others.is_empty() && pod.member.as_ref().is_some_and(|it| it.learner)
                 });
@@ -184,7 +180,7 @@ impl ScenarioRun<'_> {
         resource: &ObservedCluster,
     ) -> Option<ExpectationProgress> {
         degraded_reason(resource).filter(|reason| *reason == "DataCorrupt")?;
-        let voters = observed.newest_applied_index_and_member_list()?.1.voter_ids();
+        let voters = observed.newest_voter_ids()?;
         let is_voter =
             |pod: &&ObservedPod| pod.member.as_ref().is_some_and(|it| voters.contains(&it.id));
         let external = observed.others.iter().filter(is_voter).count();
@@ -221,17 +217,17 @@ impl ScenarioRun<'_> {
         resource: &ObservedCluster,
     ) -> Option<ExpectationProgress> {
         let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
-        let is_rejected = match reason {
-            "Restoring" | "RestorePending" => self.has_restore_that_may_fail(resource),
-            "JoinRefused" | "EarlierClusterKept" => true,
-            _ => false,
+        let cause = match reason {
+            "Restoring" | "RestorePending" if self.has_restore_that_may_fail(resource) => {
+                Some("the requested restore is stuck and may be impossible in this scenario")
+            }
+            "JoinRefused" => Some("the operator cannot join the existing etcd cluster"),
+            "EarlierClusterKept" => {
+                Some("PVCs of a deleted cluster with the same name still exist")
+            }
+            _ => None,
         };
-        if is_rejected {
-            let cause = match reason {
-                "JoinRefused" => "the operator cannot join the existing etcd cluster",
-                "EarlierClusterKept" => "PVCs of a deleted cluster with the same name still exist",
-                _ => "the requested restore is stuck and may be impossible in this scenario",
-            };
+        if let Some(cause) = cause {
             let why = format!("{cause}. See the Degraded condition, which has reason {reason}");
             return Some(DeadEnd(why));
         }
@@ -300,12 +296,11 @@ impl ScenarioRun<'_> {
             let (observed, resource) = run.last_observation_and_cluster()?;
             let is_ready = resource.condition_status("Ready") == Some(true)
                 && resource.condition_status("Progressing") == Some(false);
-            let rejection = spec::spec_rejection_reason_and_message(&run.oracles.object);
+            let rejection = spec::spec_rejection(&run.oracles.object);
             Ok(match (rejection, observed.check_converged(resource.wanted)) {
-                (Some((reason, _)), _) => DeadEnd(format!(
-                    "the operator rejects the spec with \
-                     reason {reason}"
-                )),
+                (Some((reason, _)), _) => {
+                    DeadEnd(format!("the operator rejects the spec with reason {reason}"))
+                }
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_version_change_blocked_by_store(&run.oracles.object) => {
                     DeadEnd(NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned())
@@ -377,21 +372,15 @@ impl ScenarioRun<'_> {
         self.with_api_retries(async |user, cluster| user.patch_spec(&cluster.name, patch).await)
             .await?;
         self.poll_until_done(expectation, async |run| {
-            let is_rejected =
-                spec::spec_rejection_reason_and_message(&run.oracles.object).is_some();
-            Ok(
-                match is_rejected || run.read_pvc_sizes_and_owned_objects(&cluster).await? != before
-                {
-                    true => Done,
-                    false if is_version_change_blocked_by_store(&run.oracles.object) => {
-                        DeadEnd(NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned())
-                    }
-                    false => Waiting(format!(
-                        "the operator neither applied nor rejected the change to {}",
-                        json_path::first_leaf_path(patch.value())
-                    )),
-                },
-            )
+            let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
+            if is_rejected || run.read_pvc_sizes_and_owned_objects(&cluster).await? != before {
+                return Ok(Done);
+            }
+            if is_version_change_blocked_by_store(&run.oracles.object) {
+                return Ok(DeadEnd(NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned()));
+            }
+            let field = json_path::first_leaf_path(patch.value());
+            Ok(Waiting(format!("the operator neither applied nor rejected the change to {field}")))
         })
         .await
     }
@@ -438,23 +427,22 @@ impl ScenarioRun<'_> {
     }
 }
 
-fn spec_and_status_minor_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
+/// Returns the `(major, minor)` versions in the spec and in the status.
+fn minor_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
     let minor = |part: &str| object[part]["version"].as_str().and_then(parse_major_minor);
     minor("spec").zip(minor("status"))
 }
 
 /// Whether the spec requests an upgrade that skips a minor version, which the operator rejects.
 fn is_upgrade_skipping_minor_version(object: &Value) -> bool {
-    spec_and_status_minor_versions(object)
-        .is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
+    minor_versions(object).is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
 }
 
 /// Whether a minor version change can never start, because it needs a backup and the backup store is unreachable.
 fn is_version_change_blocked_by_store(cluster: &Value) -> bool {
     cluster["spec"]["backup"]["store"].is_object()
         && !INPUT_TABLE.has_simulated_backup_store(&cluster["spec"])
-        && spec_and_status_minor_versions(cluster)
-            .is_some_and(|(wanted, running)| wanted != running)
+        && minor_versions(cluster).is_some_and(|(wanted, running)| wanted != running)
 }
 
 /// Returns `Waiting`, with a message saying that the operator is stuck.

@@ -19,12 +19,18 @@ use super::{RunFailure, ScenarioRun, StepResult};
 use crate::{
     client::{Cluster, User},
     inputs::placeholder,
-    oracles::{advice, advice::RecommendedKubectlCommand, durability::DataRecoveryRequestKind},
+    oracles::{
+        advice,
+        advice::RecommendedKubectlCommand::{self, Annotate, Delete},
+        durability::DataRecoveryRequestKind::Restore,
+    },
     report::{TimelineEntrySource, run::DiagramMarkerKind},
     scenario::{
         UserAction,
         actions::{
-            EffectOnClusterData, external::DELETE_EXTERNAL_MEMBERS, generic::ANNOTATE_CLUSTER,
+            EffectOnClusterData::{Begins, BeginsAgain, Ends, GoesBack, Moves, Returns},
+            external::DELETE_EXTERNAL_MEMBERS,
+            generic::ANNOTATE_CLUSTER,
             manual_changes::DELETE_PVCS,
         },
     },
@@ -44,26 +50,18 @@ impl ScenarioRun<'_> {
         if action.matches_definition(&ANNOTATE_CLUSTER) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
             let key = action.annotation_key();
-            let typed =
-                RecommendedKubectlCommand::Annotate { key: key.to_owned(), value: value.clone() };
+            let typed = Annotate { key: key.to_owned(), value: value.clone() };
             let is_advised = self.is_recommended_by_status(&typed);
             self.annotate_and_track_request(key, &value, is_advised).await?;
             return self.observe_and_check_invariants().await;
         }
         match action.row.data {
-            EffectOnClusterData::Ends => {
+            Ends => {
                 self.stop_traffic().await;
                 self.cluster_deleted_at = Some(self.user.elapsed());
             }
-            EffectOnClusterData::GoesBack => {
-                self.track_recovery_request(
-                    DataRecoveryRequestKind::Restore,
-                    action.to_string(),
-                    None,
-                )
-                .await
-            }
-            EffectOnClusterData::Moves => self.record_time_and_size_before_resize(),
+            GoesBack => self.track_recovery_request(Restore, action.to_string(), None).await,
+            Moves => self.record_time_and_size_before_resize(),
             _ if action.matches_definition(&DELETE_PVCS)
                 || action.matches_definition(&DELETE_EXTERNAL_MEMBERS) =>
             {
@@ -74,13 +72,7 @@ impl ScenarioRun<'_> {
         let act =
             async |user: &User, cluster: &Cluster| (action.row.act)(user, cluster, action).await;
         let is_done = self.try_action_or_record_skip(action, act).await?;
-        let effect = action.row.data;
-        if matches!(
-            effect,
-            EffectOnClusterData::Begins
-                | EffectOnClusterData::BeginsAgain
-                | EffectOnClusterData::Returns
-        ) {
+        if matches!(action.row.data, Begins | BeginsAgain | Returns) {
             self.oracles.is_creation_rejected =
                 !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
             self.track_recreated_cluster().await?;
@@ -139,7 +131,7 @@ impl ScenarioRun<'_> {
         let Some(due) = self.user.take_due_recommended_command(resource) else { return Ok(()) };
         let is_current = self.is_recommended_by_status(&due);
         match &due {
-            RecommendedKubectlCommand::Annotate { key, value } => {
+            Annotate { key, value } => {
                 if value.contains(placeholder::BACKUP_NAME_PLACEHOLDER)
                     && !self.has_completed_backup()
                 {
@@ -153,7 +145,7 @@ impl ScenarioRun<'_> {
                 self.try_action_or_record_skip(&command, prepare).await?;
                 self.annotate_and_track_request(key, &value, is_current).await
             }
-            RecommendedKubectlCommand::Delete(objects) => {
+            Delete(objects) => {
                 self.record_data_destroyed();
                 for (kind, name) in objects {
                     let command = self.log_recommended_command(format!("delete {kind} {name}"));

@@ -1,5 +1,5 @@
 //! Tracks the user's requests that may legitimately lose writes, such as restores. For each request, computes the etcd
-//! revision up to which all writes must still survive.
+//! revision up to which all writes must still survive (the *floor*).
 
 use operator::cluster::identity::{
     RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
@@ -29,19 +29,13 @@ impl ScenarioRun<'_> {
             // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
             // data.
             RECOVER_QUORUM_ANNOTATION if !is_recommended => {
-                Some((QuorumRecovery, self.highest_etcd_revision_among_voters()))
+                Some((QuorumRecovery, self.highest_voter_revision()))
             }
-            RECOVER_QUORUM_ANNOTATION => {
-                Some((QuorumRecovery, self.min_revision_required_after_recovery()))
-            }
-            RESTORE_ANNOTATION if is_recommended => {
-                Some((Restore, self.min_revision_required_after_recovery()))
-            }
-            RESTORE_ANNOTATION => {
-                Some((Restore, self.min_revision_restore_must_keep(value).await?))
-            }
+            RECOVER_QUORUM_ANNOTATION => Some((QuorumRecovery, self.floor_for_recovery())),
+            RESTORE_ANNOTATION if is_recommended => Some((Restore, self.floor_for_recovery())),
+            RESTORE_ANNOTATION => Some((Restore, self.floor_for_restore_request(value).await?)),
             USE_VOLUMES_ANNOTATION if is_recommended => {
-                Some((ReuseVolumes, self.min_surviving_revision_on_reused_volumes(value)))
+                Some((ReuseVolumes, self.floor_on_reused_volumes(value)))
             }
             USE_VOLUMES_ANNOTATION => Some((ReuseVolumes, None)),
             _ => None,
@@ -93,9 +87,7 @@ impl ScenarioRun<'_> {
                 revision: it.highest,
                 because: "the backup store had data up to revision",
             }),
-            to => self.min_surviving_revision_for_restore(
-                to.as_i64().or_else(|| to.as_str()?.parse().ok()),
-            ),
+            to => self.floor_for_restore_to(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
@@ -112,14 +104,14 @@ impl ScenarioRun<'_> {
 
     /// Returns the revision up to which all writes must survive a recovery. This is the highest revision that the
     /// backup store can restore or that a responding voter has.
-    fn min_revision_required_after_recovery(&self) -> Option<RevisionThatMustSurvive> {
+    fn floor_for_recovery(&self) -> Option<RevisionThatMustSurvive> {
         let because = "the backup store had every write up to revision";
         let stored = self.revisions_in_backup_store();
         let stored = stored.map(|it| RevisionThatMustSurvive { revision: it.restorable, because });
-        stored.max(self.highest_etcd_revision_among_voters())
+        stored.max(self.highest_voter_revision())
     }
 
-    fn highest_etcd_revision_among_voters(&self) -> Option<RevisionThatMustSurvive> {
+    fn highest_voter_revision(&self) -> Option<RevisionThatMustSurvive> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
         let observed = self.last.as_ref().filter(|_| self.faults.has_no_active_faults());
         let observed = observed.filter(|it| self.data_destroyed_at < Some(it.at));
@@ -134,13 +126,13 @@ impl ScenarioRun<'_> {
 
     /// Returns the revision up to which a restore must keep all writes, or `None` if it is unknown. `annotation_value`
     /// is the `restore` annotation that requests the restore: `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
-    async fn min_revision_restore_must_keep(
+    async fn floor_for_restore_request(
         &mut self,
         annotation_value: &str,
     ) -> Result<Option<RevisionThatMustSurvive>, RunFailure> {
         let target = annotation_value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
-            return Ok(self.min_surviving_revision_for_restore(revision.parse().ok()));
+            return Ok(self.floor_for_restore_to(revision.parse().ok()));
         }
         let backups = self
             .with_api_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
@@ -148,18 +140,13 @@ impl ScenarioRun<'_> {
             it["metadata"]["name"] == target
                 && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
         });
-        Ok(self.min_surviving_revision_for_restore(
-            backup.and_then(|it| it["status"]["revision"].as_i64()),
-        ))
+        Ok(self.floor_for_restore_to(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
     /// Returns the durability requirement for a restore to `revision`: all writes up to that revision must survive.
     ///
     /// Returns `None` after a quorum recovery, because etcd then reuses revision numbers for different writes.
-    fn min_surviving_revision_for_restore(
-        &self,
-        revision: Option<i64>,
-    ) -> Option<RevisionThatMustSurvive> {
+    fn floor_for_restore_to(&self, revision: Option<i64>) -> Option<RevisionThatMustSurvive> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(RevisionThatMustSurvive { revision, because: "the user asked to restore revision" })
     }
@@ -167,10 +154,7 @@ impl ScenarioRun<'_> {
     /// Returns the revision of the last acknowledged write. A new cluster that reuses the volumes of the deleted
     /// cluster `uid` must still have that write. Returns `None` if this cannot be required: `uid` is not the most
     /// recent cluster, or some of its data was destroyed.
-    fn min_surviving_revision_on_reused_volumes(
-        &self,
-        uid: &str,
-    ) -> Option<RevisionThatMustSurvive> {
+    fn floor_on_reused_volumes(&self, uid: &str) -> Option<RevisionThatMustSurvive> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
         let is_intact = uid == oracles.lineage.uid && !oracles.is_damaged;
