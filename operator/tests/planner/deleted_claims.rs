@@ -117,6 +117,20 @@ fn a_cluster_is_not_ready_while_a_member_with_a_deleted_claim_waits_for_its_repl
 }
 
 #[test]
+fn the_deleted_pvc_of_a_removed_member_is_not_reported_for_its_replacement() {
+    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter\n demo-2 learner";
+    let (desired, mut observed) = read(sketch);
+    observed.status = planned_status(&desired, &observed);
+    let created = observed.pods[&0].created;
+    let pod = observed.pods.entry(2).or_default();
+    (pod.running, pod.joined, pod.created) = (true, true, created);
+    let claim = observed.claims.entry(2).or_default();
+    (claim.terminating, claim.created) = (true, created);
+    let conditions = planned_status(&desired, &observed).conditions;
+    assert!(conditions.iter().all(|it| it.reason != "VolumeClaimTerminating"), "{conditions:?}");
+}
+
+#[test]
 fn a_scheduled_pod_is_recreated_once_if_its_claim_was_recreated_after_it() {
     let (desired, mut observed) = read(&format!("{THREE_MEMBERS} down"));
     observed.status.members[2].volume = None;

@@ -173,7 +173,13 @@ pub(in crate::plan) fn replace_restart_that_would_lose_data(
 
 pub(crate) fn deleted_pvc_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let replaceable = || {
-        Some(Waiting::VolumeGoing { member: name_of_member_with_deleted_pvc(desired, observed)? })
+        let member = name_of_member_with_deleted_pvc(desired, observed)?;
+        // The pod and PVC under a learner that has not started belong to the removed member with the same name.
+        let is_new_learner = observed.membership.members().unwrap_or_default().iter().any(|it| {
+            let ordinal = desired.identity.ordinal_of_member(&it.peer_urls);
+            it.learner && !it.has_started() && ordinal == desired.identity.ordinal_of_name(&member)
+        });
+        (!is_new_learner).then_some(Waiting::VolumeGoing { member })
     };
     advice_if_restart_would_lose_data(desired, observed).or_else(replaceable)
 }
