@@ -47,8 +47,8 @@ enum RestoreRequestError {
     #[error("your restore request was not submitted. The error was")]
     NotSubmitted(#[source] ClusterAccessError),
     #[error(
-        "the operator reported: {0}\nThe restore did not start. This plugin has already removed \
-         the restore annotation for you, so your request is withdrawn"
+        "the operator reported: {0}\nThe restore did not start. This plugin has withdrawn your \
+         request, so you no longer need to remove the restore annotation"
     )]
     Rejected(String),
     #[error(
