@@ -158,7 +158,8 @@ impl PbMaintenanceService for GrpcApi {
             (enabled.then(String::new)).ok_or(Failure::NoDowngrade)?
         } else {
             let target = format!("{}.0", request.version.trim_end_matches(".0"));
-            let one_back = Version::new(current.major, current.minor - 1, 0).to_string();
+            let one_back =
+                Version::new(current.major, current.minor.saturating_sub(1), 0).to_string();
             if target != one_back {
                 return Err(Failure::WrongDowngrade.into());
             }
