@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use chaos::{
-    observation::ObservedPod, targeting::FaultVictim, world::read_all_files_in_memory_store,
+    observation::ObservedPod,
+    targeting::FaultVictim,
+    world::{NAMESPACE, read_all_files_in_memory_store},
 };
 use kube::api::ListParams;
 use serde_json::{Value, json};
+use simulator::etcd::Disk;
 
 use super::{
     CONFIG_MAPS, DISRUPTION_BUDGETS, KubeErrorContext, SERVICES, STATEFUL_SETS, User, UserResult,
@@ -75,8 +78,11 @@ impl User {
 
     pub(crate) fn pod_has_bit_flip(&self, pod: &ObservedPod) -> bool {
         let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
-        let mut disks = self.world.pods().into_iter().flat_map(|pods| pods.disks_of_pod(&victim));
-        disks.any(|disk| disk.has_bit_flip())
+        self.world.pods().is_some_and(|pods| {
+            // A running member keeps its database open even after its PVC is force-deleted.
+            pods.runtime.has_bit_flip(NAMESPACE, &pod.name)
+                || pods.disks_of_pod(&victim).iter().any(Disk::has_bit_flip)
+        })
     }
 
     /// Returns the files in the simulated S3 bucket and on the backup volume, by path. Empty outside a simulation.

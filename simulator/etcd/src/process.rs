@@ -87,6 +87,13 @@ impl ProcessHandle {
         true
     }
 
+    /// Whether the database that this member serves has a flipped bit.
+    #[must_use]
+    pub fn has_bit_flip(&self) -> bool {
+        let is_corrupt = |member: &Member| member.state().store.is_corrupt();
+        self.server().is_some_and(|server| server.with_member(is_corrupt))
+    }
+
     /// Whether this member knows of a CORRUPT alarm for any member.
     #[must_use]
     pub fn has_corrupt_alarm(&self) -> bool {

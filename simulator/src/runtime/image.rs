@@ -163,6 +163,10 @@ impl Process for EtcdProcess {
         self.0.flip_database_bit()
     }
 
+    fn has_bit_flip(&self) -> bool {
+        self.0.has_bit_flip()
+    }
+
     fn has_corrupt_alarm(&self) -> bool {
         self.0.has_corrupt_alarm()
     }

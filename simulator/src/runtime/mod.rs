@@ -212,6 +212,12 @@ impl SimRuntime {
         self.try_on_main_container_process(namespace, pod, |process| process.damage_database())
     }
 
+    /// Whether the pod's etcd member serves a database with a flipped bit. The member's volume may be gone by now.
+    #[must_use]
+    pub fn has_bit_flip(&self, namespace: &str, pod: &str) -> bool {
+        self.try_on_main_container_process(namespace, pod, |process| process.has_bit_flip())
+    }
+
     #[must_use]
     pub fn has_corrupt_alarm(&self, namespace: &str, pod: &str) -> bool {
         self.try_on_main_container_process(namespace, pod, |process| process.has_corrupt_alarm())

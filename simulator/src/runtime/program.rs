@@ -53,6 +53,10 @@ pub trait Process: Send {
         false
     }
 
+    fn has_bit_flip(&self) -> bool {
+        false
+    }
+
     fn has_corrupt_alarm(&self) -> bool {
         false
     }
