@@ -25,9 +25,8 @@ pub enum AdapterError {
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
-        "find {0}, a CRD path listed under `install` in the adapter file. The path must be \
-         relative to the adapter's directory, the current directory, or a directory above the \
-         --operator binary. Correct the path, or run from the operator's checkout"
+        "find the CRD path {0}. Correct `install` in the adapter file, or run from the \
+         operator's checkout"
     )]
     NoDefinitions(PathBuf),
 }

@@ -27,8 +27,7 @@ impl Invariant for AvailableConditionIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "bugs in other operators, whose status still reported Available after quorum was lost \
-         (etcd-io/etcd-operator issue #358 and cozystack/etcd-operator issue #367)"
+        "etcd-io/etcd-operator issue #358 and cozystack/etcd-operator issue #367"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -131,9 +131,8 @@ impl BackupsMatchMetadata {
             && let Some(other) = self.find_cluster_id_after_restore(old, has)
         {
             return Some(format!(
-                "EtcdBackup {name} was taken after a restore instead of before it. Its metadata \
-                 names the old cluster {old:x}, but the backup holds the data of the restored \
-                 cluster {other:x}"
+                "EtcdBackup {name} should hold the data of cluster {old:x} from before the \
+                 restore, but holds the data of the restored cluster {other:x}"
             ));
         }
         self.check_backup_still_in_store(backup, content, now)

@@ -80,8 +80,8 @@ fn find_lost_copy(record: &DestructiveCall, observed: &Observation) -> Option<St
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < REACTION_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
-            "the operator sent {}, which reduced the copies of the data from {before} to {after} \
-             (one per voter with data), although the desired cluster size is {wanted}",
+            "the operator sent {}, which reduced the copies of the data from {before} to {after}, \
+             although the desired cluster size is {wanted}",
             record.call
         )
     })

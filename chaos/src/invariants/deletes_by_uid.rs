@@ -16,8 +16,8 @@ impl Invariant for DeletesByUid {
     }
 
     fn source(&self) -> &'static str {
-        "the Sieve paper (OSDI 2022), which found operators that deleted a recreated object by \
-         mistake. See issues zookeeper-operator #312, rabbitmq #648 and cass-operator #412"
+        "the Sieve paper (OSDI 2022) and the issues zookeeper-operator #312, rabbitmq #648 and \
+         cass-operator #412"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -72,9 +72,8 @@ impl Invariant for ExternalMembersKeepMajority {
                 if self.external.contains(id) && !may_remove(id, record.at) =>
             {
                 Some(format!(
-                    "the operator sent {} and so removed an external member without the user's \
-                     approval. The remove-members annotation does not name that member, which \
-                     belongs to the etcd cluster that the operator joined",
+                    "the operator sent {}, which removed an external member that the \
+                     remove-members annotation does not name",
                     record.call
                 ))
             }
@@ -107,9 +106,8 @@ impl ExternalMembersKeepMajority {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
-                "the operator joined an existing etcd cluster and promoted too many learners. That \
-                 cluster's original (external) members are now only {} of {} voters, but must keep \
-                 a majority until the user approves their removal",
+                "the operator promoted too many learners without the user's approval. Only {} of \
+                 {} voters are now original external members, which is not a majority",
                 original.len(),
                 voters.len()
             )

@@ -38,9 +38,8 @@ impl Invariant for NamespacesAreIsolated {
         }
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
-                "the operator sent {call} to the tested cluster on behalf of a neighbour (an \
-                 EtcdCluster in another namespace). The tested cluster's allow-join annotation \
-                 does not let that namespace join"
+                "the operator sent {call} to the tested cluster for an EtcdCluster in another \
+                 namespace, which the allow-join annotation does not permit"
             )),
             _ => None,
         })

@@ -17,8 +17,7 @@ impl Invariant for ServicesSelectOnlyMembers {
     }
 
     fn source(&self) -> &'static str {
-        "the page \"Service\" in the Kubernetes documentation: a Service routes clients to every \
-         ready pod that it selects, even if the pod is not a member of the etcd cluster"
+        "the page \"Service\" in the Kubernetes documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

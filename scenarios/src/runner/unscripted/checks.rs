@@ -85,8 +85,7 @@ impl ScenarioRun<'_> {
                 DeadEnd(why) => {
                     let since = *dead_end_since.get_or_insert(now);
                     if now >= since + UNMEETABLE_EXPECTATION_GRACE_PERIOD {
-                        let why =
-                            format!("even a correct operator would fail this check, because {why}");
+                        let why = format!("{why}. The test does not blame the operator");
                         self.record_skipped_line(expectation, &why);
                         self.oracles.is_at_dead_end = true;
                         return Ok(());
@@ -138,9 +137,8 @@ impl ScenarioRun<'_> {
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
                 (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(
-                    "the operator's members are all still learners in the etcd cluster that they \
-                     are joining. The join cannot continue while the spec is rejected or an edit \
-                     waits for the maintenance window"
+                    "the operator's members are still learners, and the join is blocked by a \
+                     rejected spec or an edit that waits for the maintenance window"
                         .to_owned(),
                 ),
                 (true, _) => waiting_on_stuck_operator(resource),
@@ -236,9 +234,8 @@ impl ScenarioRun<'_> {
             && has_external_copy
             && advice::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_ADVICE)
         {
-            let why = "this test does not perform a manual step that quorum recovery needs. The \
-                       cluster has external members, which the operator does not manage, and the \
-                       EtcdCluster status asks the user to stop them";
+            let why = "quorum recovery needs the user to stop the external members, which this \
+                       test does not do";
             return Some(DeadEnd(why.to_owned()));
         }
         let copies = || observed.pods.iter().filter(|pod| self.user.pod_has_etcd_data(pod));
@@ -249,8 +246,8 @@ impl ScenarioRun<'_> {
             && copies().next().is_some()
             && copies().all(|pod| pod.volume_going)
         {
-            let why = "all PVCs that hold the data are terminating. The EtcdCluster status asks \
-                       the user to save a snapshot by hand, which this test does not do";
+            let why = "all PVCs that hold the data are terminating, and this test does not save \
+                       the manual snapshot that the status asks for";
             return Some(DeadEnd(why.to_owned()));
         }
         let has_lost_quorum = NO_QUORUM_REASONS.contains(&reason);
@@ -285,8 +282,8 @@ impl ScenarioRun<'_> {
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
-            "only learners or former members still have data. The EtcdCluster status recommends a \
-             restore from the database file in pod {}, but the simulator cannot perform that step",
+            "only learners or former members still have data, and the simulator cannot restore \
+             from the database file in pod {} as the status recommends",
             named.name
         ))
     }
@@ -401,9 +398,8 @@ impl ScenarioRun<'_> {
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
                 return Ok(DeadEnd(
-                    "the nodes lack the resources to run a second EtcdCluster. The check needs \
-                     that new EtcdCluster to compare its Kubernetes objects with those of the \
-                     tested one"
+                    "the nodes lack the resources for the second EtcdCluster that this check \
+                     needs for comparison"
                         .to_owned(),
                 ));
             }

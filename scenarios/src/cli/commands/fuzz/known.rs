@@ -44,9 +44,8 @@ impl FuzzCampaign<'_> {
                 continue;
             }
             eprintln!(
-                "{file} is marked `known to fail`, but its run ended with the verdict \
-                 `{verdict}` instead of the expected failure. Fuzzing therefore ignores the mark \
-                 this time. If the bug is fixed, remove the `known to fail` line from the file"
+                "{file} is marked `known to fail`, but ended with the verdict `{verdict}` instead \
+                 of the expected failure. If the bug is fixed, remove the `known to fail` line"
             );
             // Every shard reruns every file, but only one shard reports each result.
             // `ci` runs a renamed file with the other scenarios, and reports it there.
