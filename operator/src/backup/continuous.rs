@@ -44,14 +44,15 @@ pub(super) fn continuous_backup_status_reason_message(
         let latest = latest
             .map(|(name, time)| format!(". The latest full backup, {name}, was taken at {time}"));
         let why = match archiver.map(|it| it.why.as_deref()) {
-            None => "Reason: the log archiver pod does not exist".to_owned(),
+            None => "Reason: the continuous backup pod does not exist".to_owned(),
             Some(Some(why)) => format!("Reason: {why}"),
-            Some(None) => "To find the cause, check the log and events of the log archiver pod \
-                (named *-follow)"
+            Some(None) => "Check the log and events of the continuous backup pod, whose name ends \
+                with -follow"
                 .to_owned(),
         };
         let message = format!(
-            "continuous backup stalled at {since}, and new writes are not being archived. {why}{}",
+            "the continuous backup stalled at {since}, and new writes are not being archived. \
+             {why}{}",
             latest.unwrap_or_default()
         );
         return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));

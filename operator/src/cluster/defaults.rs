@@ -70,8 +70,8 @@ impl EtcdDefaultsProfile {
                 "raise spec.options.quotaBackendBytes (if the volumes have enough free space)"
             }
             Self::Lasting | Self::Bounded => {
-                "raise spec.storage.size. If spec.options.quotaBackendBytes is set, or you need \
-                 more than 8 GiB, set that field higher too"
+                "raise spec.storage.size, and also spec.options.quotaBackendBytes if that field \
+                 is set or you need over 8 GiB"
             }
         }
     }

@@ -19,8 +19,8 @@ pub enum ReconcileFailed {
     Caches(#[from] CachesClosed),
     /// The plan failed the safety audit, which is a planner bug. The plan is not executed.
     #[error(
-        "planner bug: the operator's planned changes failed a safety check and were not applied. \
-         The check found that {0}. Please report this bug"
+        "planner bug: the operator did not apply its plan, because a safety check found that {0}. \
+         Please report this bug"
     )]
     Unsound(AuditFinding),
     /// This operator lost the leader election Lease, so another operator may already be managing the cluster.

@@ -108,10 +108,10 @@ impl fmt::Display for ExitCause {
                  this, set spec.version to the cluster's minor release"
             }
             Self::Parted => {
-                "its Raft log has diverged from another member's. This can happen when a volume \
-                 is restored from an older snapshot. Do not delete either member's volume: each \
-                 may hold data that the other lacks. Reattach the original volume, or restore \
-                 from a backup"
+                "its Raft log has diverged from another member's, possibly after a volume was \
+                 restored from an older snapshot. Do not delete either member's volume: each may \
+                 hold data that the other lacks. Reattach the original volume, or restore from a \
+                 backup"
             }
             Self::NoAccess => {
                 "it cannot access its volume (permission denied). Make the volume writable for \

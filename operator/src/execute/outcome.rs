@@ -38,8 +38,7 @@ pub enum ActionDeferralReason {
     /// The StorageClass or the API server rejected the volume expansion.
     #[error(
         "Kubernetes rejected the volume expansion: {0}. Use a StorageClass with \
-         allowVolumeExpansion: true. To cancel the expansion instead, set spec.storage.size back \
-         to the value of status.volumeSize"
+         allowVolumeExpansion: true, or set spec.storage.size back to status.volumeSize"
     )]
     VolumeNotGrown(String),
     /// No node can mount the member's volume now, but the operator has no proof that the volume is permanently lost.

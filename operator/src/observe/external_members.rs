@@ -204,9 +204,8 @@ pub(super) async fn observe_join_target(
     Err(why)
 }
 
-const TLS_ENDPOINT_ADVICE: &str = "For a TLS endpoint, spec.bootstrap.join.secretRef must name a \
-     Secret with the server's CA (ca.crt) and a client certificate that the server accepts \
-     (tls.crt, tls.key). The server's certificate must be valid for the endpoint's host";
+const TLS_ENDPOINT_ADVICE: &str = "For TLS, spec.bootstrap.join.secretRef must name a Secret with \
+     ca.crt, tls.crt and tls.key, and the server's certificate must be valid for this host";
 
 async fn query_cluster_to_join(
     url: &str,

@@ -36,10 +36,9 @@ enum JoinDenied {
     )]
     NoConsent { target: String, joiner: String },
     #[error(
-        "the target cluster may belong to an EtcdCluster in another namespace, whose owner would \
-         have to approve the join. The operator has no permission to read EtcdClusters there to \
-         check. To skip that check, ask the operator's administrator to add the hosts of the \
-         existing members' peer URLs to --allowed-join-targets"
+        "the target cluster may belong to an EtcdCluster in another namespace, which the operator \
+         has no permission to read. Ask the operator's administrator to add the hosts of the \
+         target's peer URLs to --allowed-join-targets"
     )]
     Forbidden,
     #[error(

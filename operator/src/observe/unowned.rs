@@ -69,12 +69,10 @@ impl ResourcesOfOtherOperator {
 
     /// Returns a message that describes the resources and how to migrate.
     pub(crate) fn describe(&self, namespace: &str, name: &str) -> String {
-        let way = "save the existing cluster's data with `etcdctl snapshot save` and restore that file into an \
-             EtcdCluster with another name (spec.bootstrap.restore)";
+        let way = "restore a snapshot from `etcdctl snapshot save`";
         let join = format!(
-            "create an EtcdCluster with another name that joins the existing cluster. In its \
-             spec.bootstrap.join, use the endpoint http://{name}-client.{namespace}.svc:2379. \
-             Alternatively, {way}"
+            "create an EtcdCluster with another name. In its spec.bootstrap, either join the \
+             endpoint http://{name}-client.{namespace}.svc:2379 or {way}"
         );
         match self {
             Self::Members => format!(
@@ -82,11 +80,10 @@ impl ResourcesOfOtherOperator {
                  migrate, {join}"
             ),
             Self::Volumes(claims) => format!(
-                "EtcdCluster {name} has PVCs created by another operator ({}), which are left \
-                 unchanged. You have three options. (1) To keep using them, start that operator \
-                 again. (2) To migrate, {way}. (3) To start empty and ignore the PVCs with the \
-                 name prefix {prefix}, run `kubectl annotate etcdcluster {name} -n {namespace} \
-                 --overwrite {START_EMPTY_ANNOTATION}={prefix}`",
+                "EtcdCluster {name} has PVCs created by another operator ({}). To keep using \
+                 them, start that operator again. To migrate, {way} into an EtcdCluster with \
+                 another name. To ignore the PVCs and start empty, run `kubectl annotate \
+                 etcdcluster {name} -n {namespace} --overwrite {START_EMPTY_ANNOTATION}={prefix}`",
                 claims.join(", "),
                 prefix = Self::pvc_name_prefix(name)
             ),
@@ -229,10 +226,9 @@ fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
-            "an earlier EtcdCluster {} with UID {uid}, which may have been deleted with \
-             `--cascade=orphan`. Its members may still be running. To keep their data, let an \
-             EtcdCluster with another name join them (spec.bootstrap.join) or restore their \
-             backup (spec.bootstrap.restore)",
+            "an earlier EtcdCluster {} with UID {uid}, whose members may still be running. To \
+             keep their data, join them or restore their backup in an EtcdCluster with another \
+             name",
             identity.name
         ),
         (None, None) => "an unknown owner (it has no owner reference)".to_owned(),

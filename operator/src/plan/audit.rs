@@ -80,8 +80,8 @@ pub enum AuditFinding {
     /// The plan promotes a learner, after which the external voters are no longer a majority. The user has not approved
     /// that.
     #[error(
-        "promoting learner {0:x} would take the voting majority away from the members that this \
-         operator does not run, although the user has not approved their removal"
+        "promoting learner {0:x} would take the voting majority away from the external members \
+         without the user's approval"
     )]
     TakesTheMajority(u64),
     /// The plan deletes the PVC of a current member.

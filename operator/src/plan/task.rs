@@ -97,7 +97,8 @@ impl fmt::Display for Task {
             Self::EndFollower { pod, .. } => {
                 write!(
                     f,
-                    "delete the log archiver pod {pod}, which is outdated or no longer needed"
+                    "delete the continuous backup pod {pod}, which is outdated or no longer \
+                     needed"
                 )
             }
             Self::StopRestore { pod, .. } => {

@@ -30,8 +30,8 @@ const RESTORING_MESSAGE: &str = "the backup is being restored";
 const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
 /// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
 /// empty cluster at the old address.
-const DISABLE_RESTARTS_HINT: &str = "Disable the automatic restart of each external member without \
-    stopping it, because a member that restarts without its data could form a second cluster";
+const DISABLE_RESTARTS_HINT: &str = "Keep each external member running but disable its automatic \
+    restart, which could create a second cluster";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
@@ -351,11 +351,10 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the external members, which this operator does not run, form a second cluster \
-                     that has less data than this EtcdCluster's members. They probably lost their \
-                     volumes and bootstrapped again. The operator makes no changes. To keep \
-                     clients away from that second cluster, either stop the external members or \
-                     point clients at this EtcdCluster"
+                    "the external members form a second cluster with less data than this \
+                     EtcdCluster. They probably lost their volumes and bootstrapped again. The \
+                     operator makes no changes. Either stop the external members or point clients \
+                     at this EtcdCluster"
                 ),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
@@ -477,10 +476,9 @@ impl Waiting {
                 Step,
                 message!(
                     "the rollout is blocked, because the external members ({members}) run another \
-                     minor version than spec.version. To continue, change their version or \
-                     spec.version so that the two match{}",
+                     minor version than spec.version. Make the two versions match{}",
                     format_or_empty(command, |command| format!(
-                        ". Alternatively, remove the external members {}",
+                        ". Or remove those members: {}",
                         describe_external_removal_steps(command)
                     ))
                 ),
@@ -527,10 +525,9 @@ impl Waiting {
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. This \
-                     difference may be unintended, so the operator does not migrate them. Set \
-                     spec.storage.storageClassName to {has}. If you do want to migrate, confirm \
-                     that by setting {wanted} again once the cluster is Ready",
+                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. Set \
+                     spec.storage.storageClassName to {has}. If you do want to migrate the \
+                     volumes, confirm that by setting {wanted} again once the cluster is Ready",
                     wanted = display_storage_class(wanted),
                     has = display_storage_class(has)
                 ),
@@ -560,7 +557,7 @@ impl Waiting {
                     "this operator leaves the pod template unchanged, because a newer operator \
                      release wrote the template. If both releases are running, stop the older \
                      one. If you rolled back on purpose, remove the StatefulSet's annotation \
-                     etcd.etcd.io/rendering, which marks the template as newer"
+                     etcd.etcd.io/rendering"
                 ),
             ),
             Self::Stopping => (
@@ -588,10 +585,7 @@ impl Waiting {
             Self::JoinRefused { why, .. } => (
                 "JoinRefused",
                 Fault,
-                message!(
-                    "the operator cannot join the existing etcd cluster in spec.bootstrap.join \
-                     yet. Reason: {why}"
-                ),
+                message!("the operator cannot join the existing cluster yet. Reason: {why}"),
             ),
             Self::Joining { cluster, others } => (
                 "Joining",
@@ -604,8 +598,8 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "this EtcdCluster has joined the cluster of {}{}. To finish the migration, \
-                     remove every external member {}",
+                    "this EtcdCluster has joined {}{}. To finish the migration, remove every \
+                     external member: {}",
                     describe_external_members(others).0,
                     if *alone { ". Quorum does not depend on the new members yet" } else { "" },
                     describe_external_removal_steps(word)
@@ -615,10 +609,10 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "this EtcdCluster's first member has all data, but remains a learner and \
-                     serves no requests until you approve the removal of {}. That takes three \
-                     steps. (1) {DISABLE_RESTARTS_HINT}. (2) Run {word} as is. (3) Immediately \
-                     point clients at this EtcdCluster, because a removed member stops serving",
+                    "this EtcdCluster's first member remains a learner until you approve the \
+                     removal of {}. (1) {DISABLE_RESTARTS_HINT}. (2) Run {word} as is. (3) \
+                     Immediately point clients at this EtcdCluster, because a removed member \
+                     stops serving",
                     describe_external_members(others).0
                 ),
             ),
@@ -654,11 +648,10 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "spec.size is 0, which would leave only the external members. The operator \
-                     waits, because the cluster has fewer external voters ({others}) than managed \
-                     ones ({ours}). Add external voters until there are {ours}. If you meant to \
-                     stop etcd, set spec.size back to {ours}, and remove the external members \
-                     before you scale to 0"
+                    "the operator does not scale to 0 yet, because the cluster has fewer external \
+                     voters ({others}) than managed ones ({ours}). To hand the cluster over, add \
+                     external voters until there are {ours}. To stop etcd instead, set spec.size \
+                     back to {ours} and remove the external members first"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -674,10 +667,9 @@ impl Waiting {
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
-                    "this EtcdCluster needs a {kind} named {name}, but one already exists, and the \
-                     operator leaves it unchanged. The existing {kind} belongs to {owner}. If this \
-                     EtcdCluster has no data yet, give it another name. Otherwise recreate the \
-                     existing {kind} under another name"
+                    "{kind} {name} already exists and belongs to {owner}. If this EtcdCluster has \
+                     no data yet, give it another name. Otherwise recreate that {kind} under \
+                     another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -697,9 +689,9 @@ impl Waiting {
                 "LoginRequired",
                 Fault,
                 message!(
-                    "{LOGIN_REQUIRED_MESSAGE}. The cluster serves requests but cannot be scaled, \
-                     upgraded or repaired. Run `etcdctl auth disable` before such a change, and enable \
-                     authentication again afterwards. In between, every client can read and write all keys"
+                    "{LOGIN_REQUIRED_MESSAGE}. To scale, upgrade or repair the cluster, run \
+                     `etcdctl auth disable`, and enable authentication again afterwards. In \
+                     between, every client can read and write all keys"
                 ),
             ),
             Self::KubernetesRefuses { what, why } => (
@@ -720,11 +712,11 @@ impl fmt::Display for Waiting {
     }
 }
 
-/// Returns the steps that remove the external members, to follow "remove the external members" in a sentence.
+/// Returns the numbered steps that remove the external members.
 fn describe_external_removal_steps(command: &str) -> String {
     format!(
-        "in three steps. (1) Point clients at this EtcdCluster. (2) {DISABLE_RESTARTS_HINT}. (3) \
-         Run this command as is: {command}"
+        "(1) Point clients at this EtcdCluster. (2) {DISABLE_RESTARTS_HINT}. (3) Run this command \
+         as is: {command}"
     )
 }
 

@@ -154,8 +154,8 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
             false,
             "Refused",
             format!(
-                "the TLS setup cannot be updated, so members keep using their current certificate. \
-                 Reason: {why}"
+                "the TLS setup cannot be updated, so members keep using their current \
+                 certificate. Reason: {why}"
             ),
         ),
         (None, _) => {
@@ -497,9 +497,8 @@ fn is_corrupt_member_unidentified(observed: &Observed) -> bool {
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
 /// correct data, so the user must delete none.
 const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. The \
-    operator cannot tell yet which copy is correct, so do not delete any member. Once all members \
-    respond and a majority has identical data, the operator replaces the members that differ. If \
-    this condition persists, follow the steps in `kubectl etcd manual DataCorrupt`";
+    operator cannot tell yet which copy is correct, so do not delete any member. If this \
+    condition persists, follow the steps in `kubectl etcd manual DataCorrupt`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.

@@ -36,14 +36,13 @@ pub(super) fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> O
     let upgrade = if is_safe {
         ""
     } else {
-        "first upgrade to the latest etcd patch release, because defragmentation may lose data on \
-         the running version. Then "
+        "first upgrade to the latest etcd patch release, or defragmentation may lose data. Then "
     };
     let rest = describe_steps_after_compaction(desired, observed);
     Some(format!(
         "the database of {member} has reached {quota}, and etcd rejects writes. To allow more \
-         data, {advice}. To free space instead, {upgrade}delete keys and compact the history with \
-         `{COMPACT_COMMAND}` (copy it as is). {rest}"
+         data, {advice}. To free space instead, {upgrade}delete keys and run `{COMPACT_COMMAND}` \
+         as is. {rest}"
     ))
 }
 

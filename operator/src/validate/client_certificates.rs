@@ -32,9 +32,8 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
         // configuration that does not match their pods.
         None if set.is_some_and(|set| !pod_template_requires_client_certs(set)) => return,
         None => "the edited spec no longer requires client certificates, which would lock out any \
-            EtcdUsers. The operator has not been able to list the EtcdUsers yet, so it postpones \
-            the edit until it knows that none is affected. If this message persists, install the \
-            CRDs and the ClusterRole of this operator release"
+            EtcdUsers. The edit waits until the operator can list the EtcdUsers. If this message \
+            persists, install the CRDs and the ClusterRole of this operator release"
             .to_owned(),
         Some(users) => {
             let name = desired.identity.name.as_str();

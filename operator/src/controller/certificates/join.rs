@@ -22,10 +22,9 @@ pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secr
     spec.tls to be set. Add `tls: {}` to the spec, or `tls: {mode: Preferred}` if some clients \
     connect without TLS";
 
-const ROTATION_POSTPONED_MESSAGE: &str = "the cluster's CAs are due to be replaced, but the CA \
-    rotation waits until you remove the external members (not run by this operator), which may \
-    not trust the new CAs. Remove them soon, because the peer certificates may expire 120 days \
-    after this note first appeared. Watch status.tls.notAfter";
+const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until you remove the external \
+    members, which may not trust the new CAs. Remove those members soon, because the peer \
+    certificates may expire 120 days after this note first appeared. Watch status.tls.notAfter";
 
 /// The EtcdCluster settings that determine how the operator uses the Secret in `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Copy, Hash)]
@@ -129,11 +128,9 @@ impl<'a> JoinSecretSettings<'a> {
         if self.external_members_need_our_peer_ca(Some(joined)) && !state.useless.is_empty() {
             certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
-                "the cluster's CAs were lost. The operator created new ones, but does not restart \
-                 members to use them, because the external members (not run by this operator) may \
-                 not trust them. Add the new peer CA (peer.crt in Secret {ca_secret}) to each \
-                 external member's --peer-trusted-ca-file, and restart those members. Then switch \
-                 this cluster's members over by deleting their pods one at a time"
+                "the cluster's CAs were lost. Add the new CA, peer.crt in Secret {ca_secret}, to \
+                 each external member's --peer-trusted-ca-file, and restart those members. Then \
+                 delete this cluster's member pods one at a time"
             ));
         }
     }
@@ -170,10 +167,10 @@ impl<'a> JoinSecretSettings<'a> {
         let names = credentials.client_ca_names().join(" or ");
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(
-                "the old client CA of the cluster in spec.bootstrap.join is still trusted, so any \
-                 certificate signed by {names} grants client access. Once all clients use \
-                 certificates issued by the operator, set spec.tls.trustJoinedCAForClients to \
-                 false. If you want to keep the old CA, set the field to true to silence this note"
+                "any certificate signed by {names}, the joined cluster's client CA, grants client \
+                 access. Once all clients use certificates issued by the operator, set \
+                 spec.tls.trustJoinedCAForClients to false. To keep that CA, set the field to \
+                 true"
             )
         })
     }
@@ -207,10 +204,9 @@ impl CertificateReconciler<'_> {
         };
         if active.is_none() && !join.is_membership_unknown && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
-                "Secret {} is missing or damaged, and it held the peer CA of the etcd cluster \
-                 that this cluster joined. Either restore that Secret, or let the operator \
-                 recreate it: put the credentials that you used for the join, including \
-                 peer-ca.crt, into the Secret that spec.bootstrap.join.secretRef names",
+                "Secret {}, which held the joined cluster's peer CA, is missing or damaged. \
+                 Restore that Secret, or provide the original credentials, including peer-ca.crt, \
+                 again through spec.bootstrap.join.secretRef",
                 self.desired.identity.tls_secret_name()
             )));
         }

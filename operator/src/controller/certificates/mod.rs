@@ -148,8 +148,8 @@ impl From<kube::Error> for CertificateError {
     fn from(error: kube::Error) -> Self {
         match &error {
             kube::Error::Api(answer) if answer.code == 403 => Self::Refused(format!(
-                "the operator lacks permission to manage certificates. To fix this, apply the \
-                 ClusterRole of this release. Kubernetes answered: {}",
+                "the operator lacks permission to manage certificates. Apply the ClusterRole of \
+                 this release. Kubernetes answered: {}",
                 answer.message
             )),
             _ => Self::Retry(error),

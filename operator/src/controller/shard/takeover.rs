@@ -104,10 +104,10 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
                 namespace,
                 cluster,
                 lease,
-                "cannot take over the cluster yet: it matches this operator's selectors, but \
-                 another shard (operator instance) has not released it. If that shard is running, \
-                 make sure that its selectors no longer match the cluster. If that shard is \
-                 stopped, this operator needs permission to update its Lease"
+                "cannot take over the cluster yet, because another shard has not released it. If \
+                 that shard is running, make sure that its selectors no longer match the cluster. \
+                 If that shard is stopped, give this operator permission to update that shard's \
+                 Lease"
             );
         }
         sleep(TAKEOVER_POLL_INTERVAL).await;

@@ -47,7 +47,7 @@ impl Executor<'_> {
         if created? {
             let identity = &self.desired.identity;
             let pod = archiver_pod_name(identity);
-            info!(cluster = identity.name, pod, "created the log archiver pod");
+            info!(cluster = identity.name, pod, "created the continuous backup pod");
         }
         Ok(())
     }

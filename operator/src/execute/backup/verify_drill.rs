@@ -77,8 +77,8 @@ impl Executor<'_> {
         let status = found.map_err(|error| error_chain_to_string(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(
-                "the restored keys could not be verified, because the EtcdBackup object {backup} \
-                 records no hash of the keys or no longer exists. {DRILL_PASSED_MESSAGE}"
+                "the restored keys could not be verified, because EtcdBackup {backup} records no \
+                 hash or no longer exists. {DRILL_PASSED_MESSAGE}"
             )));
         };
         let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;

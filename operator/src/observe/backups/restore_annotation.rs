@@ -45,9 +45,8 @@ pub(super) fn parse_restore_annotation<'a>(
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: time(outage) }))
         }
         _ => Some(Err(format!(
-            "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}. To restore an \
-             EtcdBackup in place, write {cluster_id}/NAME (the etcd cluster ID, then the backup's \
-             name). For point-in-time recovery, replace NAME with a revision or a time, such as \
+            "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}. Write \
+             {cluster_id}/NAME, where NAME is an EtcdBackup, or a revision or time such as \
              @812344, @2026-12-20T10:03:00Z or @latest"
         ))),
     }

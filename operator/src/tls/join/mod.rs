@@ -74,9 +74,8 @@ pub(crate) enum InvalidJoinSecret {
     )]
     BundleTooLarge(&'static str),
     #[error(
-        "has a tls.crt that no CA in ca.crt has signed. Append the signing CA to ca.crt, because \
-         the new members use that CA to verify the existing clients. If you are joining another \
-         EtcdCluster, the signing CA is client-ca.crt in that cluster's TLS Secret"
+        "has a tls.crt that no CA in ca.crt has signed. Append the signing CA to ca.crt. If you \
+         are joining another EtcdCluster, that CA is client-ca.crt in that cluster's TLS Secret"
     )]
     UnknownClientCa,
     #[error(

@@ -94,13 +94,12 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
     {
         all.push(format!(
             "Warning: a bug in etcd {version} lets this user watch keys that it has no permission \
-             to read. To fix this, set spec.version of the EtcdCluster to {better} or a later \
-             patch of that minor release"
+             to read. Set spec.version of the EtcdCluster to {better} or a later patch of that \
+             minor release"
         ));
     }
-    let json = "Note: EtcdUsers need etcd authentication, which applies to the whole cluster. So \
-        any clients of etcd's JSON API (such as Patroni and APISIX) need a password login, \
-        created with etcdctl, and the certificate json.crt from the cluster's client Secret";
+    let json = "Note: with authentication enabled, JSON API clients such as Patroni need a \
+        password login and json.crt from the cluster's client Secret";
     all.push(json.to_owned());
     all
 }

@@ -138,7 +138,7 @@ fn readers_are_warned_about_versions_that_leak_keys() {
         let spec: EtcdUserSpec = serde_json::from_value(spec).expect("a spec");
         user_warnings(&spec, runs.parse().ok()).join("; ")
     };
-    let better = "set spec.version of the EtcdCluster to 3.6.14 or a later patch";
+    let better = "Set spec.version of the EtcdCluster to 3.6.14 or a later patch";
     assert!(warnings("Read", "3.6.10").contains(better));
     assert!(!warnings("Write", "3.6.10").contains(better));
     assert!(!warnings("Read", "3.6.14").contains("spec.version"));
