@@ -667,9 +667,9 @@ impl Waiting {
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
-                    "{kind} {name} already exists and belongs to {owner}. If this EtcdCluster has \
-                     no data yet, give it another name. Otherwise recreate that {kind} under \
-                     another name"
+                    "a {kind} named {name} already exists and belongs to {owner}. If this \
+                     EtcdCluster has no data yet, give it another name. Otherwise recreate that \
+                     {kind} under another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
