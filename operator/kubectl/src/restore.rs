@@ -72,9 +72,9 @@ pub async fn restore_with_timeout(
         ))
     })?;
     let prompt = format!(
-        "EtcdCluster {name} in namespace {}{to}. The restore replaces all current data. The \
-         operator first saves that data in a safety backup, but writes made after the safety \
-         backup starts may be lost for good. The cluster is unavailable until the restore finishes",
+        "EtcdCluster {name} in namespace {}{to}. The restore replaces all current data and causes \
+         downtime. The operator first takes a safety backup, but writes made after that backup \
+         starts may be lost for good",
         session.namespace
     );
     if !confirm(&prompt) {

@@ -22,23 +22,21 @@ pub enum BackupError {
     Unknown(#[from] CatalogError),
     /// Several earlier clusters with this cluster's name have a backup of the requested name, so reuse is ambiguous.
     #[error(
-        "this EtcdBackup is a copy or was created soon after its EtcdCluster, so it is matched to \
-         an existing backup by name. But backups of several earlier clusters match. To take a new \
-         backup, choose another name. Matching backups: {}", format_backup_list(.0)
+        "several earlier clusters have a backup with this name. To take a new backup, choose \
+         another name. Existing backups: {}", format_backup_list(.0)
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "the store has a backup with this name from before the EtcdCluster was recreated. To back \
-         up the current data, choose another name for the EtcdBackup. To restore the old data, set \
-         spec.bootstrap.restore in a new cluster. Existing backup: {0}"
+        "a backup with this name exists from before the EtcdCluster was recreated. For a new \
+         backup, choose another name. To restore the old one, set spec.bootstrap.restore in a new \
+         cluster. Existing backup: {0}"
     )]
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup was copied from an earlier cluster, but the backup that it describes is not in the store.
     #[error(
-        "this EtcdBackup looks like a copy of an older one, for example from Velero. No new backup \
-         is taken for a copy, and the original backup was not found in the store of cluster {0}. \
-         If the original is stored elsewhere, you can restore it in a new cluster. Give its store, \
-         prefix, namespace and cluster name in spec.bootstrap.restore"
+        "this EtcdBackup looks like a copy, but the original backup is not in the store of \
+         cluster {0}. No new backup is taken. To restore the original, give its location in \
+         spec.bootstrap.restore of a new cluster"
     )]
     NotFound(String),
     #[error(transparent)]
@@ -66,11 +64,11 @@ pub enum BackupError {
         confirmed: i64,
     },
     /// The check before an in-place restore failed: the files to restore are missing, unusable or cannot be read.
-    #[error("the backup store cannot restore {0} while this error persists")]
+    #[error("the backup store cannot restore {0} now")]
     NoWay(String, #[source] Box<BackupFetchError>),
     /// The files needed for an in-place restore cannot be decrypted. The agent checks them when it takes the
     /// pre-restore backup, and reports this error even if that backup also failed.
-    #[error("the backup store cannot restore {0} while this error persists")]
+    #[error("the backup store cannot restore {0} now")]
     NoKey(String, #[source] Box<BackupFetchError>),
     #[error("failed to compress or encrypt the snapshot")]
     Packing(#[from] std::io::Error),

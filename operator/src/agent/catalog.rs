@@ -29,9 +29,8 @@ pub enum CatalogError {
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
     #[error(
-        "the store's credentials are not allowed to list the backups. Allow them to list the \
-         bucket or Azure container. S3 calls that permission s3:ListBucket, and GCS calls it \
-         storage.objects.list. The store's error was"
+        "the store's credentials are not allowed to list the backups. Grant s3:ListBucket on S3, \
+         storage.objects.list on GCS, or list access on Azure. The error was"
     )]
     NotListed(#[source] object_store::Error),
     #[error("failed to parse backup manifest {0}")]

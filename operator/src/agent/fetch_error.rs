@@ -47,9 +47,9 @@ pub enum BackupFetchError {
         others: Vec<String>,
     },
     #[error(
-        "several clusters named {cluster} have a matching backup. To choose one, set \
-         spec.bootstrap.restore.cluster to that cluster's NAMESPACE/NAME/UID. Matching backups: \
-         {}", format_backup_list(.found)
+        "several clusters named {cluster} have a matching backup. Set \
+         spec.bootstrap.restore.cluster to the NAMESPACE/NAME/UID of one of them: {}",
+        format_backup_list(.found)
     )]
     Several {
         cluster: String,
@@ -57,9 +57,8 @@ pub enum BackupFetchError {
         found: Vec<StoredBackup>,
     },
     #[error(
-        "{} is not covered by any backup of {cluster}{nearest}. Choose another restore target. \
-         Available backups: {}",
-        describe_restore_target(*.to), describe_backup_revisions(.others)
+        "{} is not covered by any backup of {cluster}{}",
+        describe_restore_target(*.to), describe_other_targets(*.to, *.nearest, .others)
     )]
     NoMoment {
         to: RestoreTarget,
@@ -110,18 +109,17 @@ pub enum BackupFetchError {
     Rewrite(String, #[source] DatabaseRewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
     #[error(
-        "data directory {0} cannot be restored, because etcd did not start on a temporary copy of \
-         the directory. To see why, run `kubectl logs POD -c etcd`, where POD is the EtcdCluster's \
-         name followed by -restore. The last request to etcd failed with"
+        "etcd did not start on a copy of data directory {0}. To see why, run \
+         `kubectl logs POD -c etcd`, where POD is the EtcdCluster's name followed by -restore. The \
+         last error was"
     )]
     NotServed(String, #[source] Box<EtcdCallError>),
     /// The data directory to restore has etcd authentication enabled. The restore starts a temporary etcd on that
     /// directory to take a snapshot, and that etcd denies the request.
     #[error(
-        "data directory {0} is from a cluster with etcd authentication enabled, so the restore pod \
-         cannot log in to read the data. Remove spec.bootstrap.restore.dataDir, and set \
-         spec.bootstrap.restore.file to the directory's `member/snap/db` file instead. That file \
-         may lack the last writes, which are only in the WAL"
+        "the restore pod cannot read data directory {0}, which has etcd authentication enabled. \
+         In spec.bootstrap.restore, replace dataDir with file, set to the directory's \
+         `member/snap/db`. That file may lack the last writes"
     )]
     Locked(String),
     /// The snapshot download from the sidecar etcd failed.
@@ -189,12 +187,35 @@ fn describe_rewrite_error(name: &str, why: &DatabaseRewriteError) -> String {
              has fewer leases"
         ),
         DatabaseRewriteError::Later(_) => format!(
-            "the restore pod {why} named {name}. If a file of archived writes is damaged, restore \
-             a revision from before the damage, which loses all later writes. The error was"
+            "the restore pod {why} named {name}. If the change log is damaged, restore a revision \
+             from before the damage, which loses all later writes. The error was"
         ),
         DatabaseRewriteError::Write(_) => format!(
             "the restore pod {why} of backup {name} to its emptyDir volume. Check the free disk \
              space on the pod's node. The error was"
+        ),
+    }
+}
+
+/// Says what to restore instead of `to`. If the nearest revision is that of a full backup requested by the target time,
+/// recommends that backup.
+fn describe_other_targets(
+    to: RestoreTarget,
+    nearest: NearestRestorableRevisions,
+    backups: &[StoredBackup],
+) -> String {
+    let recommended = backups.iter().map(|it| &it.manifest).find(|it| {
+        Some(it.revision) == nearest.after
+            && matches!(to, RestoreTarget::Time(time) if it.time <= time)
+    });
+    match recommended {
+        Some(BackupManifest { name, revision, .. }) => format!(
+            ", because the change log lacks that time{nearest}. Restore backup \"{name}\" by name \
+             to get revision {revision}, which may include later writes"
+        ),
+        None => format!(
+            "{nearest}. Choose another restore target. Available backups: {}",
+            describe_backup_revisions(backups)
         ),
     }
 }
@@ -281,14 +302,13 @@ impl fmt::Display for LatestStateNotRestorableError {
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". If the store is still being replicated, wait for the missing file. Otherwise, \
-                 accept the loss of all writes after revision {last}. If you use \
-                 spec.bootstrap.restore, set `to: {last}` there. If you use kubectl etcd restore \
-                 or the restore annotation, request `@{last}` instead of `@latest`"
+                ". Wait if the store is still being replicated. Otherwise, accept the loss of all \
+                 writes after revision {last}: set `to: {last}` in spec.bootstrap.restore, or \
+                 request `@{last}` instead of `@latest`"
             ),
             None => f.write_str(
-                ". If the store is still being replicated, wait for the missing file. Otherwise, \
-                 restore an older backup by name, which loses all later writes",
+                ". Wait if the store is still being replicated. Otherwise, restore an older \
+                 backup by name, which loses all later writes",
             ),
         }
     }

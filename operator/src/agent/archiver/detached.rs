@@ -83,7 +83,7 @@ impl ChangeLogAwaitingFullBackup {
         writer: &mut ChangeLogWriter,
     ) -> ArchiverError {
         let first = self.from + 1;
-        let why = format!("the change log of archived writes has a gap before revision {first}");
+        let why = format!("the change log has a gap before revision {first}");
         writer.upload_log_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
     }
 }

@@ -16,8 +16,7 @@ use crate::{
 /// The maximum wait for a watch to deliver a revision that the member has already committed.
 pub(super) const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
-const FULL_BACKUP_NEEDED_MESSAGE: &str =
-    "To resume, a full backup is needed, and the operator takes a new one automatically";
+const FULL_BACKUP_NEEDED_MESSAGE: &str = "so a full backup is needed. The operator will take one";
 
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiverError {
@@ -30,20 +29,21 @@ pub enum ArchiverError {
     Recipients(#[from] InvalidRecipients),
     #[error(transparent)]
     Tls(#[from] TlsError),
-    #[error("{0}. {FULL_BACKUP_NEEDED_MESSAGE}")]
+    #[error("{0}, {FULL_BACKUP_NEEDED_MESSAGE}")]
     NoBackup(String),
     #[error(
-        "the last change log file cannot be read: {}. {FULL_BACKUP_NEEDED_MESSAGE}. The file is {}",
-        error_chain_to_string(.1), .0
+        "the last change log file cannot be read, {FULL_BACKUP_NEEDED_MESSAGE}. Reading {} failed \
+         with: {}",
+        .0, error_chain_to_string(.1)
     )]
     Damaged(String, #[source] ChangeLogReadError),
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
-    #[error("the cluster does not match the change log in the backup store, because {0}")]
+    #[error("the cluster does not match the change log: {0}")]
     OtherHistory(String),
     /// The archiver lost its connection to the cluster, and gave up reconnecting.
     #[error(
-        "the log archiver cannot read from etcd, so writes since {until:.0} are not backed up. The \
-         last error was"
+        "the continuous backup pod cannot read from etcd, so writes since {until:.0} are not \
+         backed up. Last error"
     )]
     Lost {
         /// The time up to which all writes are safely in the backup store.
@@ -52,11 +52,11 @@ pub enum ArchiverError {
         why: ConnectionError,
     },
     /// No member has responded since the archiver started.
-    #[error("the log archiver failed to reach the cluster. Last error")]
+    #[error("the continuous backup pod cannot reach etcd. Last error")]
     Unreached(#[source] ConnectionError),
     #[error(
-        "the log archiver failed to store change log file {file}, so writes since {until:.0} are \
-         not backed up. The error was"
+        "the continuous backup pod failed to store {file}, so writes since {until:.0} are not \
+         backed up. The error was"
     )]
     NotStored {
         /// The time up to which all writes are safely in the backup store.

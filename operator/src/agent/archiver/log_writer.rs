@@ -25,10 +25,8 @@ use crate::{
     etcd::{EtcdCallError, MemberClient},
 };
 
-const POD_REPLACEMENT_NOTE: &str = "A restore or quorum recovery can cause this mismatch. In that \
-    case, the operator replaces the log archiver automatically";
-const RECOVERIES_FLAG_HINT: &str =
-    "If you run the log archiver by hand, set --recoveries to the number of quorum recoveries";
+const POD_REPLACEMENT_NOTE: &str = "After a restore or quorum recovery, the operator fixes this";
+const RECOVERIES_FLAG_HINT: &str = "Outside Kubernetes, check --recoveries";
 
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;
@@ -139,8 +137,8 @@ impl ChangeLogWriter {
         }
         if revision < last {
             return Err(ArchiverError::OtherHistory(format!(
-                "the log is ahead of the cluster. The log ends at revision {last}, but the cluster \
-                 is only at revision {revision}. {POD_REPLACEMENT_NOTE}. {RECOVERIES_FLAG_HINT}"
+                "the log ends at revision {last}, but the cluster is only at revision {revision}. \
+                 {POD_REPLACEMENT_NOTE}. {RECOVERIES_FLAG_HINT}"
             )));
         }
         Ok(())
@@ -186,10 +184,7 @@ impl ChangeLogWriter {
                 continue;
             }
             if revision > last + 1 {
-                let what = format!(
-                    "the etcd watch skipped from revision {last} to {revision}, so \
-                    the change log would have a gap"
-                );
+                let what = format!("the etcd watch skipped from revision {last} to {revision}");
                 return Err(ArchiverError::NoBackup(what));
             }
             for (&id, &ttl) in writes.iter().filter_map(|it| ttls.get_key_value(&it.kv.lease)) {

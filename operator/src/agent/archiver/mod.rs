@@ -187,7 +187,7 @@ impl LogArchiver<'_> {
             // The next backup is likely to be outrun in the same way.
             self.start_change_log_at_current_revision(&member, history).await?;
         }
-        let why = format!("archiving cannot continue after revision {last}, because {obstacle}");
+        let why = format!("the change log stops at revision {last} because {obstacle}");
         Err(ArchiverError::NoBackup(why).into())
     }
 
@@ -234,9 +234,8 @@ impl LogArchiver<'_> {
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
             return needed(format!(
-                "the store has no full backup that the change log can start from. Backups from \
-                 before a restore or quorum recovery do not count. The etcd cluster ID is {:x}, \
-                 and the number of quorum recoveries is {}",
+                "the store has no full backup of etcd cluster ID {:x} with quorum recovery count \
+                 {} that the change log can start from",
                 history.cluster, history.recoveries
             ));
         };
@@ -244,8 +243,8 @@ impl LogArchiver<'_> {
         if revision - last > MAX_REVISIONS_BEHIND_TO_RESUME {
             self.start_change_log_at_current_revision(member, history).await?;
             return needed(format!(
-                "archiving would resume from revision {last}, which is too far behind the \
-                 cluster's revision {revision} to catch up"
+                "the change log, at revision {last}, is too far behind the cluster's revision \
+                 {revision}"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;

@@ -24,23 +24,20 @@ pub enum KeyFileError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecryptionKeyError {
     #[error(
-        "no decryption key is configured. Put the `age-keygen` key file in a Secret, and name the \
-         Secret in spec.backup.identitySecretRef or, for a new cluster, in \
-         spec.bootstrap.restore.identitySecretRef. If you run the backup agent by hand, pass \
-         --identity FILE"
+        "no decryption key is configured. Put the `age-keygen` key file in a Secret, and set \
+         spec.backup.identitySecretRef or spec.bootstrap.restore.identitySecretRef. Outside \
+         Kubernetes, pass --identity FILE"
     )]
     NotNamed,
     #[error(
-        "no decryption key was found. The Secret named in identitySecretRef is missing or has no \
-         {SECRET_KEY_PREFIX} line. Create the Secret from an `age-keygen` key file that has no \
-         passphrase. If you run the backup agent by hand, check its --identity file"
+        "the Secret named in identitySecretRef, or the --identity file, is missing or has no \
+         {SECRET_KEY_PREFIX} line. Create it from an `age-keygen` key file without a passphrase"
     )]
     NoKey,
     /// A key file contains a malformed secret key, and none of the valid keys decrypts the backup.
     #[error(
         "the secret key on line {line} of {file} is truncated or malformed. Copy the key again \
-         from the original key file into the Secret named in identitySecretRef. If you run the \
-         backup agent by hand, fix its --identity file"
+         into the Secret named in identitySecretRef, or the --identity file"
     )]
     Misspelt {
         file: String,
@@ -48,9 +45,8 @@ pub enum DecryptionKeyError {
         line: usize,
     },
     #[error(
-        "none of the configured secret keys matches. Add the secret key that was in use at backup \
-         time to the Secret named in identitySecretRef. If you run the backup agent by hand, add \
-         the key to its --identity file"
+        "none of the configured secret keys matches. Add the matching key to the Secret named in \
+         identitySecretRef, or the --identity file"
     )]
     OtherKey,
 }
