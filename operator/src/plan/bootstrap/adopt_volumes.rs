@@ -46,23 +46,21 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             // A new member's PVC is annotated only once the member answers. Half of the members overlap every quorum.
             None if annotated * 2 >= observed.left.len() => {
                 return Some(format!(
-                    "PVC {name} does not record which member's data it holds, probably because its \
-                     member had just joined. If all PVCs of the deleted cluster still exist, \
-                     delete PVC {name}. The operator then replaces the member, or explains how to \
-                     recover quorum if too few voters remain. If PVCs are missing, restore the \
-                     data into an EtcdCluster with another name"
+                    "PVC {name} does not record its member, which probably had just joined. If no \
+                     PVC is missing, delete PVC {name}. The operator then replaces the member or \
+                     offers a quorum recovery. If a PVC is missing, restore the data into an \
+                     EtcdCluster with another name"
                 ));
             }
             None => {
                 return Some(format!(
-                    "PVC {name} does not record which member's data it holds, so it cannot be \
-                     adopted. {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} does not record its member. {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
-                    "PVC {name} cannot be adopted, because it is a copy of an original PVC, and \
-                     its data may not match the other PVCs. {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} is a copy and may not match the other PVCs. \
+                     {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
@@ -77,8 +75,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
 }
 
 const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
-    name. In its spec.bootstrap.restore, set store.volume.claimName to the PVC's name, and set the \
-    file field to the path of member/snap/db within the volume";
+    name. In spec.bootstrap.restore, set store.volume.claimName to this PVC and file to the path \
+    of member/snap/db";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

@@ -27,9 +27,8 @@ const MIN_ETCD_3_5_PATCH_FOR_JOIN: u16 = 19;
 ///
 /// Before it promotes a learner, the operator checks in the leader's metrics that the learner is connected. Any voter
 /// may become the leader, so all voters must serve metrics.
-pub(in crate::plan) const METRICS_UNREADABLE_MESSAGE: &str = "does not serve /metrics to the \
-    operator, which needs the metrics to promote new members safely. If that member runs with \
-    --listen-client-http-urls, remove the flag, because it moves /metrics away from the client URL";
+pub(in crate::plan) const METRICS_UNREADABLE_MESSAGE: &str = "does not serve /metrics at its \
+    client URL. If that member runs with --listen-client-http-urls, remove the flag";
 
 /// Returns a plan that accepts or rejects the request to join an external etcd cluster (`spec.bootstrap.join`). Returns
 /// `None` if there is no such request.
@@ -92,10 +91,9 @@ fn why_member_blocks_join(
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
         let ours = identity.member_name(ordinal);
         return Some(format!(
-            "of that cluster already has the peer URL that this EtcdCluster needs for its own pod \
-             {ours}. If the existing member is left over from a deleted EtcdCluster with the same \
-             name as this one, remove the member by its ID with {leave}. Otherwise give this \
-             EtcdCluster another name"
+            "already has the peer URL that pod {ours} needs. If that member is left over from a \
+             deleted EtcdCluster with this name, run {leave}. Otherwise give this EtcdCluster \
+             another name"
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
@@ -154,11 +152,10 @@ fn describe_member_error(
     let remedy = if versions.all(|it| it.is_some_and(EtcdVersion::is_defragmentation_safe)) {
         "Compact and defragment the existing cluster, then disarm the alarm"
     } else {
-        "Raise the existing members' --quota-backend-bytes, then disarm the alarm. Defragmentation \
-         can corrupt data before etcd 3.5.23 and in 3.6.0 to 3.6.4, so upgrade any such member \
-         before you defragment"
+        "Raise the members' --quota-backend-bytes, then disarm the alarm. Do not defragment etcd \
+         older than 3.5.23, or 3.6.0 to 3.6.4, because that can corrupt data"
     };
-    format!("reports {error}, which means that a database has reached its quota. {remedy}")
+    format!("reports {error}. {remedy}")
 }
 
 fn why_version_blocks_join(desired: &Desired, version: &str) -> Option<String> {

@@ -15,14 +15,12 @@ pub(super) fn find_client_access_problem(
     let has_certificates = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
     let is_plaintext = endpoints.iter().any(|url| !url.trim().starts_with("https://"));
     let why = if target.authenticates && !target.access.is_root {
-        "authentication is enabled in that cluster, and the operator has no credentials with the \
-         root role. Set spec.bootstrap.join.secretRef to a Secret with the credentials of a user \
-         with that role (username and password, or a client certificate). Alternatively, run \
-         `etcdctl auth disable`, which lets every client read and write all keys"
+        "that cluster requires authentication. Set spec.bootstrap.join.secretRef to a Secret with \
+         the credentials of a user with the root role. Alternatively, run `etcdctl auth disable`, \
+         which lets every client read and write all keys"
     } else if target.authenticates && !has_certificates {
-        "authentication is enabled in that cluster, and will also apply to the members that this \
-         EtcdCluster adds. The operator logs in to those members with a client certificate, so \
-         set spec.tls.clientCertificates to true"
+        "that cluster requires authentication, so the operator needs a client certificate for the \
+         new members. Set spec.tls.clientCertificates to true"
     } else if target.access.issues_jwt == Some(true) && !uses_jwt_auth_tokens(desired) {
         // A member with simple tokens would also register each login there as a token that anyone can guess.
         "the existing members issue JWTs, which the new members would reject. Copy the existing \
@@ -58,16 +56,15 @@ pub(super) fn why_peer_is_inaccessible(
     match urls.find(|url| url.starts_with("https://") != identity.secure_peers) {
         Some(url) if identity.secure_peers => {
             return Some(format!(
-                "has a peer URL without TLS ({url}). The new members would use peer TLS, because \
-                 the Secret in spec.bootstrap.join.secretRef has peer-ca.crt. Remove peer-ca.crt \
-                 and peer-ca.key from that Secret, or switch all members' peer URLs to TLS"
+                "has a peer URL without TLS ({url}). Remove peer-ca.crt and peer-ca.key from the \
+                 Secret in spec.bootstrap.join.secretRef, or switch all peer URLs to TLS"
             ));
         }
         Some(url) => {
             return Some(format!(
-                "has a peer URL that uses TLS ({url}), so the new members need the peer CA. Set \
-                 spec.bootstrap.join.secretRef to a Secret with the members' peer CA as \
-                 peer-ca.crt. If you have the CA's private key, add it as peer-ca.key"
+                "has a peer URL that uses TLS ({url}). Set spec.bootstrap.join.secretRef to a \
+                 Secret with the peer CA as peer-ca.crt and, if you have it, the CA's key as \
+                 peer-ca.key"
             ));
         }
         None => {}
@@ -75,22 +72,19 @@ pub(super) fn why_peer_is_inaccessible(
     let url = member.peer_urls.join(", ");
     Some(match target.access.peer_problems.get(&member.id)? {
         PeerTlsProblem::Untrusted(why) => format!(
-            "presents a certificate at {url} that the new members would reject ({why}). Check that \
-             the certificate is valid for that host, and that its CA is in peer-ca.crt of the \
-             Secret in spec.bootstrap.join.secretRef"
+            "has an untrusted certificate at {url} ({why}). Check that the certificate names that \
+             host, and that its CA is in peer-ca.crt of the Secret in \
+             spec.bootstrap.join.secretRef"
         ),
         PeerTlsProblem::Rejected if target.access.has_peer_ca_key => format!(
-            "rejects the new members' peer certificate at {url}. The operator signed the \
-             certificate with peer-ca.key from the Secret in spec.bootstrap.join.secretRef. Check \
-             that the member's --peer-trusted-ca-file has that key's CA, and that the member does \
-             not restrict peers with --peer-cert-allowed-cn or --peer-cert-allowed-hostname"
+            "rejects the new members' certificate at {url}. Check that the member's \
+             --peer-trusted-ca-file has the CA of peer-ca.key, and that --peer-cert-allowed-cn \
+             and --peer-cert-allowed-hostname are unset"
         ),
         PeerTlsProblem::Rejected => format!(
-            "rejects the new members' peer certificate at {url}. To let the operator sign with the \
-             existing peer CA, add that CA's key as peer-ca.key to the Secret in \
-             spec.bootstrap.join.secretRef. Or append peer.crt of Secret {}, which is the \
-             operator's CA certificate, to each existing member's --peer-trusted-ca-file and \
-             restart those members one at a time",
+            "rejects the new members' certificate at {url}. Add peer-ca.key to the Secret in \
+             spec.bootstrap.join.secretRef. Or append peer.crt of Secret {} to each member's \
+             --peer-trusted-ca-file and restart the members one at a time",
             identity.ca_secret_name()
         ),
         PeerTlsProblem::Unreachable(why) => format!(

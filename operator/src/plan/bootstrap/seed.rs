@@ -278,9 +278,8 @@ impl InitialDataDirectoryPlanner<'_> {
         let (why, wanted) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
         Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
             Some(class) if may_be_wrong_storage_class(class, wanted, why) => format!(
-                "PVC {claim_name} is not bound and has the StorageClass {class}, but the spec asks \
-                 for {}. If {class} is wrong, delete the PVC. Pod {name}, which initializes the \
-                 volume, reports \"{why}\"",
+                "PVC {claim_name} is not bound and has the StorageClass {class}, but the spec \
+                 asks for {}. If {class} is wrong, delete the PVC. Pod {name} reports \"{why}\"",
                 display_storage_class(wanted.unwrap_or_default()),
                 class = display_storage_class(class)
             ),

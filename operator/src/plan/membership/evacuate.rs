@@ -211,10 +211,7 @@ fn why_pod_needs_restart(
     pod: &PodView,
 ) -> Option<&'static str> {
     if lost_ca::pod_trusts_only_lost_authorities(observed, pod) {
-        return Some(
-            "it needs a new pod, because it trusts only a CA whose private key was lost. Until \
-             then, no new member can connect to it",
-        );
+        return Some("it needs a new pod, because it trusts only a CA whose private key was lost");
     }
     let keeps_exiting = !pod.running
         && observed.status_response_by_ordinal(ordinal).is_none()

@@ -209,10 +209,8 @@ pub(in crate::plan) fn advice_on_possible_network_partition(
     let command = approval.kubectl_command(identity);
     let (members, those) = describe_external_members(&names);
     let message = format!(
-        "{members} may still be serving, with a network partition between {those} and this \
-         EtcdCluster's pods. Check that network connection, and repair it if needed. Only if you \
-         are certain that {those} will never start again, run this command as is to let the \
-         operator drop {those} from the cluster: {command}"
+        "{members} may still be serving, with a network partition in between, so check the \
+         network. Only if {those} will never start again, run this command as is: {command}"
     );
     Some(RecoveryAdvice { message, approvals: vec![approval] })
 }

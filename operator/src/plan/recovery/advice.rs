@@ -31,10 +31,9 @@ const RECREATE_UNUSED_CLUSTER_HINT: &str = ". The operator has never seen this c
     PVCs and start over";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
-pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, and the data lasts \
-    only as long as the pod, so do not delete the pod yet. First save the data with `etcdctl \
-    snapshot save`. If that command gets no answer, copy `member/snap/db` out of the data \
-    directory";
+pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so do not delete the \
+    pod yet, or the data will be lost. Save the data with `etcdctl snapshot save`. If that fails, \
+    copy the file `member/snap/db`";
 
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
@@ -59,7 +58,7 @@ pub(in crate::plan) fn quorum_loss_advice(
             .filter(|it| is_learner_ahead_of_survivor_and_backups(it, survivor, observed))
         {
             Some(learner) => format!(
-                "there are two options. {}. The second option, which loses more data, is to",
+                "{}. A second option, which loses more data, is to",
                 capitalize(&advice_for_restore_from_learner(desired, observed, &learner))
             ),
             None => "if you cannot bring back the missing members,".to_owned(),
@@ -99,7 +98,7 @@ pub(in crate::plan) fn advice_for_deleted_pvc(
     let Some((stored, restore)) = stored.zip(restore_request_for_latest_backup(observed, now))
     else {
         let message = format!(
-            "member {member} cannot be restarted to recover quorum: {}",
+            "member {member} cannot be restarted: {}",
             advice_for_saving_member_data(desired, observed, ordinal)
         );
         return RecoveryAdvice { message, ..RecoveryAdvice::default() };
@@ -107,9 +106,8 @@ pub(in crate::plan) fn advice_for_deleted_pvc(
     let RecoveryAdvice { message: steps, approvals } =
         restore_steps(&desired.identity, observed, restore);
     let message = format!(
-        "member {member} cannot be restarted to recover quorum: its PVC was deleted, and the data \
-         lasts only as long as the pod. Instead, restore revision {stored}, the latest in the \
-         backup store, which includes every write that {member} has. To restore, {steps}"
+        "restarting {member} would lose its data, because its PVC was deleted. The backup store \
+         has all of that member's writes. To restore revision {stored}, {steps}"
     );
     RecoveryAdvice { message, approvals }
 }
@@ -134,17 +132,16 @@ pub(in crate::plan) fn advice_for_saving_member_data(
     let is_voter = |id: u64| members.iter().any(|it| it.id == id && !it.learner);
     let has_external_copy = observed.others.reports().any(|it| is_voter(it.member_id));
     let save = format!(
-        "{SAVE_DATA_FIRST_HINT}. You can then restore the saved file by setting \
-         spec.bootstrap.restore.file in an EtcdCluster with another name"
+        "{SAVE_DATA_FIRST_HINT}. Restore the saved file into an EtcdCluster with another name \
+         (spec.bootstrap.restore.file)"
     );
     if !has_backup && !has_external_copy && !observed.pods.keys().any(has_lasting_copy) {
         return save;
     }
     let member = desired.identity.member_name(ordinal);
     format!(
-        "{save}. The alternative to that restore is to delete the pod, which loses the writes that \
-         only {member} has, unless the saved file has them. If you accept that loss, run `kubectl \
-         delete pod {member} -n {namespace}`"
+        "{save}. Deleting the pod instead loses the writes that only {member} has. To accept that \
+         loss, run `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
@@ -177,10 +174,9 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Recov
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {name} still runs and may have the newest data, but the operator \
-         cannot log in to it. If you cannot bring back the missing voters, prepare a quorum \
-         recovery. (1) Save the data directory of {name}. (2) To avoid a split brain, \
-         {STOP_EXTERNAL_MEMBERS_ADVICE}. (3) Delete any Service that routes their client URLs to \
-         this cluster. This message will then show how to recover",
+         cannot log in. If the missing voters cannot return, save that member's data directory, \
+         {STOP_EXTERNAL_MEMBERS_ADVICE}, and delete any Service that routes their client URLs to \
+         this cluster. The next step then appears here",
         name = voter.name
     );
     Some(RecoveryAdvice { message, ..RecoveryAdvice::default() })
@@ -203,10 +199,8 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
-            "if you cannot bring back the missing voters, you can recover from {member}, which has \
-             the newest data of the voters that answer. Recovering while any external member runs \
-             could cause a split brain, so first {STOP_EXTERNAL_MEMBERS_ADVICE}. This message will \
-             then show the next step"
+            "if the missing voters cannot return, you can recover from {member}. To avoid a split \
+             brain, first {STOP_EXTERNAL_MEMBERS_ADVICE}. The next step then appears here"
         ));
     }
     let (url, _) = newest?;
@@ -216,11 +210,10 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let stored = highest_revision_in_backup_store(observed).map(|it| format!(" (revision {it})"));
     let stored = stored.unwrap_or_default();
     Some(format!(
-        "an external member has the newest data, but the operator cannot restart that member to \
-         recover quorum. If you cannot bring back the missing voters, run `etcdctl snapshot save \
-         --endpoints={url} etcd.db`. Then create an EtcdCluster with another name from that file \
-         (spec.bootstrap.restore.file). For other options, such as a backup{stored}, \
-         {STOP_EXTERNAL_MEMBERS_ADVICE}, and this message will show the next step"
+        "an external member has the newest data. If the missing voters cannot return, run \
+         `etcdctl snapshot save --endpoints={url} etcd.db`. Restore that file into an EtcdCluster \
+         with another name (spec.bootstrap.restore.file). To see other options, such as a \
+         backup{stored}, {STOP_EXTERNAL_MEMBERS_ADVICE}"
     ))
 }
 
@@ -235,10 +228,7 @@ fn unresponsive_voter_advice(
     let silent = loss.silent.iter().find(|(member, _)| identity.ordinal_of_name(member).is_some());
     let (mut steps, mut approvals) = (Vec::new(), Vec::new());
     if let Some((member, _)) = silent {
-        steps.push(format!(
-            "However, {member} still has its volume, so get its pod running again. If its node is \
-             down, bring the node back"
-        ));
+        steps.push(format!("However, {member} still has its volume, so get its pod running"));
     }
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
     let external = external_removal::unapproved_voter_names_and_approval(identity, observed);
@@ -246,8 +236,8 @@ fn unresponsive_voter_advice(
         let command = removal.kubectl_command(identity);
         let (members, those) = describe_external_members(&names);
         steps.push(format!(
-            "Bring back {members}. If {those} will never start again, run this command as is to \
-             declare the loss and get the next steps: {command}"
+            "Bring back {members}. If {those} will never start again, run this command as is: \
+             {command}"
         ));
         approvals.push(removal);
     }
@@ -281,10 +271,7 @@ fn advice_for_restore_from_learner(
         return format!("{copy}, but {SAVE_DATA_FIRST_HINT}");
     }
     let steps = describe_database_restore_steps(identity, learner.ordinal, learner.id);
-    format!(
-        "{copy}, which you can restore only into a new cluster. To use that copy if the voters are \
-         gone for good, {steps}"
-    )
+    format!("{copy}. To use that copy if the missing voters cannot return, {steps}")
 }
 
 /// Returns instructions that tell the user how to restore a cluster from the database file of member `id`. The file is
@@ -345,9 +332,7 @@ fn advice_when_no_voter_survives(
     let revision = highest_revision_in_backup_store(observed)
         .filter(|_| is_newest_archived_revision_known(observed));
     let what = match (&restore, revision) {
-        _ if repeated.is_some() => {
-            "repeat this cluster's most recent restore, as nothing was backed up since".to_owned()
-        }
+        _ if repeated.is_some() => "repeat the last restore, as no later backup exists".to_owned(),
         (Some(_), Some(revision)) => {
             format!("restore revision {revision}, the latest in the backup store")
         }
@@ -379,13 +364,11 @@ fn advice_when_no_voter_survives(
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => format!(
             "no reachable voter has the data. Unless you can get a lost volume or node back, \
-             {what}. {run}. The alternative is to restore from a learner, whose data is no newer \
-             than the data in the backup store. {}",
+             {what}. {run}. The second option has no newer data. {}",
             capitalize(&steps)
         ),
         Some((_, steps)) => format!(
-            "no reachable voter has the data. There are two options. {}. The second option is to \
-             {what}. {run}",
+            "no reachable voter has the data. {}. A second option is to {what}. {run}",
             capitalize(&steps)
         ),
     };
@@ -438,33 +421,27 @@ fn advice_for_recovery_from_survivor(
         let RecoveryAdvice { message: steps, mut approvals } =
             restore_steps(identity, observed, restore);
         let message = format!(
-            "{start} restore revision {stored}, the latest in the backup store. To do so, {steps}. \
-             Another option is to recover from {member} alone, which has only revision {revision}, \
-             and lose all later writes. For that option, {recover}"
+            "{start} restore revision {stored} from the backup store. To do so, {steps}. If you \
+             recover from {member} instead, which has only revision {revision}, you lose all \
+             later writes. To accept that loss, {recover}"
         );
         approvals.push(recovery);
         return RecoveryAdvice { message, approvals };
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_newest_archived_revision_known(observed) => {
-            ". The continuous backup may have more recent data, but its pod does not answer. If \
-             you can, fix that pod first, and then read this message again"
+            ". The continuous backup may have more recent data, so first try to fix its pod, \
+             which does not answer"
                 .to_owned()
         }
         (Some(revision), Some(stored)) if revision == stored => {
-            format!(". Restoring the backup (also at revision {stored}) would lose the same writes")
+            format!(". The backup is also at revision {stored}")
         }
         (Some(revision), Some(stored)) => {
-            let amount = if revision > stored { "more" } else { "less" };
-            format!(
-                ". Restoring the backup (revision {stored}) would lose {amount}, as {member} is at \
-                 revision {revision}"
-            )
+            let age = if revision > stored { "older" } else { "newer" };
+            format!(". The backup is {age} than {member} (revision {stored} versus {revision})")
         }
-        (None, Some(stored)) => format!(
-            ". The operator cannot tell whether restoring the backup (revision {stored}) would \
-             lose less"
-        ),
+        (None, Some(stored)) => format!(". The backup (revision {stored}) may be newer"),
         (_, None) => String::new(),
     };
     let message = format!(
@@ -539,15 +516,15 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
     let mismatch = desired.recovery_token.as_ref();
     let mismatch = mismatch.map(|given| {
         format!(
-            "the annotation value {given:?} of etcd.etcd.io/recover-quorum is ignored, because it \
-             is mistyped or belongs to another outage"
+            "the annotation value {given:?} of recover-quorum does not match this outage and is \
+             ignored"
         )
     });
     let stop = observed.second_cluster.map(|_| {
         let first = desired.identity.member_name(0);
         format!(
-            "stop the clients now. After losing its data, {first} restarted as a separate, empty \
-             cluster, and anything that clients write there will be lost"
+            "stop the clients now, because {first} restarted as a separate, empty cluster whose \
+             writes will be lost"
         )
     });
     mismatch.into_iter().chain(stop).collect()

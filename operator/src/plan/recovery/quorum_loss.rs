@@ -164,10 +164,8 @@ impl fmt::Display for QuorumLoss {
         }
         match self.external {
             0 => {}
-            1 => parts.push("One external voter (not run by this operator) is up".to_owned()),
-            count => {
-                parts.push(format!("{count} external voters (not run by this operator) are up"))
-            }
+            1 => parts.push("One external voter is up".to_owned()),
+            count => parts.push(format!("{count} external voters are up")),
         }
         f.write_str(&parts.join(". "))
     }

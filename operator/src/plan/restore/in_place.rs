@@ -220,12 +220,10 @@ fn why_deleted_pvc_blocks_restore(desired: &Desired, observed: &Observed) -> Opt
     let member = deleted_claim::name_of_member_with_deleted_pvc(desired, observed)?;
     let mut deleted = observed.claims.values().filter(|it| it.terminating);
     let remedy = if !has_corrupt_alarm(observed) {
-        "The operator first copies the data to a replacement member, and the restore can start \
-         after that"
+        "The operator first copies the data to a replacement member"
     } else if deleted.any(|it| it.kept == Some(DroppedMemberDataRetention::Claim)) {
-        "To let the restore start, save the data with `etcdctl snapshot save`, and only then \
-         delete the pod, which destroys the member's data. The operator cannot protect that data, \
-         because it lacks permission to set the PersistentVolume to Retain"
+        "Save the data with `etcdctl snapshot save`. Only then delete the pod, which destroys the \
+         member's data"
     } else {
         // The alarm blocks the replacement, so the restore retains the volume instead.
         return None;
@@ -241,13 +239,10 @@ fn has_corrupt_alarm(observed: &Observed) -> bool {
 }
 
 const STOP_WRITES_MESSAGE_SUFFIX: &str = ". Stop all writes now, because the restore will erase \
-    any write that comes too late for that backup";
+    any write that misses that backup";
 
 fn describe_pre_restore_backup(name: &str) -> String {
-    format!(
-        "the operator first saves the current data as EtcdBackup {name}, so that you can undo the \
-         restore"
-    )
+    format!("the safety backup {name}, which lets you undo the restore,")
 }
 
 pub(in crate::plan) fn pending_restore_wait_reason(
@@ -266,7 +261,8 @@ pub(in crate::plan) fn pending_restore_wait_reason(
     let (why, fault) = match &view.first {
         PreRestoreBackupProgress::Done => return None,
         PreRestoreBackupProgress::Make(name) => {
-            (format!("{}{STOP_WRITES_MESSAGE_SUFFIX}", describe_pre_restore_backup(name)), false)
+            let backup = describe_pre_restore_backup(name);
+            (format!("{backup} must complete first{STOP_WRITES_MESSAGE_SUFFIX}"), false)
         }
         PreRestoreBackupProgress::Awaited { name, message, failed } => {
             let state = if *failed { "has failed" } else { "is not complete yet" };
@@ -281,15 +277,15 @@ pub(in crate::plan) fn pending_restore_wait_reason(
             // all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
                 true => {
-                    ". To restore without that backup, append /anyway to the value of the \
-                     annotation etcd.etcd.io/restore"
+                    ". To skip that backup, append /anyway to the value of the annotation \
+                     etcd.etcd.io/restore"
                 }
                 false => "",
             };
             let why = message.as_ref().map(|message| format!(": {message}{advice}"));
             let why = why.unwrap_or_else(|| STOP_WRITES_MESSAGE_SUFFIX.to_owned());
             let backup = describe_pre_restore_backup(name);
-            (format!("{backup}. That backup {state}{why}"), *failed || cannot)
+            (format!("{backup} {state}{why}"), *failed || cannot)
         }
     };
     Some(Waiting::RestorePending { why, fault })

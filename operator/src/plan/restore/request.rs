@@ -64,14 +64,13 @@ pub(crate) fn why_restore_request_is_rejected(
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_outage_ended(observed, outage) => {
-            "That request was valid only during an outage that has ended. Restoring now could \
-             erase newer writes"
+            "The request was for an outage that has ended, so restoring now could erase newer \
+             writes"
                 .to_owned()
         }
         // A recorded request has been checked, so one failed call must not reject it.
         _ if serves && recorded.is_none() && is_target_revision_unverifiable(observed) => {
-            "The operator could not check that the requested revision exists, because none of the \
-             members that it runs answered. Bring one of them back before you retry"
+            "No member that the operator runs answered to confirm the revision, so bring one back"
                 .to_owned()
         }
         _ if serves => why_restore_target_is_in_future(desired, observed, now)
@@ -79,9 +78,8 @@ pub(crate) fn why_restore_request_is_rejected(
         _ => return None,
     };
     Some(format!(
-        "the value {value} of the annotation {RESTORE_ANNOTATION} is rejected, so this restore \
-         will not run. {why}. To clear this message, remove the restore annotation. Once the \
-         message is gone, you can request a new restore"
+        "the restore request {value} is rejected. {why}. Remove the annotation \
+         {RESTORE_ANNOTATION}, and wait until this message is gone before any new request"
     ))
 }
 
@@ -144,9 +142,8 @@ fn why_restore_target_is_in_future(
             // After a quorum recovery, the store may have revisions that the cluster has not reached again.
             let obstacle = why_restore_or_its_backup_is_delayed(desired, observed, now)?;
             Some(format!(
-                "Revision {revision} was ahead of the cluster (revision {current}), so it may be a \
-                 typo, and the operator does not keep such a request waiting. If the revision is \
-                 correct, fix the cause of the wait before you retry: {obstacle}"
+                "Revision {revision} was ahead of the cluster (revision {current}) and may be a \
+                 typo. If the revision is correct, fix this first: {obstacle}"
             ))
         }
     }
@@ -186,8 +183,7 @@ fn why_restore_or_its_backup_is_delayed(
         requested_at.is_some_and(|it| now.duration_since(it.0) > PRE_RESTORE_BACKUP_START_TIMEOUT);
     let reason = observed.restore_request.as_ref()?.backup_reason;
     if reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue) {
-        let why = "the EtcdBackup that the operator takes before a restore is failing or has not \
-            started";
+        let why = "the safety backup is failing or has not started";
         return Some(why.to_owned());
     }
     fault.then_some(why)
@@ -219,7 +215,7 @@ fn why_restore_request_expired(recorded: &RestoreStatus, now: Timestamp) -> Opti
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_RESTORE_REQUEST_TIMEOUT.as_mins();
         return Some(format!(
-            "The request expired after being blocked for {minutes} minutes. Its last message was \
+            "The request expired after being blocked for {minutes} minutes with the message \
              \"{why}\""
         ));
     }
