@@ -100,7 +100,7 @@ spec:
           annotations:
             runbook_url: docs/runbooks/by-alert.md#no-recent-backup
             summary: 'continuous backup of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} is not archiving writes'
-            description: 'spec.backup.continuous is set. For the reason, run `kubectl logs` on the log archiver pod, whose name ends with -follow.'
+            description: 'spec.backup.continuous is set. For the reason, run `kubectl logs` on the continuous backup pod, whose name ends with -follow.'
         - alert: EtcdCertificateEnds
           expr: etcd_operator_cluster_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
           labels: {severity: critical}
