@@ -115,7 +115,7 @@ fn snapshot_is_advised_when_only_external_members_have_data() {
     observed.membership = Membership::Unknown { why: "no leader".to_owned() };
     let message = plan(&desired, &observed, NOW).waiting.expect("advice").to_string();
     assert!(
-        message.contains("One external voter (not run by this operator) is up")
+        message.contains("One external voter is up")
             && message.contains("snapshot save --endpoints="),
         "{message}"
     );

@@ -70,12 +70,9 @@ fn a_restore_comes_first_when_the_store_is_ahead_of_the_survivor() {
     let (desired, mut observed) = with_survivor(9);
     let (message, approvals) = message_and_approvals(&desired, &observed);
     assert_eq!(approvals, [RECOVERY_APPROVAL]);
-    assert!(
-        message.contains("(revision 7) would lose more, as demo-0 is at revision 9"),
-        "{message}"
-    );
+    assert!(message.contains("The backup is older than demo-0 (revision 7 versus 9)"), "{message}");
     let (message, _) = message_and_approvals(&desired, &with_survivor(7).1);
-    assert!(message.contains("(also at revision 7) would lose the same writes"), "{message}");
+    assert!(message.contains("The backup is also at revision 7"), "{message}");
 
     enable_continuous_backup(&mut observed, Some(10));
     assert_eq!(message_and_approvals(&desired, &observed).1, [RESTORE_APPROVAL, RECOVERY_APPROVAL]);

@@ -77,7 +77,7 @@ mod tests {
         for wrong in ["b", "", "demo/b", ID, &format!("{ID}/"), &format!("{ID}/b/c")] {
             let result = parse_restore_annotation(wrong, ID).expect("a result");
             let message = result.expect_err("an invalid value");
-            assert!(message.contains(&format!("write {ID}/NAME")), "{message}");
+            assert!(message.contains(&format!("Write {ID}/NAME")), "{message}");
         }
     }
 }
