@@ -211,7 +211,8 @@ fn describe_other_targets(
     match recommended {
         Some(BackupManifest { name, revision, .. }) => format!(
             ", because the change log lacks that time{nearest}. Restore backup \"{name}\" by name \
-             to get revision {revision}, which may include later writes"
+             to get revision {revision}, which may lack writes from before that time or include \
+             later ones"
         ),
         None => format!(
             "{nearest}. Choose another restore target. Available backups: {}",

@@ -31,7 +31,7 @@ const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
 /// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
 /// empty cluster at the old address.
 const DISABLE_RESTARTS_HINT: &str = "Keep each external member running but disable its automatic \
-    restart, which could create a second cluster";
+    restart, because a restart without data could create a second cluster";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {

@@ -46,10 +46,10 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             // A new member's PVC is annotated only once the member answers. Half of the members overlap every quorum.
             None if annotated * 2 >= observed.left.len() => {
                 return Some(format!(
-                    "PVC {name} does not record its member, which probably had just joined. If no \
-                     PVC is missing, delete PVC {name}. The operator then replaces the member or \
-                     offers a quorum recovery. If a PVC is missing, restore the data into an \
-                     EtcdCluster with another name"
+                    "PVC {name} does not record its member, which probably had just joined. If all \
+                     PVCs of the deleted cluster still exist, delete PVC {name}. The operator then \
+                     replaces the member or offers a quorum recovery. If a PVC is missing, restore \
+                     the data into an EtcdCluster with another name"
                 ));
             }
             None => {
@@ -76,7 +76,7 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
 
 const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
     name. In spec.bootstrap.restore, set store.volume.claimName to this PVC and file to the path \
-    of member/snap/db";
+    of member/snap/db within the volume";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

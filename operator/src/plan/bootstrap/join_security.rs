@@ -82,9 +82,10 @@ pub(super) fn why_peer_is_inaccessible(
              and --peer-cert-allowed-hostname are unset"
         ),
         PeerTlsProblem::Rejected => format!(
-            "rejects the new members' certificate at {url}. Add peer-ca.key to the Secret in \
-             spec.bootstrap.join.secretRef. Or append peer.crt of Secret {} to each member's \
-             --peer-trusted-ca-file and restart the members one at a time",
+            "rejects the new members' certificate at {url}. Add the existing peer CA's key as \
+             peer-ca.key to the Secret in spec.bootstrap.join.secretRef. Or append peer.crt of \
+             Secret {} to each member's --peer-trusted-ca-file and restart the members one at a \
+             time",
             identity.ca_secret_name()
         ),
         PeerTlsProblem::Unreachable(why) => format!(

@@ -210,7 +210,8 @@ pub(in crate::plan) fn advice_on_possible_network_partition(
     let (members, those) = describe_external_members(&names);
     let message = format!(
         "{members} may still be serving, with a network partition in between, so check the \
-         network. Only if {those} will never start again, run this command as is: {command}"
+         network. Only if you are certain that {those} will never start again, run this command as \
+         is to drop {those}: {command}"
     );
     Some(RecoveryAdvice { message, approvals: vec![approval] })
 }

@@ -32,8 +32,8 @@ const RECREATE_UNUSED_CLUSTER_HINT: &str = ". The operator has never seen this c
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
 pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so do not delete the \
-    pod yet, or the data will be lost. Save the data with `etcdctl snapshot save`. If that fails, \
-    copy the file `member/snap/db`";
+    pod yet, or the data will be lost. Save the data with `etcdctl snapshot save`. If that fails \
+    or hangs, copy `member/snap/db` out of the pod";
 
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
@@ -174,9 +174,9 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Recov
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {name} still runs and may have the newest data, but the operator \
-         cannot log in. If the missing voters cannot return, save that member's data directory, \
-         {STOP_EXTERNAL_MEMBERS_ADVICE}, and delete any Service that routes their client URLs to \
-         this cluster. The next step then appears here",
+         cannot log in. If the missing voters cannot return, first save that member's data \
+         directory. Then, to avoid a split brain, {STOP_EXTERNAL_MEMBERS_ADVICE}, and delete any \
+         Service that routes their client URLs to this cluster. The next step then appears here",
         name = voter.name
     );
     Some(RecoveryAdvice { message, ..RecoveryAdvice::default() })
@@ -210,10 +210,10 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let stored = highest_revision_in_backup_store(observed).map(|it| format!(" (revision {it})"));
     let stored = stored.unwrap_or_default();
     Some(format!(
-        "an external member has the newest data. If the missing voters cannot return, run \
-         `etcdctl snapshot save --endpoints={url} etcd.db`. Restore that file into an EtcdCluster \
-         with another name (spec.bootstrap.restore.file). To see other options, such as a \
-         backup{stored}, {STOP_EXTERNAL_MEMBERS_ADVICE}"
+        "an external member has the newest data. If the missing voters cannot return, run `etcdctl \
+         snapshot save --endpoints={url} etcd.db`. Restore that file into an EtcdCluster with \
+         another name (spec.bootstrap.restore.file). For other options, such as a backup{stored}, \
+         save that snapshot first, then {STOP_EXTERNAL_MEMBERS_ADVICE}"
     ))
 }
 
@@ -236,8 +236,8 @@ fn unresponsive_voter_advice(
         let command = removal.kubectl_command(identity);
         let (members, those) = describe_external_members(&names);
         steps.push(format!(
-            "Bring back {members}. If {those} will never start again, run this command as is: \
-             {command}"
+            "Bring back {members}. If {those} will never start again, run this command as is to \
+             declare the loss: {command}"
         ));
         approvals.push(removal);
     }
@@ -364,7 +364,7 @@ fn advice_when_no_voter_survives(
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => format!(
             "no reachable voter has the data. Unless you can get a lost volume or node back, \
-             {what}. {run}. The second option has no newer data. {}",
+             {what}. {run}. A learner's copy is an alternative, but is no newer. {}",
             capitalize(&steps)
         ),
         Some((_, steps)) => format!(
@@ -441,7 +441,9 @@ fn advice_for_recovery_from_survivor(
             let age = if revision > stored { "older" } else { "newer" };
             format!(". The backup is {age} than {member} (revision {stored} versus {revision})")
         }
-        (None, Some(stored)) => format!(". The backup (revision {stored}) may be newer"),
+        (None, Some(stored)) => {
+            format!(". The backup (revision {stored}) may be newer than {member}")
+        }
         (_, None) => String::new(),
     };
     let message = format!(
@@ -516,8 +518,8 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
     let mismatch = desired.recovery_token.as_ref();
     let mismatch = mismatch.map(|given| {
         format!(
-            "the annotation value {given:?} of recover-quorum does not match this outage and is \
-             ignored"
+            "the annotation value {given:?} of etcd.etcd.io/recover-quorum does not match this \
+             outage and is ignored"
         )
     });
     let stop = observed.second_cluster.map(|_| {

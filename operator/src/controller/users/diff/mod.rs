@@ -98,8 +98,8 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
              minor release"
         ));
     }
-    let json = "Note: with authentication enabled, JSON API clients such as Patroni need a \
-        password login and json.crt from the cluster's client Secret";
+    let json = "Note: EtcdUsers need cluster-wide authentication, so JSON API clients such as \
+        Patroni need a password login and json.crt from the cluster's client Secret";
     all.push(json.to_owned());
     all
 }
