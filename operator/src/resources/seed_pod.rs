@@ -155,13 +155,15 @@ pub(crate) fn render_seed_pod(
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
-/// Adds the member's PVC to the pod `spec`. Also marks the volume of the members' ConfigMap as optional, because that
-/// ConfigMap does not exist yet when this pod starts.
+/// Adds the member's PVC to the pod `spec`, and replaces the volume of the members' ConfigMap with an empty one.
+///
+/// That ConfigMap does not exist yet. An optional volume would be empty too, but the kubelet would first have to start
+/// a watch, which takes two seconds if the node authorizer has not seen the pod yet.
 fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     let Some(volumes) = spec["volumes"].as_array_mut() else { return };
     let config_map = identity.config_map_name();
     for volume in volumes.iter_mut().filter(|it| it["configMap"]["name"] == config_map) {
-        volume["configMap"]["optional"] = json!(true);
+        *volume = json!({"name": volume["name"], "downwardAPI": {}});
     }
     let claim = json!({"claimName": identity.pvc_name(ordinal)});
     volumes.push(json!({"name": identity.data_volume_name(), "persistentVolumeClaim": claim}));
@@ -219,4 +221,20 @@ fn seed_etcd_arguments(
         "--heartbeat-interval=5000".to_owned(),
         "--initial-election-tick-advance=false".to_owned(),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_seed_pod_keeps_its_mounts_but_needs_no_config_map() {
+        let identity = ClusterIdentity::example();
+        let config = json!({"name": "config", "configMap": {"name": identity.config_map_name()}});
+        let users = json!({"name": "own", "configMap": {"name": "own"}});
+        let mut spec = json!({"volumes": [config, users]});
+        add_volumes(&mut spec, &identity, 0);
+        assert_eq!(spec["volumes"][0], json!({"name": "config", "downwardAPI": {}}));
+        assert_eq!(spec["volumes"][1], users);
+    }
 }
