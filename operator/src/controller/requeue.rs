@@ -108,9 +108,10 @@ impl ReconcileRound<'_> {
                 ..
             }
         );
-        let left = too_young
-            .then(|| time_until_etcd_allows_member_add(observed, context.backend.clock.now()))
-            .unwrap_or_default();
+        if !too_young {
+            return NextReconcileTiming::In(pause);
+        }
+        let left = time_until_etcd_allows_member_add(observed, context.backend.clock.now());
         if !left.is_zero() {
             // This wait is expected, so it must not lengthen the delay between the retries that follow it.
             context.memory.reset_backoff(self.cluster);
