@@ -257,3 +257,16 @@ fn backup_request_lost_with_its_pod_is_recreated() {
     };
     assert_eq!([is_planned(1, 9), is_planned(3, 9), is_planned(3, 2)], [false, true, false]);
 }
+
+#[test]
+fn a_pre_upgrade_backup_is_repeated_only_while_all_members_are_healthy() {
+    let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 9);
+    let backups = observed.backups.as_mut().expect("backups");
+    backups.before_upgrade = Some("up-2".into());
+    let first = PreUpgradeBackup { created: NOW, is_complete: true };
+    backups.latest.as_mut().expect("one").upgrades.insert("up".into(), first);
+    observed.status.members.iter_mut().for_each(|it| it.healthy = true);
+    assert_eq!(planned_tasks(&desired, &observed).len(), 1);
+    observed.status.members[2].healthy = false;
+    assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
+}

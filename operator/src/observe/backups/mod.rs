@@ -116,23 +116,12 @@ fn backup_required_before_version_change(
     let latest = latest.cloned().unwrap_or_default();
     let is_outdated =
         latest.completed.is_some_and(|it| now.duration_since(it) >= MAX_BACKUP_AGE_AT_UPGRADE);
-    let needs_another = is_outdated && can_version_change_start(&desired.identity, status, target);
-    pending_pre_upgrade_backup_name(&desired.identity, target, &latest, needs_another)
-}
-
-/// Whether no member runs the minor version of `target` yet, and no unhealthy or external member blocks the change.
-/// Otherwise a repeated backup is useless or cannot complete.
-fn can_version_change_start(
-    identity: &ClusterIdentity,
-    status: &EtcdClusterStatus,
-    target: EtcdVersion,
-) -> bool {
-    status.members.iter().all(|member| {
+    let has_started = status.members.iter().any(|member| {
         let version = member.version.as_ref().and_then(|it| it.parse::<EtcdVersion>().ok());
-        member.healthy
-            && identity.ordinal_of_name(&member.name).is_some()
-            && version.is_some_and(|it| it.minor != target.minor)
-    })
+        desired.identity.ordinal_of_name(&member.name).is_some()
+            && version.is_some_and(|it| it.minor == target.minor)
+    });
+    pending_pre_upgrade_backup_name(&desired.identity, target, &latest, is_outdated && !has_started)
 }
 
 /// Returns the highest etcd version among the members that the operator runs. This can be lower than `status.version`,
@@ -224,7 +213,7 @@ mod tests {
         };
         assert_eq!(awaited(1, true), None);
         assert_eq!(awaited(24, true).as_deref(), Some("demo-to-3-6-ab12-2"));
-        assert_eq!(awaited(24, false), None, "an unhealthy member blocks the upgrade anyway");
+        assert_eq!(awaited(24, false), awaited(24, true));
     }
 
     #[test]

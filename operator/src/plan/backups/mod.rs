@@ -51,12 +51,25 @@ pub(super) fn plan_backup_tasks(
         pre_restore_backup_task(desired, observed, plan),
         removal_backup::pre_removal_backup_task(desired, observed),
         // A pre-upgrade backup taken now would be stale by the time the upgrade may start.
-        backups.filter(|_| !is_deferred()).and_then(pre_upgrade_backup_task),
+        backups
+            .filter(|it| !is_deferred() && !is_repeat_premature(it, observed))
+            .and_then(pre_upgrade_backup_task),
         backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup_task(desired, it, now)),
         archiver::task_to_start_or_stop_archiver(desired, observed, is_restoring, now),
         task_to_compare_drill_with_backup(observed, plan),
     ];
     all.into_iter().flatten().collect()
+}
+
+/// Whether the awaited pre-upgrade backup repeats an earlier one while an unhealthy member blocks the upgrade anyway.
+/// These backups are never pruned, so repeating them would fill the store.
+fn is_repeat_premature(backups: &ObservedBackupState, observed: &Observed) -> bool {
+    // A repeat has the name of the first backup, with a number appended.
+    let first = backups.before_upgrade.as_deref().and_then(|it| it.rsplit_once('-'));
+    let is_repeat = first
+        .zip(backups.latest.as_ref())
+        .is_some_and(|((first, _), latest)| latest.upgrades.contains_key(first));
+    is_repeat && !observed.status.members.iter().all(|it| it.healthy)
 }
 
 /// Returns the task that stops the restore pod, if the user has withdrawn the restore request.
