@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     membership::{data_loss, external_members},
     pods::{fence, lost_ca, maintenance},
-    recovery::quorum_loss::unavailable_since,
+    recovery::quorum_loss::outage_start,
     restore::in_place,
 };
 use crate::{
@@ -162,7 +162,7 @@ fn could_edited_spec_repair_cluster(
     let is_broken = |(ordinal, pod): (&u32, &PodView)| {
         !pod.terminating
             && !fence::is_member_fenced_in_config(desired, observed, *ordinal)
-            && (is_pod_unable_to_start(pod, now)
+            && (is_pod_unable_to_start(pod, voter_last_seen(desired, observed, *ordinal), now)
                 || is_stuck_unready(desired, observed, *ordinal, now))
     };
     // The repair of a full database is a larger quota.
@@ -177,26 +177,29 @@ fn could_edited_spec_repair_cluster(
 fn is_pod_creation_failing(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     let is_late = |since| now.duration_since(since) >= POD_START_TIMEOUT;
     let is_missing_voter = |ordinal: &u32| {
-        let name = desired.identity.member_name(*ordinal);
-        let voter = observed.status.members.iter().find(|it| it.name == name && !it.learner);
-        voter.and_then(|it| it.last_seen.as_ref()).is_some_and(|it| is_late(it.0))
+        voter_last_seen(desired, observed, *ordinal).is_some_and(is_late)
             && !fence::is_member_fenced_in_config(desired, observed, *ordinal)
     };
     observed.refused_pods.keys().any(is_missing_voter)
-        || observed.pods.is_empty() && unavailable_since(&observed.status).is_some_and(is_late)
+        || observed.pods.is_empty() && outage_start(observed).is_some_and(is_late)
+}
+
+/// Returns when the voter with this ordinal last responded, or `None` if it responds now.
+fn voter_last_seen(desired: &Desired, observed: &Observed, ordinal: u32) -> Option<Timestamp> {
+    let name = desired.identity.member_name(ordinal);
+    let voter = observed.status.members.iter().find(|it| it.name == name && !it.learner)?;
+    Some(voter.last_seen.as_ref()?.0)
 }
 
 /// Whether the pod was not scheduled or did not start in time, which a spec edit might fix. False if the member lost
 /// its data, because no spec edit fixes that.
-fn is_pod_unable_to_start(pod: &PodView, now: Timestamp) -> bool {
+fn is_pod_unable_to_start(pod: &PodView, last_seen: Option<Timestamp>, now: Timestamp) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
     let is_starting = ["ContainerCreating", "PodInitializing"].contains(&problem);
-    // After a node reboot, an old pod briefly reports the same states.
-    if is_starting && pod.has_run() {
-        return false;
-    }
+    // After a node reboot, an old pod reports the same states, so its age says nothing.
+    let since = if is_starting && pod.has_run() { last_seen } else { pod.created };
     let timeout = if is_starting { CONTAINER_CREATION_TIMEOUT } else { POD_START_TIMEOUT };
-    let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= timeout);
+    let is_late = since.is_some_and(|it| now.duration_since(it) >= timeout);
     let has_lost_data = data_loss::last_exit_cause(pod).is_some_and(|cause| cause.is_data_loss());
     !pod.running && is_late && !problem.is_empty() && !has_lost_data
 }

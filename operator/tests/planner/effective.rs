@@ -126,6 +126,9 @@ fn an_edit_reaches_a_pod_that_cannot_mount_a_volume() {
     assert!(!keeps_template(&cluster));
     cluster.1.pods.get_mut(&2).expect("a pod").restarts = 1;
     assert!(keeps_template(&cluster), "a pod that has run before is only restarting");
+    let member = cluster.1.status.members.iter_mut().find(|it| it.name == "demo-2");
+    member.expect("a member").last_seen = Some(Time(NOW - SignedDuration::from_mins(10)));
+    assert!(!keeps_template(&cluster));
 }
 
 #[test]
