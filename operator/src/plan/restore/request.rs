@@ -120,24 +120,22 @@ fn why_restore_target_is_in_future(
             format!("The requested time {time} was in the future, so check its time zone")
         }),
         RestoreTarget::Revision(revision) => {
-            let did_not_exist = |highest| {
-                format!(
-                    "Revision {revision} did not exist when you requested it (the cluster was at \
-                     revision {highest} at most)"
-                )
-            };
             let current = highest_possible_cluster_revision(observed)?;
             if revision <= current {
-                // If the cluster has reached the revision since the request, the number now means a different write.
-                return current_restore_request_status(observed)?
-                    .revision_at_request
-                    .map(did_not_exist);
+                current_restore_request_status(observed)?.revision_at_request?;
+                return Some(format!(
+                    "The cluster reached revision {revision} only after your request, so that \
+                     number now means a newer write. Restore to a time or a named backup instead"
+                ));
             }
             let reason = observed.restore_request.as_ref()?.backup_reason;
             if observed.status.recoveries == 0
                 || reason == Some(BackupWaitReason::RestoreSourceUnusable)
             {
-                return Some(did_not_exist(current));
+                return Some(format!(
+                    "Revision {revision} did not exist when you requested it (the cluster was at \
+                     revision {current} at most)"
+                ));
             }
             // After a quorum recovery, the store may have revisions that the cluster has not reached again.
             let obstacle = why_restore_or_its_backup_is_delayed(desired, observed, now)?;
