@@ -27,8 +27,14 @@ pub(crate) fn name_of_member_with_deleted_pvc(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<String> {
-    let mut members = observed.status.members.iter();
-    let member = members.find(|member| {
+    members_with_deleted_pvc(desired, observed).next().map(|it| it.name.clone())
+}
+
+pub(super) fn members_with_deleted_pvc<'a>(
+    desired: &'a Desired,
+    observed: &'a Observed,
+) -> impl Iterator<Item = &'a MemberStatus> {
+    observed.status.members.iter().filter(|member| {
         let ordinal = desired.identity.ordinal_of_name(&member.name);
         ordinal.is_some_and(|ordinal| {
             let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
@@ -36,8 +42,7 @@ pub(crate) fn name_of_member_with_deleted_pvc(
             let has_data = pod.is_some_and(PodView::has_run);
             has_data && is_claim_deleted(observed, ordinal, Some(member))
         })
-    })?;
-    Some(member.name.clone())
+    })
 }
 
 /// Whether the PVC with the member's data was deleted. There are two signs:

@@ -5,8 +5,8 @@
 
 use super::{
     deleted_claim::{
-        has_member_lost_volume, is_claim_deleted, name_of_member_with_deleted_pvc,
-        would_pod_deletion_lose_data,
+        has_member_lost_volume, is_claim_deleted, members_with_deleted_pvc,
+        name_of_member_with_deleted_pvc, would_pod_deletion_lose_data,
     },
     steps,
 };
@@ -172,14 +172,17 @@ pub(in crate::plan) fn replace_restart_that_would_lose_data(
 }
 
 pub(crate) fn deleted_pvc_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
-    let replaceable = || {
-        let member = name_of_member_with_deleted_pvc(desired, observed)?;
-        // The pod and PVC under a learner that has not started belong to the removed member with the same name.
-        let is_new_learner = observed.membership.members().unwrap_or_default().iter().any(|it| {
+    // The pod and PVC under a learner that has not started belong to the removed member with the same name.
+    let is_new_learner = |name: &str| {
+        observed.membership.members().unwrap_or_default().iter().any(|it| {
             let ordinal = desired.identity.ordinal_of_member(&it.peer_urls);
-            it.learner && !it.has_started() && ordinal == desired.identity.ordinal_of_name(&member)
-        });
-        (!is_new_learner).then_some(Waiting::VolumeGoing { member })
+            it.learner && !it.has_started() && ordinal == desired.identity.ordinal_of_name(name)
+        })
+    };
+    let replaceable = || {
+        let member =
+            members_with_deleted_pvc(desired, observed).find(|it| !is_new_learner(&it.name))?;
+        Some(Waiting::VolumeGoing { member: member.name.clone() })
     };
     advice_if_restart_would_lose_data(desired, observed).or_else(replaceable)
 }
