@@ -104,16 +104,25 @@ impl ChangeableClusterSetting {
 impl Adapter {
     /// Returns every CEL expression of the adapter, with its key in the adapter file.
     pub fn expressions(&self) -> impl Iterator<Item = (&'static str, &Expression)> {
-        let read = &self.read;
+        let ClusterFieldExpressions {
+            wanted,
+            target,
+            version,
+            ready,
+            generation,
+            available,
+            memory,
+            volume,
+        } = &self.read;
         let all = [
-            ("read.wanted", Some(&read.wanted)),
-            ("read.target", read.target.as_ref()),
-            ("read.version", Some(&read.version)),
-            ("read.generation", read.generation.as_ref()),
-            ("read.ready", Some(&read.ready)),
-            ("read.available", read.available.as_ref()),
-            ("read.memory", read.memory.as_ref()),
-            ("read.volume", read.volume.as_ref()),
+            ("read.wanted", Some(wanted)),
+            ("read.target", target.as_ref()),
+            ("read.version", Some(version)),
+            ("read.generation", generation.as_ref()),
+            ("read.ready", Some(ready)),
+            ("read.available", available.as_ref()),
+            ("read.memory", memory.as_ref()),
+            ("read.volume", volume.as_ref()),
             ("pods", Some(&self.pods)),
         ];
         all.into_iter().filter_map(|(key, expression)| Some((key, expression?)))

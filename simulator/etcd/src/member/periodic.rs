@@ -39,7 +39,7 @@ impl Member {
     }
 
     /// Fast-forwards the election timer until only `remaining_ticks` are left. etcd does so to hasten the first
-    /// election.
+    /// election. At least one tick must remain.
     pub(crate) fn advance_election_timer(&mut self, remaining_ticks: usize) {
         for _ in remaining_ticks..self.config.election_ticks() {
             self.raft.tick();

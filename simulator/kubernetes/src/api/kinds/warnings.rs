@@ -142,13 +142,13 @@ fn duplicate_port_name_warnings(ports: &[(String, &Value)]) -> Vec<String> {
     for (at, port) in ports {
         let name = port["name"].as_str().unwrap_or_default();
         match known.get(name) {
-_ if name.is_empty() => {}
-Some(other) => warnings.push(format!(
+            _ if name.is_empty() => {}
+            Some(other) => warnings.push(format!(
                 "{at}: duplicate port name {name:?} with {other}, services and probes that select ports by name \
                  will use {other}"
             )),
-None => _ = known.insert(name, at),
-}
+            None => _ = known.insert(name, at),
+        }
     }
     warnings
 }
