@@ -29,6 +29,9 @@ use crate::{
 
 pub const ETCD_CONTAINER: &str = "etcd";
 
+/// The pod volume that holds the members' etcd configuration files.
+pub(super) const CONFIG_VOLUME: &str = "config";
+
 /// The pod annotation with the hash of the template and settings that the pod was created from.
 pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 
@@ -182,7 +185,7 @@ fn pod_spec(desired: &Desired) -> Value {
         },
         "containers": [etcd_container(desired)],
         "volumes": [
-            {"name": "config", "configMap": {"name": desired.identity.config_map_name()}},
+            {"name": CONFIG_VOLUME, "configMap": {"name": desired.identity.config_map_name()}},
         ],
     });
     extend_list(&mut spec["volumes"], tls::tls_pod_volumes(desired));
@@ -271,7 +274,7 @@ fn etcd_container(desired: &Desired) -> Value {
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
             {"name": desired.identity.data_volume_name(), "mountPath": DATA_MOUNT},
-            {"name": "config", "mountPath": CONFIG_MOUNT, "readOnly": true},
+            {"name": CONFIG_VOLUME, "mountPath": CONFIG_MOUNT, "readOnly": true},
         ],
         "startupProbe": startup_probe(desired),
         "livenessProbe": liveness_probe(desired),

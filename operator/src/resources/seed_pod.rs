@@ -155,15 +155,19 @@ pub(crate) fn render_seed_pod(
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
-/// Adds the member's PVC to the pod `spec`, and replaces the volume of the members' ConfigMap with an empty one.
+/// Adds the member's PVC to the pod `spec`. The members' ConfigMap, which does not exist yet, stays as an optional
+/// volume that the etcd container does not mount.
 ///
-/// That ConfigMap does not exist yet. An optional volume would be empty too, but the kubelet would first have to start
-/// a watch, which takes two seconds if the node authorizer has not seen the pod yet.
+/// The kubelet watches every ConfigMap that a pod refers to, but waits only for those that are mounted. Starting the
+/// watch takes two seconds if the node authorizer has not seen the pod yet. This way the seed pod does not wait for
+/// the watch, and the watch is already running when the member needs it.
 fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
+    if let Some(mounts) = spec["containers"][0]["volumeMounts"].as_array_mut() {
+        mounts.retain(|it| it["name"] != pod::CONFIG_VOLUME);
+    }
     let Some(volumes) = spec["volumes"].as_array_mut() else { return };
-    let config_map = identity.config_map_name();
-    for volume in volumes.iter_mut().filter(|it| it["configMap"]["name"] == config_map) {
-        *volume = json!({"name": volume["name"], "downwardAPI": {}});
+    for volume in volumes.iter_mut().filter(|it| it["name"] == pod::CONFIG_VOLUME) {
+        volume["configMap"]["optional"] = json!(true);
     }
     let claim = json!({"claimName": identity.pvc_name(ordinal)});
     volumes.push(json!({"name": identity.data_volume_name(), "persistentVolumeClaim": claim}));
@@ -228,13 +232,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_pod_keeps_its_mounts_but_needs_no_config_map() {
+    fn a_seed_pod_refers_to_the_members_config_map_without_mounting_it() {
         let identity = ClusterIdentity::example();
-        let config = json!({"name": "config", "configMap": {"name": identity.config_map_name()}});
+        let mut config = json!({"name": "config", "configMap": {"name": "members"}});
         let users = json!({"name": "own", "configMap": {"name": "own"}});
-        let mut spec = json!({"volumes": [config, users]});
+        let etcd = json!({"volumeMounts": [{"name": "config"}, {"name": "own"}]});
+        let mut spec = json!({"containers": [etcd], "volumes": [config, users]});
         add_volumes(&mut spec, &identity, 0);
-        assert_eq!(spec["volumes"][0], json!({"name": "config", "downwardAPI": {}}));
+        config["configMap"]["optional"] = json!(true);
+        assert_eq!(spec["volumes"][0], config);
         assert_eq!(spec["volumes"][1], users);
+        assert_eq!(spec["containers"][0]["volumeMounts"], json!([{"name": "own"}]));
     }
 }
