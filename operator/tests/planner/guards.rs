@@ -1,5 +1,6 @@
 //! One test for each guard of the planner whose mutant no other test caught. See `docs/reference/test-results.md`.
 
+use jiff::SignedDuration;
 use operator::{
     api::TlsMode,
     cluster::desired::{DesiredTls, RestoreSource},
@@ -388,10 +389,15 @@ fn a_resize_in_progress_is_not_requested_again() {
 }
 
 #[test]
-fn kubelet_is_not_woken_for_a_pvc_bound_by_a_seed_pod() {
-    let mut cluster = two_voters_with("demo-2 voter dead old");
-    let pod = cluster.1.pods.get_mut(&2).expect("a pod");
-    (pod.ip, pod.node) = (None, Some("node-1".to_owned()));
-    cluster.1.claims.get_mut(&2).expect("a PVC").first_seed = Some("3-new".to_owned());
-    assert!(!matches!(audited_action(&cluster), Some(Action::WakeKubelet { .. })));
+fn the_kubelet_is_woken_a_second_later_if_the_pvc_was_seeded() {
+    let wakes = |first_seed: Option<&str>, age_in_seconds: i64| {
+        let mut cluster = two_voters_with("demo-2 voter dead old");
+        let pod = cluster.1.pods.get_mut(&2).expect("a pod");
+        (pod.ip, pod.node) = (None, Some("node-1".to_owned()));
+        pod.created = Some(NOW - SignedDuration::from_secs(age_in_seconds));
+        cluster.1.claims.get_mut(&2).expect("a PVC").first_seed = first_seed.map(str::to_owned);
+        matches!(audited_action(&cluster), Some(Action::WakeKubelet { .. }))
+    };
+    assert_eq!([1, 2, 3].map(|age| wakes(None, age)), [false, true, true]);
+    assert_eq!([1, 2, 3].map(|age| wakes(Some("3-new"), age)), [false, false, true]);
 }

@@ -34,11 +34,6 @@ const STUCK_SEED_POD_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// How much longer than for a member pod the operator waits before it makes the kubelet retry mounting the volume of a
-/// seed pod (which initializes that volume). It waits longer because a needless retry makes the seed pod's deletion
-/// take a second longer.
-const SEED_POD_EXTRA_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(1);
-
 /// How long a seed pod (which initializes a volume) may stay Terminating after its grace period. After that, the
 /// operator assumes that the pod's node is unreachable, and force-deletes the pod.
 const SEED_POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
@@ -201,9 +196,9 @@ impl InitialDataDirectoryPlanner<'_> {
 
     fn plan_resync_of_stuck_seed_pod(&self) -> Option<EmptyClusterBootstrapStep> {
         let mut seeds = self.observed.seeds.iter();
-        let now = self.now - SEED_POD_EXTRA_RETRY_DELAY;
-        let stuck = seeds
-            .find(|(it, seed)| is_stuck_in_volume_backoff(self.observed, **it, &seed.pod, now));
+        let stuck = seeds.find(|(it, seed)| {
+            is_stuck_in_volume_backoff(self.observed, **it, &seed.pod, self.now)
+        });
         stuck.map(|(ordinal, _)| EmptyClusterBootstrapStep::Resync { ordinal: *ordinal })
     }
 

@@ -1,4 +1,4 @@
-//! Cuts short two kubelet back-offs that delay a healthy member: after a killed container, and after a late PVC bind.
+//! Cuts short two kubelet back-offs that delay a healthy member: after a killed container, and after a failed mount.
 //!
 //! The restart back-off is 10 s after a container's second exit and doubles up to 5 min (Kubernetes documentation, "Pod
 //! Lifecycle", container restart policy).
@@ -23,6 +23,10 @@ const RESTART_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_sec
 /// How old a scheduled pod without an IP address must be before the operator assumes that the kubelet is backing off
 /// from mounting its volume. Includes a margin, because creation times have a resolution of one second.
 const MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF: SignedDuration = SignedDuration::from_secs(2);
+/// The same limit for a PVC that the operator created during bootstrap. It is higher because the back-off is rare
+/// there, and a needless retry delays the pod's start or deletion by a second.
+const MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF_OF_SEEDED_PVC: SignedDuration =
+    SignedDuration::from_secs(3);
 const SIGKILL_SIGTERM_EXIT_CODES: [i32; 2] = [137, 143];
 
 /// Recreates a pod whose container was killed and now waits in the kubelet's restart back-off. This skips the wait,
@@ -42,19 +46,16 @@ pub(in crate::plan) fn recreate_pod_to_skip_backoff(
     restart::action_to_restart_pod(observed, *ordinal, RestartReason::HeldBack)
 }
 
-/// Returns an action that annotates a pod whose first start failed because its PVC was not bound yet. Any change to a
-/// pod makes the kubelet retry at once, instead of after 10 to 15 s (`backOffPeriod` in `pod_workers.go`).
+/// Returns an action that annotates a pod whose first start failed because the kubelet could not use its PVC yet: the
+/// PVC was not bound, or the node authorizer had not seen the pod and denied access to the PVC. Any change to a pod
+/// makes the kubelet retry at once, instead of after 10 to 15 s (`backOffPeriod` in `pod_workers.go`).
 pub(in crate::plan) fn wake_kubelet_for_stuck_pod(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Action> {
     let mut pods = observed.pods.iter();
-    // A seed pod has bound such a PVC before any member existed.
-    let is_seeded =
-        |ordinal| observed.claims.get(ordinal).is_some_and(|it| it.first_seed.is_some());
-    let (ordinal, pod) = pods.find(|(it, pod)| {
-        !is_seeded(*it) && is_stuck_in_volume_backoff(observed, **it, pod, now)
-    })?;
+    let (ordinal, pod) =
+        pods.find(|(it, pod)| is_stuck_in_volume_backoff(observed, **it, pod, now))?;
     Some(Action::WakeKubelet { ordinal: *ordinal, uid: pod.uid.clone() })
 }
 
@@ -65,13 +66,19 @@ pub(in crate::plan) fn is_stuck_in_volume_backoff(
     pod: &PodView,
     now: Timestamp,
 ) -> bool {
-    let claim = observed.claims.get(&ordinal);
+    let Some(claim) = observed.claims.get(&ordinal) else { return false };
+    let min_age = if claim.first_seed.is_some() {
+        MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF_OF_SEEDED_PVC
+    } else {
+        MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF
+    };
     let age = pod.created.map(|created| now.duration_since(created));
     let is_stuck = pod.node.is_some() && pod.ip.is_none() && !pod.running && !pod.terminating;
     is_stuck
         && !pod.resynced
-        && claim.is_some_and(|claim| claim.bound && !claim.terminating)
-        && age.is_some_and(|age| age >= MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF)
+        && claim.bound
+        && !claim.terminating
+        && age.is_some_and(|age| age >= min_age)
 }
 
 /// Whether a container ran normally, was killed, and now waits in the kubelet's restart back-off.
