@@ -413,6 +413,11 @@ impl Observed {
         self.reports.get(&ordinal)?.as_ref().ok()
     }
 
+    /// Returns what the EtcdCluster's status records about the member called `name`, unless it is a learner.
+    pub(crate) fn voter_status(&self, name: &str) -> Option<&MemberStatus> {
+        self.status.members.iter().find(|it| it.name == name && !it.learner)
+    }
+
     /// Returns the etcd image that a new pod gets. This is not the image in the spec while an upgrade is waiting for
     /// the maintenance window or for the pre-upgrade backup.
     pub(crate) fn image_for_new_pods<'a>(&'a self, desired: &'a Desired) -> &'a String {

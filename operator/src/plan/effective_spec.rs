@@ -186,8 +186,7 @@ fn is_pod_creation_failing(desired: &Desired, observed: &Observed, now: Timestam
 
 /// Returns when the voter with this ordinal last responded, or `None` if it responds now.
 fn voter_last_seen(desired: &Desired, observed: &Observed, ordinal: u32) -> Option<Timestamp> {
-    let name = desired.identity.member_name(ordinal);
-    let voter = observed.status.members.iter().find(|it| it.name == name && !it.learner)?;
+    let voter = observed.voter_status(&desired.identity.member_name(ordinal))?;
     Some(voter.last_seen.as_ref()?.0)
 }
 
@@ -207,8 +206,7 @@ fn is_pod_unable_to_start(pod: &PodView, last_seen: Option<Timestamp>, now: Time
 /// Whether a voter's pod has run for `POD_START_TIMEOUT` without becoming ready, although the cluster has quorum. This
 /// is the typical symptom of a bad spec edit during a rollout.
 fn is_stuck_unready(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
-    let name = desired.identity.member_name(ordinal);
-    let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
+    let is_voter = observed.voter_status(&desired.identity.member_name(ordinal)).is_some();
     let is_late = |since| now.duration_since(since) >= POD_START_TIMEOUT;
     let is_as_expected = |(other, pod): (&u32, &PodView)| {
         if *other == ordinal {

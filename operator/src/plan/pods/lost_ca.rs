@@ -66,8 +66,7 @@ pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
         return None;
     }
     let can_be_left = |(ordinal, pod): (&u32, &PodView)| {
-        let name = desired.identity.member_name(*ordinal);
-        let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
+        let is_voter = observed.voter_status(&desired.identity.member_name(*ordinal)).is_some();
         // A learner with the new CA exits until the voters trust it too.
         (pod.is_running_and_not_deleted() || !is_voter)
             && (pod.ready || pod.accepted == desired.accepted)

@@ -1,3 +1,5 @@
+//! Tests of the certificates and the trusted CAs while members join an external cluster.
+
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
