@@ -93,7 +93,7 @@ fn a_rollout_waits_for_an_external_learner() {
 #[test]
 fn the_kubelet_is_woken_only_for_a_scheduled_pod() {
     let wakes = |node: Option<&str>| {
-        let mut cluster = two_voters_with("demo-2 voter dead old");
+        let mut cluster = two_voters_with("demo-2 voter dead");
         let pod = cluster.1.pods.get_mut(&2).expect("a pod");
         (pod.ip, pod.node) = (None, node.map(str::to_owned));
         matches!(audited_action(&cluster), Some(Action::WakeKubelet { .. }))
@@ -389,7 +389,7 @@ fn a_resize_in_progress_is_not_requested_again() {
 }
 
 #[test]
-fn the_kubelet_is_woken_a_second_later_if_the_pvc_was_seeded() {
+fn the_kubelet_is_woken_only_for_a_recent_pod_and_a_second_later_if_its_pvc_was_seeded() {
     let wakes = |first_seed: Option<&str>, age_in_seconds: i64| {
         let mut cluster = two_voters_with("demo-2 voter dead old");
         let pod = cluster.1.pods.get_mut(&2).expect("a pod");
@@ -398,6 +398,6 @@ fn the_kubelet_is_woken_a_second_later_if_the_pvc_was_seeded() {
         cluster.1.claims.get_mut(&2).expect("a PVC").first_seed = first_seed.map(str::to_owned);
         matches!(audited_action(&cluster), Some(Action::WakeKubelet { .. }))
     };
-    assert_eq!([1, 2, 3].map(|age| wakes(None, age)), [false, true, true]);
-    assert_eq!([1, 2, 3].map(|age| wakes(Some("3-new"), age)), [false, false, true]);
+    assert_eq!([1, 2, 30, 31].map(|age| wakes(None, age)), [false, true, true, false]);
+    assert_eq!([2, 3, 31].map(|age| wakes(Some("3-new"), age)), [false, true, false]);
 }

@@ -23,10 +23,13 @@ const RESTART_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_sec
 /// How old a scheduled pod without an IP address must be before the operator assumes that the kubelet is backing off
 /// from mounting its volume. Includes a margin, because creation times have a resolution of one second.
 const MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF: SignedDuration = SignedDuration::from_secs(2);
-/// The same limit for a PVC that the operator created during bootstrap. It is higher because the back-off is rare
-/// there, and a needless retry delays the pod's start or deletion by a second.
+/// Like [`MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF`], for a PVC that the operator created during bootstrap. It is higher
+/// because a needless retry delays the pod's start or deletion by a second.
 const MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF_OF_SEEDED_PVC: SignedDuration =
     SignedDuration::from_secs(3);
+/// The operator leaves older member pods to the kubelet's own retries. If the API server rejects the annotation, the
+/// repeated attempts would otherwise block more important actions for good.
+const MAX_POD_AGE_TO_WAKE_KUBELET: SignedDuration = SignedDuration::from_secs(30);
 const SIGKILL_SIGTERM_EXIT_CODES: [i32; 2] = [137, 143];
 
 /// Recreates a pod whose container was killed and now waits in the kubelet's restart back-off. This skips the wait,
@@ -53,9 +56,10 @@ pub(in crate::plan) fn wake_kubelet_for_stuck_pod(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Action> {
-    let mut pods = observed.pods.iter();
-    let (ordinal, pod) =
-        pods.find(|(it, pod)| is_stuck_in_volume_backoff(observed, **it, pod, now))?;
+    let is_recent = |created| now.duration_since(created) <= MAX_POD_AGE_TO_WAKE_KUBELET;
+    let (ordinal, pod) = observed.pods.iter().find(|(it, pod)| {
+        pod.created.is_some_and(is_recent) && is_stuck_in_volume_backoff(observed, **it, pod, now)
+    })?;
     Some(Action::WakeKubelet { ordinal: *ordinal, uid: pod.uid.clone() })
 }
 
