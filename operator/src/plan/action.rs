@@ -372,8 +372,7 @@ impl Action {
             ),
             Self::WakeKubelet { .. } => write!(
                 f,
-                "annotate the pod of member {member} to make the kubelet retry starting the pod, \
-                 now that its PVC is bound"
+                "annotate the pod of member {member} to make the kubelet retry mounting its volume"
             ),
             Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
             Self::KeepVolume { volume, .. } => write!(

@@ -184,7 +184,7 @@ fn is_pod_creation_failing(desired: &Desired, observed: &Observed, now: Timestam
         || observed.pods.is_empty() && outage_start(observed).is_some_and(is_late)
 }
 
-/// Returns when the voter with this ordinal last responded, or `None` if it responds now.
+/// Returns when the voter with this ordinal last responded, or `None` if it responds now or is no known voter.
 fn voter_last_seen(desired: &Desired, observed: &Observed, ordinal: u32) -> Option<Timestamp> {
     let voter = observed.voter_status(&desired.identity.member_name(ordinal))?;
     Some(voter.last_seen.as_ref()?.0)
@@ -195,7 +195,7 @@ fn voter_last_seen(desired: &Desired, observed: &Observed, ordinal: u32) -> Opti
 fn is_pod_unable_to_start(pod: &PodView, last_seen: Option<Timestamp>, now: Timestamp) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
     let is_starting = ["ContainerCreating", "PodInitializing"].contains(&problem);
-    // After a node reboot, an old pod reports the same states, so its age says nothing.
+    // After a node reboot, an old pod reports the same states, so measure from the voter's last response.
     let since = if is_starting && pod.has_run() { last_seen } else { pod.created };
     let timeout = if is_starting { CONTAINER_CREATION_TIMEOUT } else { POD_START_TIMEOUT };
     let is_late = since.is_some_and(|it| now.duration_since(it) >= timeout);

@@ -35,8 +35,8 @@ pub(super) const CONFIG_VOLUME: &str = "config";
 /// The pod annotation with the hash of the template and settings that the pod was created from.
 pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 
-/// The annotation that the operator sets on a pod once its volume is bound. The update makes the kubelet retry starting
-/// the pod.
+/// The annotation that the operator sets on a pod that does not start although its PVC is bound. The update makes the
+/// kubelet retry starting the pod.
 pub(crate) const TRIGGER_KUBELET_RETRY_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
 
 /// Returns a patch that sets [`TRIGGER_KUBELET_RETRY_ANNOTATION`], which makes the kubelet retry starting the pod. The API

@@ -159,8 +159,8 @@ pub(crate) fn render_seed_pod(
 /// volume that the etcd container does not mount.
 ///
 /// The kubelet watches every ConfigMap that a pod refers to, but waits only for those that are mounted. Starting the
-/// watch takes two seconds if the node authorizer has not seen the pod yet. This way the seed pod does not wait for
-/// the watch, and the watch is already running when the member needs it.
+/// watch takes up to two seconds if the node authorizer has not seen the pod yet. So the seed pod starts the watch
+/// without waiting for it, and a member that reaches the node before the seed pod has terminated usually reuses it.
 fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     if let Some(mounts) = spec["containers"][0]["volumeMounts"].as_array_mut() {
         mounts.retain(|it| it["name"] != pod::CONFIG_VOLUME);

@@ -162,7 +162,7 @@ fn a_kubelet_that_looked_before_the_volume_was_bound_is_made_to_look_again_once(
     );
     let pod = observed.pods.get_mut(&2).unwrap();
     (pod.node, pod.ip) = (Some("node-1".to_owned()), None);
-    let woken = "annotate the pod of member 2 to make the kubelet retry starting the pod, now that its PVC is bound";
+    let woken = "annotate the pod of member 2 to make the kubelet retry mounting its volume";
     let action = |observed: &Observed| plan(&desired, observed, NOW).action;
     assert_eq!(action(&observed).unwrap().to_string(), woken);
     let changed = |change: fn(&mut Observed)| {

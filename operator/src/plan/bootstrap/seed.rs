@@ -42,7 +42,7 @@ const SEED_POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(3
 pub enum EmptyClusterBootstrapStep {
     /// Create the missing objects for these ordinals: first the PVC, then the seed pod.
     Create { cluster: InitialCluster, ordinals: Vec<u32> },
-    /// Annotate a seed pod, so that the kubelet notices that its PVC is bound.
+    /// Annotate a seed pod, so that the kubelet retries mounting its volume.
     Resync { ordinal: u32 },
     /// Restart the bootstrap with only this many initial members. The remaining members join later, as learners.
     Limit { members: u32 },
@@ -79,8 +79,7 @@ impl EmptyClusterBootstrapStep {
                 cluster.members
             ),
             Self::Resync { ordinal } => format!(
-                "annotate {}, which initializes a volume, so that the kubelet notices that the \
-                 pod's PVC is bound",
+                "annotate {}, which initializes a volume, to make the kubelet retry mounting it",
                 describe_pod(*ordinal)
             ),
             Self::Limit { members } => format!(
