@@ -13,7 +13,7 @@ use crate::{
     etcd::EtcdCallError,
     execute::{ActionDeferralReason, ActionOutcome},
     observe::Observed,
-    plan::Plan,
+    plan::{EmptyClusterBootstrapStep, Plan},
     report,
     validate::Desired,
 };
@@ -62,6 +62,12 @@ impl ReconcileRound<'_> {
         }
         if repeated {
             return NextReconcileTiming::In(REPEATED_ACTION_REQUEUE_DELAY);
+        }
+        // The members can start as soon as the status records them, and a status write triggers no reconcile.
+        if matches!(plan.seeding, Some(EmptyClusterBootstrapStep::Record { .. }))
+            && self.progress.written.cluster_id.is_some()
+        {
+            return NextReconcileTiming::Now;
         }
         if electing && matches!(outcome, ActionOutcome::Nothing) {
             return NextReconcileTiming::AfterElection;

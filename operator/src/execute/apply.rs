@@ -13,7 +13,7 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
 };
 
-use futures::future::try_join_all;
+use futures::future::{join3, try_join_all};
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
@@ -140,8 +140,17 @@ impl Executor<'_> {
         } else {
             services::client_service
         };
-        for service in [services::peer_service(desired), client_service(desired)] {
-            match self.apply_service_and_check_was_in_sync(&service, live, membership).await {
+        let (peers, clients) = (services::peer_service(desired), client_service(desired));
+        let budget = resources::pod_disruption_budget(desired, plan.protected_voters);
+        // These objects are independent of each other, and the pods of a new cluster wait for all three.
+        let (peers, clients, budget) = join3(
+            self.apply_service_and_check_was_in_sync(&peers, live, membership),
+            self.apply_service_and_check_was_in_sync(&clients, live, membership),
+            self.check_in_sync_or_apply(live.budget.as_ref(), &budget, membership),
+        )
+        .await;
+        for service in [peers, clients] {
+            match service {
                 // Report a rejected Service only after all other objects have been applied.
                 Err(failed) if failed.wait_reason_if_permanent().is_some() => {
                     refused = Some(failed)
@@ -149,8 +158,7 @@ impl Executor<'_> {
                 declared => as_is &= declared?,
             }
         }
-        let budget = resources::pod_disruption_budget(desired, plan.protected_voters);
-        as_is &= self.check_in_sync_or_apply(live.budget.as_ref(), &budget, membership).await?;
+        as_is &= budget?;
         as_is &= self.apply_network_policy(live, membership).await?;
         if let Some(files) = &plan.config {
             let config = resources::config_map(desired, files);
