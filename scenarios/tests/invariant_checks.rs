@@ -507,5 +507,11 @@ step "scale down"
 #[test]
 fn detects_a_member_that_is_removed_without_a_drain() {
     assert_eq!(run_scenario(SLOW_ENDPOINTS_SCENARIO, None)["verdict"], "pass");
-    assert_fails_expectation(SLOW_ENDPOINTS_SCENARIO, "skips-drain", "at most 4 failed requests");
+    // How many requests fail depends on which members the clients are connected to, so one seed may miss the bug.
+    let is_detected = (1..=4).any(|seed| {
+        let story = format!("seed {seed}{SLOW_ENDPOINTS_SCENARIO}");
+        let run = run_scenario(&story, Some("skips-drain"));
+        run["reason"].as_str().is_some_and(|it| it.contains("at most 4 failed requests"))
+    });
+    assert!(is_detected, "no seed detects skips-drain");
 }
