@@ -260,16 +260,16 @@ fn backup_request_lost_with_its_pod_is_recreated() {
 
 #[test]
 fn a_pre_upgrade_backup_is_repeated_only_while_all_members_are_healthy() {
-    // In the second case, the first backup failed and the user deleted it.
-    for (completed, awaited) in [("up", "up-2"), ("up-2", "up-3")] {
+    for (is_repeat, is_healthy, backups_started) in
+        [(true, true, 1), (true, false, 0), (false, false, 1)]
+    {
         let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 9);
         let backups = observed.backups.as_mut().expect("backups");
-        backups.before_upgrade = Some(awaited.into());
-        let earlier = PreUpgradeBackup { created: NOW, is_complete: true };
-        backups.latest.as_mut().expect("one").upgrades.insert(completed.into(), earlier);
+        backups.before_upgrade = Some("up".into());
+        backups.is_upgrade_backup_repeated = is_repeat;
         observed.status.members.iter_mut().for_each(|it| it.healthy = true);
-        assert_eq!(planned_tasks(&desired, &observed).len(), 1, "{awaited}");
-        observed.status.members[2].healthy = false;
-        assert_eq!(planned_tasks(&desired, &observed), [""; 0], "{awaited}");
+        observed.status.members[2].healthy = is_healthy;
+        let tasks = planned_tasks(&desired, &observed);
+        assert_eq!(tasks.len(), backups_started, "repeat: {is_repeat}, healthy: {is_healthy}");
     }
 }

@@ -36,6 +36,8 @@ pub struct ObservedBackupState {
     pub latest: Option<LatestBackup>,
     /// Name of the EtcdBackup that a pending upgrade or downgrade is waiting for.
     pub before_upgrade: Option<String>,
+    /// Whether another backup for the same etcd version as `before_upgrade` has already completed.
+    pub is_upgrade_backup_repeated: bool,
     /// Status of the last drill (restore test).
     pub drill: DrillStatus,
     pub log: ContinuousBackupView,
@@ -92,20 +94,29 @@ impl ObservedBackupState {
             options,
             since: created.map(|it| it.0),
             scheduled: known.and_then(|it| it.scheduled.as_ref()).map(|it| it.0),
-            before_upgrade,
+            is_upgrade_backup_repeated: before_upgrade.as_ref().is_some_and(|it| it.is_repeat),
+            before_upgrade: before_upgrade.map(|it| it.name),
             latest,
             drill: known.and_then(|it| it.drill.clone()).unwrap_or_default(),
         })
     }
 }
 
-/// Returns the name of the backup that must complete before the first member moves to another minor release.
+/// A backup that must complete before the cluster changes to another etcd version.
+#[derive(Debug, PartialEq)]
+struct PendingUpgradeBackup {
+    name: String,
+    /// Whether another backup for the same version has already completed.
+    is_repeat: bool,
+}
+
+/// Returns the backup that must complete before the first member moves to another minor release.
 fn backup_required_before_version_change(
     desired: &Desired,
     status: &EtcdClusterStatus,
     latest: Option<&LatestBackup>,
     now: Timestamp,
-) -> Option<String> {
+) -> Option<PendingUpgradeBackup> {
     let runs = highest_version_of_managed_members(&desired.identity, status)?;
     let downgrade = desired.downgrade.as_ref().map(|it| it.to);
     let target = downgrade.unwrap_or(desired.version);
@@ -121,7 +132,7 @@ fn backup_required_before_version_change(
         desired.identity.ordinal_of_name(&member.name).is_some()
             && version.is_some_and(|it| it.minor == target.minor)
     });
-    pending_pre_upgrade_backup_name(&desired.identity, target, &latest, is_outdated && !has_started)
+    pending_pre_upgrade_backup(&desired.identity, target, &latest, is_outdated && !has_started)
 }
 
 /// Returns the highest etcd version among the members that the operator runs. This can be lower than `status.version`,
@@ -137,21 +148,21 @@ fn highest_version_of_managed_members(
     highest.or_else(|| status.version.as_ref()?.parse().ok())
 }
 
-/// Returns the name of the backup that must complete before the cluster changes to etcd version `target`, or `None`
-/// once that backup has completed. If the cluster has changed to `target` before, the backup from that time is not
-/// reused, because it lacks the later writes.
-fn pending_pre_upgrade_backup_name(
+/// Returns the backup that must complete before the cluster changes to etcd version `target`, or `None` once that
+/// backup has completed. If the cluster has changed to `target` before, the backup from that time is not reused,
+/// because it lacks the later writes.
+fn pending_pre_upgrade_backup(
     identity: &ClusterIdentity,
     target: EtcdVersion,
     latest: &LatestBackup,
     needs_another: bool,
-) -> Option<String> {
+) -> Option<PendingUpgradeBackup> {
     let (ClusterIdentity { name, uid, .. }, made) = (identity, &latest.upgrades);
     // Include part of the UID, because an earlier cluster with this name may have left backups.
     let id = uid.get(..4).unwrap_or(uid);
     let first = format!("{name}-to-{}-{}-{id}", target.major, target.minor);
     let own = made.iter().filter(|(name, _)| name.split('-').any(|part| part == id));
-    match own.max_by_key(|(_, it)| it.created) {
+    let name = match own.max_by_key(|(_, it)| it.created) {
         Some((name, it)) if name.starts_with(&first) && !(it.is_complete && needs_another) => {
             (!it.is_complete).then(|| name.clone())
         }
@@ -160,7 +171,9 @@ fn pending_pre_upgrade_backup_name(
             let mut names = [first.clone()].into_iter().chain(again);
             names.find(|name| !made.contains_key(name) && !latest.deleted.contains(name))
         }
-    }
+    }?;
+    let is_repeat = made.iter().any(|(name, it)| it.is_complete && name.starts_with(&first));
+    Some(PendingUpgradeBackup { name, is_repeat })
 }
 
 #[cfg(test)]
@@ -212,7 +225,8 @@ mod tests {
             backup_required_before_version_change(&desired, &status, Some(&latest), now)
         };
         assert_eq!(awaited(1, true), None);
-        assert_eq!(awaited(24, true).as_deref(), Some("demo-to-3-6-ab12-2"));
+        let name = "demo-to-3-6-ab12-2".to_owned();
+        assert_eq!(awaited(24, true), Some(PendingUpgradeBackup { name, is_repeat: true }));
         assert_eq!(awaited(24, false), awaited(24, true));
     }
 
@@ -223,7 +237,7 @@ mod tests {
         let (up, down) = ("3.6.17".parse(), "3.5.36".parse());
         let (up, down) = (up.expect("a version"), down.expect("a version"));
         let awaited = |to, latest: &LatestBackup| {
-            pending_pre_upgrade_backup_name(&identity, to, latest, false)
+            pending_pre_upgrade_backup(&identity, to, latest, false).map(|it| it.name)
         };
         let ways = [
             (up, "demo-to-3-6-ab12"),
@@ -243,5 +257,25 @@ mod tests {
         let deleted = ["demo-to-3-6-ab12".to_owned()].into();
         let next = awaited(up, &LatestBackup { deleted, ..LatestBackup::default() });
         assert_eq!(next.as_deref(), Some("demo-to-3-6-ab12-2"));
+    }
+
+    #[test]
+    fn only_a_completed_backup_of_the_same_cluster_and_version_makes_a_repeat() {
+        // The UID starts with digits, so the name of a first backup ends like that of a repeat.
+        let identity = ClusterIdentity { uid: "1234cd56".to_owned(), ..ClusterIdentity::example() };
+        let target = "3.6.17".parse().expect("a version");
+        for (existing, is_complete, is_repeat) in [
+            ("demo-to-3-6-1234", true, true),
+            ("demo-to-3-6-1234-2", true, true),
+            ("demo-to-3-6-1234", false, false),
+            ("demo-to-3-5-1234", true, false),
+            ("demo-to-3-6-5678", true, false),
+        ] {
+            let backup = PreUpgradeBackup { created: Timestamp::UNIX_EPOCH, is_complete };
+            let upgrades = [(existing.to_owned(), backup)].into();
+            let latest = LatestBackup { upgrades, ..LatestBackup::default() };
+            let pending = pending_pre_upgrade_backup(&identity, target, &latest, true);
+            assert_eq!(pending.map(|it| it.is_repeat), Some(is_repeat), "{existing}");
+        }
     }
 }

@@ -64,19 +64,7 @@ pub(super) fn plan_backup_tasks(
 /// Whether the awaited pre-upgrade backup repeats an earlier one while an unhealthy member blocks the upgrade anyway.
 /// These backups are never pruned, so repeating them would fill the store.
 fn is_repeat_premature(backups: &ObservedBackupState, observed: &Observed) -> bool {
-    // A repeat has the name of the first backup, with a number appended.
-    let first = backups.before_upgrade.as_deref().and_then(strip_number_suffix);
-    let Some((first, latest)) = first.zip(backups.latest.as_ref()) else { return false };
-    let is_repeat = latest.upgrades.iter().any(|(name, backup)| {
-        backup.is_complete && (name == first || strip_number_suffix(name) == Some(first))
-    });
-    is_repeat && !observed.status.members.iter().all(|it| it.healthy)
-}
-
-/// Returns `NAME` for `NAME-NUMBER`, and `None` for any other name.
-fn strip_number_suffix(name: &str) -> Option<&str> {
-    let (stem, number) = name.rsplit_once('-')?;
-    number.parse::<u32>().is_ok().then_some(stem)
+    backups.is_upgrade_backup_repeated && !observed.status.members.iter().all(|it| it.healthy)
 }
 
 /// Returns the task that stops the restore pod, if the user has withdrawn the restore request.
