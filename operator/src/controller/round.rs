@@ -61,9 +61,7 @@ impl ReconcileRound<'_> {
             Ok(true) => self.execute_plan(&plan, &observation).await,
             _ => Ok(ActionOutcome::Nothing),
         };
-        // Waking the kubelet only saves time, so its rejection must not hide an outage or a restore in the status.
         if let Err(ReconcileFailed::Write(failed)) = &done
-            && !matches!(plan.action, Some(Action::WakeKubelet { .. }))
             && let Some(refusal) = failed.wait_reason_if_permanent()
         {
             plan.waiting = Some(refusal);

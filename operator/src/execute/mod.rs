@@ -129,7 +129,10 @@ impl Executor<'_> {
                 self.update_image(*ordinal, pod(ordinal, uid), image).await?
             }
             Action::WakeKubelet { ordinal, uid } => {
-                self.trigger_kubelet_pod_sync(*ordinal, pod(ordinal, uid)).await?
+                let name = self.desired.identity.member_name(*ordinal);
+                let result = self.trigger_kubelet_pod_sync(name, pod(ordinal, uid)).await?;
+                let Some(result) = result else { return Ok(ActionOutcome::Nothing) };
+                result
             }
             Action::KeepVolume { ordinal, uid, volume } => {
                 self.retain_volume(*ordinal, claim(ordinal, uid), volume).await?

@@ -11,12 +11,14 @@ use k8s_openapi::{
 };
 use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::json;
+use tracing::warn;
 
 use super::{
     ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
     new_write_error,
 };
 use crate::{
+    error::error_chain_to_string,
     observe::{Observed, dry_run_pod_and_claim_admission},
     plan::{Plan, RestartReason, quorum_size},
     resources::{pod, stateful_set},
@@ -123,14 +125,26 @@ impl Executor<'_> {
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
+    /// Annotates pod `name`, so that the kubelet retries mounting its volumes at once.
+    ///
+    /// Returns `None` if the API server rejects the annotation. That is only logged: the kubelet retries by itself, and
+    /// a report in the status would hide the reason why the pod is stuck.
     pub(super) async fn trigger_kubelet_pod_sync(
         &self,
-        ordinal: u32,
+        name: String,
         seen: ObservedVersion<'_>,
-    ) -> ExecutionStepResult {
-        let name = self.desired.identity.member_name(ordinal);
+    ) -> Result<Option<Result<(), ActionDeferralReason>>, WriteFailed> {
         let change = pod::patch_to_trigger_kubelet_sync(seen.uid, seen.version);
-        self.strategic_patch::<Pod>(name, change, "the pod").await
+        match self.strategic_patch::<Pod>(name, change, "the pod").await {
+            Err(failed) if failed.wait_reason_if_permanent().is_some() => {
+                warn!(
+                    error = error_chain_to_string(&failed),
+                    "failed to annotate a stuck pod, so the kubelet's own retry takes up to 15 s"
+                );
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
     }
 
     /// Annotates the StatefulSet so that its controller retries creating missing pods immediately. After failures, that

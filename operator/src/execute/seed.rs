@@ -5,13 +5,15 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use super::{Executor, WriteFailed, new_write_error, write::delete_with_grace_period};
+use super::{
+    Executor, WriteFailed, new_write_error,
+    write::{ObservedVersion, delete_with_grace_period},
+};
 use crate::{
     observe::Observed,
     plan::{EmptyClusterBootstrapStep, SeedPodDeletionMode},
     resources::{
         FIELD_MANAGER,
-        pod::patch_to_trigger_kubelet_sync,
         seed_pod::{
             InitialCluster, SPEC_AT_PVC_CREATION_ANNOTATION, cluster_size_with_template_hash,
             patch_to_limit_initial_size, render_seed_pod, seed_pod_name,
@@ -47,8 +49,8 @@ impl Executor<'_> {
             EmptyClusterBootstrapStep::Resync { ordinal } => {
                 let Some(seed) = observed.seeds.get(ordinal) else { return Ok(()) };
                 let name = seed_pod_name(&self.desired.identity, *ordinal);
-                let change = patch_to_trigger_kubelet_sync(&seed.pod.uid, &seed.pod.revision);
-                self.strategic_patch::<Pod>(name, change, "the seed pod").await.map(drop)
+                let seen = ObservedVersion::new(&seed.pod.uid, Some(&seed.pod.revision));
+                self.trigger_kubelet_pod_sync(name, seen).await.map(drop)
             }
             EmptyClusterBootstrapStep::Limit { members } => {
                 let Some(claim) = observed.claims.get(&0) else { return Ok(()) };

@@ -169,3 +169,37 @@ fn a_foreign_pod_with_the_name_of_a_seed_is_reported() {
     })
     .expect("the simulation ends");
 }
+
+/// The operator's manifest, without the permission to patch pods.
+fn manifest_without_pod_patches() -> Vec<Value> {
+    let text = include_str!("../../../kind-config/operator/operator.yaml");
+    let mut manifest: Vec<Value> = serde_saphyr::from_multiple(text).expect("valid YAML");
+    let rules = manifest.iter_mut().filter_map(|it| it.get_mut("rules")?.as_array_mut());
+    for rule in rules.flatten().filter(|it| it["resources"] == json!(["pods"])) {
+        rule["verbs"].as_array_mut().expect("a list").retain(|it| it != "patch");
+    }
+    manifest
+}
+
+#[test]
+fn a_rejected_annotation_does_not_hide_why_a_seed_pod_is_stuck() {
+    simulate(9, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let manifest = manifest_without_pod_patches();
+        stage.sim.world.enforce_operator_roles(&manifest, "default").expect("a ServiceAccount");
+        let pod = json!({
+            "volumes": [{"name": "extra", "secret": {"secretName": "missing"}}],
+            "containers": [{"name": "etcd", "volumeMounts": [{"name": "extra", "mountPath": "/x"}]}],
+        });
+        stage.create_with(json!({"size": 1, "podTemplate": {"spec": pod}})).await;
+        let is_retried = async || {
+            let calls = stage.operator.call_counter().counts().kubernetes;
+            calls.get("PATCH pods").is_some_and(|count| *count >= 3)
+        };
+        stage.until("three rejected annotations", is_retried).await;
+        let status = stage.status().await.to_string();
+        assert!(status.contains("0 of 1 volumes are initialized"), "{status}");
+        assert!(!status.contains("KubernetesRefuses"), "{status}");
+    })
+    .expect("the simulation ends");
+}
