@@ -13,12 +13,15 @@ use serde_json::{Map, Value, json};
 use super::{
     PodTemplate,
     field_selector::select_fields,
-    mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT},
+    mounts::{
+        CA_BUNDLE_MOUNT, CA_BUNDLE_VOLUME, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, TLS_MOUNT,
+        TLS_VOLUME,
+    },
     strict_decode::find_strict_decode_problem,
 };
 
 const ETCD_CONTAINER: &str = "etcd";
-const RESERVED_VOLUMES: [&str; 3] = ["config", "tls", "authorities"];
+const RESERVED_VOLUMES: [&str; 3] = [CONFIG_VOLUME, TLS_VOLUME, CA_BUNDLE_VOLUME];
 /// Mount paths of the operator's volumes, including the data volume.
 const RESERVED_MOUNT_PATHS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, CA_BUNDLE_MOUNT];
 /// The volume name that users write to mount the data volume. The volume's real name contains the cluster's UID.

@@ -17,7 +17,7 @@ use super::{
 };
 pub use crate::compat::resources_pod::*;
 use crate::{
-    api::PodTemplate,
+    api::{PodTemplate, mounts::CONFIG_VOLUME},
     cluster::{
         defaults::EtcdDefaultsProfile,
         desired::Desired,
@@ -28,9 +28,6 @@ use crate::{
 };
 
 pub const ETCD_CONTAINER: &str = "etcd";
-
-/// The pod volume that holds the members' etcd configuration files.
-pub(super) const CONFIG_VOLUME: &str = "config";
 
 /// The pod annotation with the hash of the template and settings that the pod was created from.
 pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";

@@ -15,9 +15,12 @@ use super::{
     annotation_patch, backup::agent_template::never_passing_readiness_gates, member_config,
     metadata_with_velero_exclude_label, pod,
 };
-use crate::cluster::{
-    desired::Desired,
-    identity::{ClusterIdentity, METRICS_PORT, compute_etcd_cluster_id, data_dir},
+use crate::{
+    api::mounts::CONFIG_VOLUME,
+    cluster::{
+        desired::Desired,
+        identity::{ClusterIdentity, METRICS_PORT, compute_etcd_cluster_id, data_dir},
+    },
 };
 
 /// The PVC annotation that records `spec.size` and the pod template hash at the time the PVC was created.
@@ -163,10 +166,10 @@ pub(crate) fn render_seed_pod(
 /// without waiting for it, and a member that reaches the node before the seed pod has terminated usually reuses it.
 fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     if let Some(mounts) = spec["containers"][0]["volumeMounts"].as_array_mut() {
-        mounts.retain(|it| it["name"] != pod::CONFIG_VOLUME);
+        mounts.retain(|it| it["name"] != CONFIG_VOLUME);
     }
     let Some(volumes) = spec["volumes"].as_array_mut() else { return };
-    for volume in volumes.iter_mut().filter(|it| it["name"] == pod::CONFIG_VOLUME) {
+    for volume in volumes.iter_mut().filter(|it| it["name"] == CONFIG_VOLUME) {
         volume["configMap"]["optional"] = json!(true);
     }
     let claim = json!({"claimName": identity.pvc_name(ordinal)});

@@ -18,7 +18,10 @@ use crate::{
     agent::protocol::{
         CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, TLS_SERVER_NAME_ENV_VAR,
     },
-    api::{EtcdUser, IssuerReference, TlsMode},
+    api::{
+        EtcdUser, IssuerReference, TlsMode,
+        mounts::{CA_BUNDLE_VOLUME, TLS_VOLUME},
+    },
     cluster::{
         desired::{Desired, PeerListenerTlsMode},
         identity::{CA_BUNDLE_MOUNT, CLIENT_PORT, PEER_PORT, SECURE_PEER_PORT, TLS_MOUNT},
@@ -146,8 +149,8 @@ pub(super) fn tls_pod_volumes(desired: &Desired) -> Vec<Value> {
     let items: Vec<Value> = items.map(|key| json!({"key": key, "path": key})).collect();
     let secret = json!({"secretName": desired.identity.tls_secret_name(), "items": items});
     vec![
-        json!({"name": "tls", "secret": secret}),
-        json!({"name": "authorities", "configMap": {"name": desired.accepted}}),
+        json!({"name": TLS_VOLUME, "secret": secret}),
+        json!({"name": CA_BUNDLE_VOLUME, "configMap": {"name": desired.accepted}}),
     ]
 }
 
@@ -155,7 +158,7 @@ pub(super) fn tls_volume_mounts(desired: &Desired) -> Vec<Value> {
     if !needs_certificates(desired) {
         return Vec::new();
     }
-    let mounts = [("tls", TLS_MOUNT), ("authorities", CA_BUNDLE_MOUNT)];
+    let mounts = [(TLS_VOLUME, TLS_MOUNT), (CA_BUNDLE_VOLUME, CA_BUNDLE_MOUNT)];
     mounts.map(|(name, path)| json!({"name": name, "mountPath": path, "readOnly": true})).into()
 }
 
