@@ -124,8 +124,9 @@ fn why_restore_target_is_in_future(
             if revision <= current {
                 current_restore_request_status(observed)?.revision_at_request?;
                 return Some(format!(
-                    "The cluster reached revision {revision} only after your request, so it is not \
-                     the revision that you meant. Use a time or a named backup in your next request"
+                    "The cluster reached revision {revision} only after your request, so it may \
+                     not be the revision that you meant. Use a time or a named backup in your next \
+                     request"
                 ));
             }
             let reason = observed.restore_request.as_ref()?.backup_reason;
