@@ -246,6 +246,6 @@ fn no_quorum_recovery_beside_an_external_voter_that_demands_a_login() {
 
     observed.others.locked.insert("http://etcd0.old:2379".to_owned());
     let message = waiting(&observed).to_string();
-    assert!(message.contains("etcd0 still runs"), "{message}");
+    assert!(message.contains("cannot log in to the external member etcd0"), "{message}");
     assert!(observed.has_external_voters(&desired.identity), "a restore must wait too");
 }

@@ -173,10 +173,10 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Recov
     let voter =
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
-        "the external member {name} still runs and may have the newest data, but the operator \
-         cannot log in. If the missing voters cannot return, first save that member's data \
-         directory. Then, to avoid a split brain, {STOP_EXTERNAL_MEMBERS_ADVICE}, and delete any \
-         Service that routes their client URLs to this cluster. The next step then appears here",
+        "the operator cannot log in to the external member {name}, which may have the newest data. \
+         If the missing voters cannot return, save that member's data directory. Then \
+         {STOP_EXTERNAL_MEMBERS_ADVICE}, and delete any Service that routes their client URLs to \
+         this cluster. The next step then appears here",
         name = voter.name
     );
     Some(RecoveryAdvice { message, ..RecoveryAdvice::default() })
