@@ -62,7 +62,10 @@ impl ReconcileRound<'_> {
         let ClusterObjects { observed, live } = objects;
         let observed = self.observe_members(observed).await;
         Ok(match self.discard_observation_if_stale(observed, has_live_pods).await {
-            Some(observed) => ControlFlow::Continue(ReconcileObservation { observed, live, began }),
+            Some(mut observed) => {
+                self.mark_pods_with_rejected_annotation(&mut observed);
+                ControlFlow::Continue(ReconcileObservation { observed, live, began })
+            }
             None => ControlFlow::Break(NextReconcileTiming::Now),
         })
     }
@@ -86,6 +89,18 @@ impl ReconcileRound<'_> {
         let Some(pods) = self.progress.pods.take() else { return false };
         observed.pods = pods;
         true
+    }
+
+    /// Treats a pod as annotated if the API server rejected its annotation. Otherwise the planner would choose that
+    /// action in every round, ahead of more useful ones.
+    fn mark_pods_with_rejected_annotation(&self, observed: &mut Observed) {
+        let seeds = observed.seeds.values_mut().map(|seed| &mut seed.pod);
+        let pods: Vec<_> = observed.pods.values_mut().chain(seeds).collect();
+        let exists = |uid: &str| pods.iter().any(|pod| pod.uid == uid);
+        let rejected = self.context.memory.pods_with_rejected_annotation(self.cluster, exists);
+        for pod in pods {
+            pod.resynced |= rejected.contains(&pod.uid);
+        }
     }
 
     async fn observe_members(&self, observed: Observed) -> Observed {

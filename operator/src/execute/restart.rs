@@ -138,9 +138,12 @@ impl Executor<'_> {
         match self.strategic_patch::<Pod>(name, change, "the pod").await {
             Err(failed) if failed.wait_reason_if_permanent().is_some() => {
                 warn!(
+                    namespace = self.desired.identity.namespace,
+                    cluster = self.desired.identity.name,
                     error = error_chain_to_string(&failed),
-                    "failed to annotate a stuck pod, so the kubelet's own retry takes up to 15 s"
+                    "failed to annotate a stuck pod; the kubelet will retry the mount by itself"
                 );
+                self.memory.record_rejected_pod_annotation(self.cluster, seen.uid);
                 Ok(None)
             }
             result => result.map(Some),

@@ -12,6 +12,7 @@
 //! | [`compaction`] | when a database's in-use size last decreased |
 //! | [`corruption`] | which members' data differs, after a CORRUPT alarm |
 //! | [`drain`] | when a member left the client Service |
+//! | [`kubelet_retry`] | pods whose annotation the API server rejected |
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
@@ -24,6 +25,7 @@ mod compaction;
 mod corruption;
 mod drain;
 mod fleet_rollout;
+mod kubelet_retry;
 mod rejected_write;
 mod status;
 mod users;
@@ -34,7 +36,7 @@ pub(crate) use fleet_rollout::{FleetRolloutLimiter, RestartedMemberAwaitingHealt
 pub use users::UserSyncOutcome;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
@@ -70,6 +72,7 @@ struct ClusterReconcileMemory {
     corruption: Option<Box<corruption::CachedCorruptionVerdict>>,
     rejected: Option<Box<rejected_write::RejectedKubernetesWrite>>,
     drain: Option<Box<drain::DrainProgress>>,
+    pods_with_rejected_annotation: BTreeSet<String>,
 }
 
 impl ReconcileMemory {

@@ -222,7 +222,7 @@ pub struct PodView {
     /// not serve clients yet.
     pub joined: bool,
     /// Whether the operator has annotated the pod to end the kubelet's volume mount back-off. The operator does this if
-    /// the pod is still stuck after its PVC is bound.
+    /// the pod is still stuck after its PVC is bound. Also true if the API server rejected the annotation.
     pub resynced: bool,
     /// Whether the operator has annotated the pod to make the kubelet update the mounted etcd configuration file.
     pub refreshed: bool,

@@ -182,7 +182,7 @@ fn manifest_without_pod_patches() -> Vec<Value> {
 }
 
 #[test]
-fn a_rejected_annotation_does_not_hide_why_a_seed_pod_is_stuck() {
+fn a_rejected_annotation_is_not_repeated_and_does_not_hide_why_a_seed_pod_is_stuck() {
     simulate(9, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let manifest = manifest_without_pod_patches();
@@ -192,11 +192,14 @@ fn a_rejected_annotation_does_not_hide_why_a_seed_pod_is_stuck() {
             "containers": [{"name": "etcd", "volumeMounts": [{"name": "extra", "mountPath": "/x"}]}],
         });
         stage.create_with(json!({"size": 1, "podTemplate": {"spec": pod}})).await;
-        let is_retried = async || {
+        let patches = || {
             let calls = stage.operator.call_counter().counts().kubernetes;
-            calls.get("PATCH pods").is_some_and(|count| *count >= 3)
+            calls.get("PATCH pods").copied().unwrap_or_default()
         };
-        stage.until("three rejected annotations", is_retried).await;
+        stage.until("the operator tries to annotate the pod", async || patches() > 0).await;
+        // Nothing should happen in this minute, so there is no condition to wait for.
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(patches(), 1);
         let status = stage.status().await.to_string();
         assert!(status.contains("0 of 1 volumes are initialized"), "{status}");
         assert!(!status.contains("KubernetesRefuses"), "{status}");

@@ -27,8 +27,8 @@ const MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF: SignedDuration = SignedDuration::from
 /// because a needless retry delays the pod's start or deletion by a second.
 const MIN_POD_AGE_TO_ASSUME_MOUNT_BACKOFF_OF_SEEDED_PVC: SignedDuration =
     SignedDuration::from_secs(3);
-/// The operator leaves older member pods to the kubelet's own retries. If the API server rejects the annotation, the
-/// repeated attempts would otherwise block more important actions for good.
+/// The operator leaves older member pods to the kubelet's own retries. If the annotation keeps failing, for example
+/// because a webhook is down, the repeated attempts would otherwise block more important actions for good.
 const MAX_POD_AGE_TO_WAKE_KUBELET: SignedDuration = SignedDuration::from_secs(30);
 const SIGKILL_SIGTERM_EXIT_CODES: [i32; 2] = [137, 143];
 
