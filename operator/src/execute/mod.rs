@@ -130,9 +130,7 @@ impl Executor<'_> {
             }
             Action::WakeKubelet { ordinal, uid } => {
                 let name = self.desired.identity.member_name(*ordinal);
-                let result = self.trigger_kubelet_pod_sync(name, pod(ordinal, uid)).await?;
-                let Some(result) = result else { return Ok(ActionOutcome::Nothing) };
-                result
+                self.trigger_kubelet_pod_sync(name, pod(ordinal, uid)).await?
             }
             Action::KeepVolume { ordinal, uid, volume } => {
                 self.retain_volume(*ordinal, claim(ordinal, uid), volume).await?

@@ -72,6 +72,9 @@ pub enum ActionDeferralReason {
         state"
     )]
     Stale(&'static str),
+    /// The API server rejected the annotation that makes the kubelet retry a mount.
+    #[error("the API server rejected the annotation. The kubelet will retry the mount by itself")]
+    AnnotationRejected,
 }
 
 impl ActionDeferralReason {
@@ -88,6 +91,7 @@ impl ActionDeferralReason {
             Self::BudgetSpent(_) => "DisruptionBudgetSpent",
             Self::Draining { .. } => "MemberDraining",
             Self::Stale(_) => "StaleRead",
+            Self::AnnotationRejected => "KubernetesRefuses",
         }
     }
 }

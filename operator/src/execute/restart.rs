@@ -127,13 +127,13 @@ impl Executor<'_> {
 
     /// Annotates pod `name`, so that the kubelet retries mounting its volumes at once.
     ///
-    /// Returns `None` if the API server rejects the annotation. That is only logged: the kubelet retries by itself, and
-    /// a report in the status would hide the reason why the pod is stuck.
+    /// A rejection is not an error, and is not retried for this pod. The kubelet retries by itself, and a lasting error
+    /// in the status would hide the reason why the pod is stuck.
     pub(super) async fn trigger_kubelet_pod_sync(
         &self,
         name: String,
         seen: ObservedVersion<'_>,
-    ) -> Result<Option<Result<(), ActionDeferralReason>>, WriteFailed> {
+    ) -> ExecutionStepResult {
         let change = pod::patch_to_trigger_kubelet_sync(seen.uid, seen.version);
         match self.strategic_patch::<Pod>(name, change, "the pod").await {
             Err(failed) if failed.wait_reason_if_permanent().is_some() => {
@@ -144,9 +144,9 @@ impl Executor<'_> {
                     "failed to annotate a stuck pod; the kubelet will retry the mount by itself"
                 );
                 self.memory.record_rejected_pod_annotation(self.cluster, seen.uid);
-                Ok(None)
+                Ok(Err(ActionDeferralReason::AnnotationRejected))
             }
-            result => result.map(Some),
+            result => result,
         }
     }
 
