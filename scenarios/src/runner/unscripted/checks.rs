@@ -214,7 +214,7 @@ impl ScenarioRun<'_> {
         observed: &Observation,
         resource: &ObservedCluster,
     ) -> Option<ExpectationProgress> {
-        let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
+        let (oracles, reason) = (&self.oracles, fault_reason_besides_corruption(resource)?);
         let cause = match reason {
             "Restoring" | "RestorePending" if self.has_restore_that_may_fail(resource) => {
                 Some("the requested restore is stuck and may be impossible in this scenario")
@@ -226,7 +226,7 @@ impl ScenarioRun<'_> {
             _ => None,
         };
         if let Some(cause) = cause {
-            let why = format!("{cause}. See the Degraded condition, which has reason {reason}");
+            let why = format!("{cause}. See the condition with reason {reason}");
             return Some(DeadEnd(why));
         }
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
@@ -446,10 +446,21 @@ fn is_version_change_blocked_by_store(cluster: &Value) -> bool {
 /// The message quotes only the `reason` of the `Degraded` or `Progressing` condition, so that failures with the same
 /// cause have the same text.
 fn waiting_on_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
-    let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
-    let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
-    let reason = reason.unwrap_or("none");
+    let reason = degraded_reason(resource).or(progressing_reason(resource)).unwrap_or("none");
     Waiting(format!("the operator is stuck (status condition reason: {reason})"))
+}
+
+fn progressing_reason(resource: &ObservedCluster) -> Option<&str> {
+    resource.conditions.iter().find(|it| it.kind == "Progressing").map(|it| it.reason.as_str())
+}
+
+/// Returns the reason of the `Degraded` condition. `DataCorrupt` takes precedence there over other faults, such as a
+/// quorum loss, so in that case this returns the reason of `Progressing`.
+fn fault_reason_besides_corruption(resource: &ObservedCluster) -> Option<&str> {
+    match degraded_reason(resource)? {
+        "DataCorrupt" => progressing_reason(resource),
+        reason => Some(reason),
+    }
 }
 
 fn has_only_learners(observed: &Observation) -> bool {
