@@ -21,8 +21,19 @@ use crate::{
 
 /// The spec fields to restore from the last valid spec after an older CRD has pruned them. `bootstrap` is not restored,
 /// because it matters only when the cluster is created.
-const FIELDS_RESTORED_IF_PRUNED: [&str; 6] =
-    ["tls", "networkPolicy", "backup", "defragmentation", "maintenance", "clientService"];
+///
+/// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields.
+const FIELDS_RESTORED_IF_PRUNED: [&str; 9] = [
+    "tls",
+    "networkPolicy",
+    "backup",
+    "defragmentation",
+    "maintenance",
+    "clientService",
+    "backup.encryption",
+    "backup.identitySecretRef",
+    "backup.continuous",
+];
 
 /// The last valid spec of a cluster, as stored in JSON in the StatefulSet's `followed-spec` annotation.
 #[derive(Serialize, Deserialize)]
@@ -220,11 +231,7 @@ fn recover_fields_pruned_by_old_crd(
         for field in FIELDS_RESTORED_IF_PRUNED {
             let name = field.to_owned();
             let is_lost = was_dropped || last.lost.contains(&name);
-            if let Some(value) = last.spec.remove(field)
-                && !spec.contains_key(field)
-                && is_lost
-            {
-                spec.insert(name.clone(), value);
+            if is_lost && move_field_if_missing(field, &mut last.spec, &mut spec) {
                 lost.push(name);
             }
         }
@@ -237,6 +244,29 @@ fn recover_fields_pruned_by_old_crd(
         note: serde_json::to_string(&note).ok(),
         cluster,
     }
+}
+
+/// Moves the field at the dotted `path` from `from` to `to`, if `to` has its parent but not the field. Returns whether
+/// it moved the field.
+fn move_field_if_missing(
+    path: &str,
+    from: &mut Map<String, Value>,
+    to: &mut Map<String, Value>,
+) -> bool {
+    if let Some((parent, rest)) = path.split_once('.') {
+        return match (from.get_mut(parent), to.get_mut(parent)) {
+            (Some(Value::Object(from)), Some(Value::Object(to))) => {
+                move_field_if_missing(rest, from, to)
+            }
+            _ => false,
+        };
+    }
+    if to.contains_key(path) {
+        return false;
+    }
+    let Some(value) = from.remove(path) else { return false };
+    to.insert(path.to_owned(), value);
+    true
 }
 
 /// Whether the API server has dropped fields from `cluster` because an outdated CRD (the first release's) is installed.
@@ -271,6 +301,8 @@ fn cluster_with_json_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Op
 mod tests {
     use super::*;
     use crate::{api::TenantPolicy, resources::stateful_set::stateful_set, validate::validate};
+
+    const RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj";
 
     fn cluster(generation: i64, spec: Value) -> EtcdCluster {
         let status = json!({"clusterID": "c", "version": "3.6.17", "retentionPolicy": "Retain"});
@@ -385,6 +417,37 @@ mod tests {
         let off = resolve_valid_spec(&off, Some(&since)).expect("a spec").cluster;
         let tls = off.spec.tls.as_ref().map(|tls| tls.mode);
         assert_eq!(tls, Some(crate::api::TlsMode::Disabled));
+    }
+
+    #[test]
+    fn backups_stay_encrypted_if_an_old_crd_prunes_only_the_newer_backup_fields() {
+        let store = json!({"s3": {"bucket": "b", "credentialsSecretRef": {"name": "c"}}});
+        let had = json!({"size": 3, "backup": {
+            "store": store, "continuous": {}, "encryption": {"recipients": [RECIPIENT]},
+            "identitySecretRef": {"name": "keys"},
+        }});
+        let had = cluster(1, had);
+        let before = annotated_stateful_set(&had, None);
+        let without =
+            |generation| cluster(generation, json!({"size": 3, "backup": {"store": store}}));
+        let backup = |cluster: &EtcdCluster, set: &StatefulSet| {
+            json!(spec_for_backups(cluster, Some(set)).cluster.spec.backup)
+        };
+        assert_eq!(backup(&without(1), &before), json!(had.spec.backup), "pruned without an edit");
+        let since = annotated_stateful_set(&without(1), Some(&before));
+        assert_eq!(backup(&without(2), &since), json!(had.spec.backup), "edited since");
+        assert_eq!(
+            backup(&without(2), &before),
+            json!(without(2).spec.backup),
+            "removed by the user"
+        );
+        assert_eq!(
+            backup(&cluster(2, json!({"size": 3})), &since),
+            Value::Null,
+            "backups turned off"
+        );
+        let why = resolve_valid_spec(&without(1), Some(&before)).expect("a spec").why;
+        assert!(why.is_some_and(|it| it.contains("dropped spec.backup.encryption")));
     }
 
     fn with_claim(generation: i64, claim: &str) -> EtcdCluster {
