@@ -92,7 +92,7 @@ pub(super) fn compute_conditions(
         available,
         progressing_condition(desired, plan, outcome),
         degraded_condition(desired, observed, plan, outcome, gate, now),
-        ready,
+        with_hidden_spec_error(ready, desired, plan),
     ];
     let backed_up = observed.backups.as_ref();
     let backed_up = backed_up.and_then(|backups| backup::backed_up_condition(backups, now));
@@ -101,6 +101,16 @@ pub(super) fn compute_conditions(
     );
     all.extend(observed.certificates.as_ref().map(|it| certificates_condition(it, now)));
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
+}
+
+/// Adds the spec's error to `ready` if the other conditions report a more urgent fault instead. The advice for that
+/// fault may be to edit the spec, which has no effect until the spec is valid.
+fn with_hidden_spec_error(mut ready: Condition, desired: &Desired, plan: &Plan) -> Condition {
+    let is_hidden = plan.waiting.as_ref().is_some_and(|it| it.is_fault() && !it.is_spec_rejected());
+    if let Some(why) = desired.refused.as_ref().filter(|_| is_hidden && ready.status == "False") {
+        ready.message = format!("{}. Also, {why}", ready.message);
+    }
+    ready
 }
 
 fn change_rejection_reason_and_message(

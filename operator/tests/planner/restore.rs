@@ -348,6 +348,19 @@ fn members_keep_running_if_the_restore_pvc_is_rejected() {
 }
 
 #[test]
+fn a_blocked_restore_does_not_hide_an_invalid_spec() {
+    let (mut desired, mut observed) =
+        with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Done);
+    desired.refused = Some("spec.size is too large".into());
+    observed.refused_write = Some(("apply PersistentVolumeClaim c".into(), "too small".into()));
+    let plan = plan(&desired, &observed, NOW);
+    assert!(matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. })));
+    let status = report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
+    let ready = status.conditions.iter().find(|it| it.type_ == report::READY).expect("Ready");
+    assert!(ready.message.ends_with(". Also, spec.size is too large"), "{}", ready.message);
+}
+
+#[test]
 fn no_scheduled_backup_during_an_in_place_restore() {
     let (desired, mut observed) =
         with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Done);
