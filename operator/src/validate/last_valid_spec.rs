@@ -87,6 +87,7 @@ pub(crate) fn resolve_valid_spec<'a>(
         // be deleted.
         earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
     }
+    let earlier = with_current_decryption_keys(&cluster.spec, &earlier).unwrap_or(earlier);
     let mut earlier = with_current_backup_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_backups_if_encryption_missing(&cluster.spec, &mut earlier.spec) {
         true => {
@@ -139,6 +140,24 @@ fn violations_of_newer_validation_rules(spec: &EtcdClusterSpec) -> Vec<SpecError
         spec.describe_cipher_suite_conflict().map(|it| SpecError::new("spec.options", &it));
     let others = spec.find_invalid_object_names().into_iter().chain(spec.check_pod_label_count());
     windows.chain(suites).chain(others).collect()
+}
+
+/// Returns a copy of `last_valid` that uses the decryption keys of the `current` spec, so that an unrelated error does
+/// not block a restore.
+///
+/// Returns `None` if `current` has no keys or has a backup-related error, or if `last_valid` has no backups.
+fn with_current_decryption_keys(
+    current: &EtcdClusterSpec,
+    last_valid: &EtcdCluster,
+) -> Option<EtcdCluster> {
+    let keys = current.backup.as_ref()?.identity_secret_ref.clone()?;
+    let newer = violations_of_newer_validation_rules(current);
+    if current.refused.iter().chain(&newer).any(SpecError::affects_backups) {
+        return None;
+    }
+    let mut cluster = last_valid.clone();
+    cluster.spec.backup.as_mut()?.identity_secret_ref = Some(keys);
+    Some(cluster)
 }
 
 /// Returns a copy of `last_valid` that uses the backup encryption settings of the `current` spec.
@@ -448,6 +467,20 @@ mod tests {
         );
         let why = resolve_valid_spec(&without(1), Some(&before)).expect("a spec").why;
         assert!(why.is_some_and(|it| it.contains("dropped spec.backup.encryption")));
+    }
+
+    #[test]
+    fn valid_decryption_keys_apply_even_if_another_field_is_invalid() {
+        let before = annotated_stateful_set(&with_claim(1, "b"), None);
+        for (secret, applies) in [("keys", true), ("../keys", false)] {
+            let store = json!({"volume": {"claimName": "b"}});
+            let backup = json!({"store": store, "identitySecretRef": {"name": secret}});
+            let wrong = cluster(2, json!({"size": 11, "backup": backup}));
+            let effective = resolve_valid_spec(&wrong, Some(&before)).expect("a spec").cluster;
+            let keys =
+                effective.spec.backup.as_ref().and_then(|it| it.identity_secret_ref.as_ref());
+            assert_eq!(keys.map(|it| it.name.as_str()), applies.then_some(secret));
+        }
     }
 
     fn with_claim(generation: i64, claim: &str) -> EtcdCluster {
