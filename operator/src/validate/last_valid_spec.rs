@@ -78,7 +78,11 @@ pub(crate) fn resolve_valid_spec<'a>(
     let last_spec = last.as_ref().map(|it| &it.spec);
     let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
     let checked = checked.and_then(|_| check_spec_against_newer_rules(cluster, last_spec));
-    let Err(invalid) = checked else { return Ok(recover_fields_pruned_by_old_crd(cluster, last)) };
+    let invalid =
+        match checked.and_then(|()| recover_fields_pruned_by_old_crd(cluster, last.as_ref())) {
+            Ok(recovered) => return Ok(recovered),
+            Err(invalid) => invalid,
+        };
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
     let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
     let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
@@ -236,46 +240,53 @@ fn without_settings_invalid_for_backups(cluster: &EtcdCluster) -> EtcdCluster {
     copy
 }
 
-fn recover_fields_pruned_by_old_crd(
-    cluster: &EtcdCluster,
-    last: Option<StoredLastValidSpec>,
-) -> LastValidSpec<'_> {
+/// Returns `cluster` with the fields that an older CRD pruned.
+///
+/// # Errors
+/// Fails if a later edit conflicts with those fields.
+fn recover_fields_pruned_by_old_crd<'a>(
+    cluster: &'a EtcdCluster,
+    last: Option<&StoredLastValidSpec>,
+) -> Result<LastValidSpec<'a>, InvalidSpec> {
     let Value::Object(mut spec) = json!(cluster.spec) else {
-        return LastValidSpec { cluster: Cow::Borrowed(cluster), why: None, note: None };
+        return Ok(LastValidSpec { cluster: Cow::Borrowed(cluster), why: None, note: None });
     };
     let mut lost = Vec::new();
-    if let Some(mut last) = last {
+    if let Some(last) = last {
         let was_dropped =
             last.generation == cluster.metadata.generation || was_pruned_by_old_crd(cluster);
         for field in FIELDS_RESTORED_IF_PRUNED {
             let name = field.to_owned();
             let is_lost = was_dropped || last.lost.contains(&name);
-            if is_lost && move_field_if_missing(field, &mut last.spec, &mut spec) {
+            if is_lost && copy_field_if_missing(field, &last.spec, &mut spec) {
                 lost.push(name);
             }
         }
     }
     let restored = (!lost.is_empty()).then(|| cluster_with_json_spec(cluster, spec.clone()));
     let cluster = restored.flatten().map_or(Cow::Borrowed(cluster), Cow::Owned);
+    if !lost.is_empty() {
+        validate_without_template_hash(&cluster, DEFAULT_DOMAIN)?;
+    }
     let note = StoredLastValidSpec { generation: cluster.metadata.generation, lost, spec };
-    LastValidSpec {
+    Ok(LastValidSpec {
         why: (!note.lost.is_empty()).then(|| pruned_fields_message(&note.lost)),
         note: serde_json::to_string(&note).ok(),
         cluster,
-    }
+    })
 }
 
-/// Moves the field at the dotted `path` from `from` to `to`, if `to` has its parent but not the field. Returns whether
-/// it moved the field.
-fn move_field_if_missing(
+/// Copies the field at the dotted `path` from `from` to `to`, if `to` has its parent but not the field. Returns whether
+/// it copied the field.
+fn copy_field_if_missing(
     path: &str,
-    from: &mut Map<String, Value>,
+    from: &Map<String, Value>,
     to: &mut Map<String, Value>,
 ) -> bool {
     if let Some((parent, rest)) = path.split_once('.') {
-        return match (from.get_mut(parent), to.get_mut(parent)) {
+        return match (from.get(parent), to.get_mut(parent)) {
             (Some(Value::Object(from)), Some(Value::Object(to))) => {
-                move_field_if_missing(rest, from, to)
+                copy_field_if_missing(rest, from, to)
             }
             _ => false,
         };
@@ -283,8 +294,8 @@ fn move_field_if_missing(
     if to.contains_key(path) {
         return false;
     }
-    let Some(value) = from.remove(path) else { return false };
-    to.insert(path.to_owned(), value);
+    let Some(value) = from.get(path) else { return false };
+    to.insert(path.to_owned(), value.clone());
     true
 }
 
@@ -443,12 +454,16 @@ mod tests {
         let store = json!({"s3": {"bucket": "b", "credentialsSecretRef": {"name": "c"}}});
         let had = json!({"size": 3, "backup": {
             "store": store, "continuous": {}, "encryption": {"recipients": [RECIPIENT]},
-            "identitySecretRef": {"name": "keys"},
+            "identitySecretRef": {"name": "keys"}, "schedule": "0 * * * *",
         }});
         let had = cluster(1, had);
         let before = annotated_stateful_set(&had, None);
-        let without =
-            |generation| cluster(generation, json!({"size": 3, "backup": {"store": store}}));
+        let without = |generation| {
+            cluster(
+                generation,
+                json!({"size": 3, "backup": {"store": store, "schedule": "0 * * * *"}}),
+            )
+        };
         let backup = |cluster: &EtcdCluster, set: &StatefulSet| {
             json!(spec_for_backups(cluster, Some(set)).cluster.spec.backup)
         };
@@ -465,6 +480,8 @@ mod tests {
             Value::Null,
             "backups turned off"
         );
+        let no_schedule = cluster(2, json!({"size": 3, "backup": {"store": store}}));
+        assert_eq!(backup(&no_schedule, &since), json!(had.spec.backup), "a conflicting edit");
         let why = resolve_valid_spec(&without(1), Some(&before)).expect("a spec").why;
         assert!(why.is_some_and(|it| it.contains("dropped spec.backup.encryption")));
     }
