@@ -91,8 +91,12 @@ pub(super) fn compute_conditions(
     let mut all = vec![
         available,
         progressing_condition(desired, plan, outcome),
-        degraded_condition(desired, observed, plan, outcome, gate, now),
-        with_hidden_spec_error(ready, desired, plan),
+        with_hidden_spec_error(
+            degraded_condition(desired, observed, plan, outcome, gate, now),
+            desired,
+            plan,
+        ),
+        ready,
     ];
     let backed_up = observed.backups.as_ref();
     let backed_up = backed_up.and_then(|backups| backup::backed_up_condition(backups, now));
@@ -103,14 +107,16 @@ pub(super) fn compute_conditions(
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
 }
 
-/// Adds the spec's error to `ready` if the other conditions report a more urgent fault instead. The advice for that
-/// fault may be to edit the spec, which has no effect until the spec is valid.
-fn with_hidden_spec_error(mut ready: Condition, desired: &Desired, plan: &Plan) -> Condition {
-    let is_hidden = plan.waiting.as_ref().is_some_and(|it| it.is_fault() && !it.is_spec_rejected());
-    if let Some(why) = desired.refused.as_ref().filter(|_| is_hidden && ready.status == "False") {
-        ready.message = format!("{}. Also, {why}", ready.message);
+/// Adds the spec's error to `degraded` if that reports a more urgent fault instead. The advice for that fault may be to
+/// edit the spec, which has no effect until the spec is valid.
+fn with_hidden_spec_error(mut degraded: Condition, desired: &Desired, plan: &Plan) -> Condition {
+    let is_hidden = degraded.status == "True"
+        && plan.waiting.as_ref().is_some_and(|it| it.is_fault() && !it.is_spec_rejected());
+    if let Some(why) = desired.refused.as_ref().filter(|_| is_hidden) {
+        degraded.message =
+            abbreviate(&format!("{}. Also, {why}", degraded.message), MAX_MESSAGE_CHARS);
     }
-    ready
+    degraded
 }
 
 fn change_rejection_reason_and_message(

@@ -356,8 +356,8 @@ fn a_blocked_restore_does_not_hide_an_invalid_spec() {
     let plan = plan(&desired, &observed, NOW);
     assert!(matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. })));
     let status = report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
-    let ready = status.conditions.iter().find(|it| it.type_ == report::READY).expect("Ready");
-    assert!(ready.message.ends_with(". Also, spec.size is too large"), "{}", ready.message);
+    let degraded = status.conditions.iter().find(|it| it.type_ == "Degraded").expect("Degraded");
+    assert!(degraded.message.ends_with(". Also, spec.size is too large"), "{}", degraded.message);
 }
 
 #[test]
