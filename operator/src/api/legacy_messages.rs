@@ -7,6 +7,9 @@
 
 use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 
+/// Separates a fault from the spec's error in the message of `Degraded`.
+pub(crate) const SPEC_ERROR_SEPARATOR: &str = ". Also, ";
+
 /// Infers an EtcdBackup's `status.reason` from its `status.message`.
 pub(crate) fn infer_backup_wait_reason(message: &str) -> BackupWaitReason {
     use BackupWaitReason::*;
@@ -59,8 +62,8 @@ pub(crate) fn restore_failure_message_from_conditions(
 ) -> Option<String> {
     let degraded =
         status.conditions.iter().find(|it| it.type_ == DEGRADED && it.status == "True")?;
-    let failure =
-        degraded.message.strip_prefix("the backup is not restored yet (")?.strip_suffix(')')?;
+    let fault = degraded.message.split(SPEC_ERROR_SEPARATOR).next()?;
+    let failure = fault.strip_prefix("the backup is not restored yet (")?.strip_suffix(')')?;
     let failure = failure.split(ABORT_RESTORE_HINT).next()?;
     failure.split("; to have the cluster start as it was").next().map(str::to_owned)
 }
@@ -117,6 +120,8 @@ mod tests {
             (failure, is_reverted, mentions_recover_quorum_annotation(&status))
         };
         assert_eq!(read(DEGRADED, failed), (Some("no bucket".into()), false, false));
+        let with_spec_error = format!("{failed}{SPEC_ERROR_SEPARATOR}spec.size is too large");
+        assert_eq!(read(DEGRADED, &with_spec_error), read(DEGRADED, failed));
         assert_eq!(read(PROGRESSING, reverting), (None, true, false));
         assert_eq!(read(DEGRADED, advice), (None, false, true));
     }

@@ -15,6 +15,7 @@ use crate::{
         BACKED_UP, CERTIFICATES_VALID, PAUSED_ANNOTATION, Phase, REASON_BOOTSTRAPPING,
         REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED,
         REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, RestorePhase,
+        legacy_messages::SPEC_ERROR_SEPARATOR,
     },
     backup,
     error::abbreviate,
@@ -113,8 +114,10 @@ fn with_hidden_spec_error(mut degraded: Condition, desired: &Desired, plan: &Pla
     let is_hidden = degraded.status == "True"
         && plan.waiting.as_ref().is_some_and(|it| it.is_fault() && !it.is_spec_rejected());
     if let Some(why) = desired.refused.as_ref().filter(|_| is_hidden) {
-        degraded.message =
-            abbreviate(&format!("{}. Also, {why}", degraded.message), MAX_MESSAGE_CHARS);
+        degraded.message = abbreviate(
+            &format!("{}{SPEC_ERROR_SEPARATOR}{why}", degraded.message),
+            MAX_MESSAGE_CHARS,
+        );
     }
     degraded
 }
