@@ -89,14 +89,11 @@ pub(super) fn compute_conditions(
             }
         },
     };
+    let degraded = degraded_condition(desired, observed, plan, outcome, gate, now);
     let mut all = vec![
         available,
         progressing_condition(desired, plan, outcome),
-        with_hidden_spec_error(
-            degraded_condition(desired, observed, plan, outcome, gate, now),
-            desired,
-            plan,
-        ),
+        with_hidden_spec_error(degraded, desired, plan),
         ready,
     ];
     let backed_up = observed.backups.as_ref();
