@@ -160,7 +160,17 @@ fn ready_replicas(desired: &Desired, observed: &Observed, gate: &QuorumSafetyChe
         }
         _ => external_members::count_all_and_healthy_managed_voters(desired, observed, gate).1,
     };
-    u32::try_from(ready).unwrap_or(u32::MAX)
+    u32::try_from(ready).unwrap_or(u32::MAX).min(max_ready_replicas(&observed.pods))
+}
+
+/// Counts the pods in which etcd may be running, which is the limit for `status.readyReplicas`.
+///
+/// A new member can respond before the kubelet reports that its container has started. It then counts as ready, while
+/// `status.members` does not yet list it as healthy.
+fn max_ready_replicas(pods: &BTreeMap<u32, PodView>) -> u32 {
+    let may_have_started = |pod: &PodView| pod.ip.is_some() && !pod.has_run();
+    let pods = pods.values().filter(|it| !it.terminating && (it.running || may_have_started(it)));
+    u32::try_from(pods.count()).unwrap_or(u32::MAX)
 }
 
 #[must_use]
@@ -210,14 +220,15 @@ pub fn status_during_possible_election(
     status_with_members(previous, members.collect())
 }
 
-/// Whether the status lists a member as healthy although its pod is no longer running.
+/// Whether the status lists a member as healthy, or counts it as ready, although its pod is no longer running.
 #[must_use]
 pub fn has_unreported_stopped_member(
     cluster: &impl AsRef<ClusterIdentity>,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> bool {
-    status.members.iter().any(|member| has_member_stopped(cluster.as_ref(), member, pods))
+    status.ready_replicas > max_ready_replicas(pods)
+        || status.members.iter().any(|member| has_member_stopped(cluster.as_ref(), member, pods))
 }
 
 /// Returns the previous status, with members whose pods have stopped marked as unhealthy.
@@ -238,7 +249,11 @@ pub fn mark_stopped_members(
     });
     let status = status_with_members(previous, members.collect());
     let leads = |id: &String| status.members.iter().any(|it| it.healthy && it.id == *id);
-    EtcdClusterStatus { leader_id: previous.leader_id.clone().filter(leads), ..status }
+    EtcdClusterStatus {
+        leader_id: previous.leader_id.clone().filter(leads),
+        ready_replicas: status.ready_replicas.min(max_ready_replicas(pods)),
+        ..status
+    }
 }
 
 fn has_member_stopped(

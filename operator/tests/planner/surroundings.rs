@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     api::{EtcdClusterStatus, Phase},
     execute::ActionOutcome,
-    observe::{Membership, Observed},
+    observe::{ContainerExit, Membership, Observed, PodView},
     plan::plan,
     report,
     validate::Desired,
@@ -41,6 +41,29 @@ fn cluster_requiring_login() -> (Desired, Observed) {
     observed.reports.clear();
     observed.membership = Membership::Withheld;
     (desired, observed)
+}
+
+#[test]
+fn ready_count_drops_if_a_member_stops_before_the_kubelet_reported_its_start() {
+    let (desired, mut observed) = read(THREE_VOTERS);
+    let unreported = PodView { ip: observed.pods[&2].ip.clone(), ..PodView::default() };
+    observed.pods.insert(2, unreported.clone());
+    let status = planned_status(&desired, &observed);
+    assert_eq!((status.ready_replicas, status.members[2].healthy), (3, false));
+    assert!(!report::has_unreported_stopped_member(&desired, &status, &observed.pods));
+
+    let evicted = PodView { terminating: true, ..unreported.clone() };
+    let exited = PodView { last_exit: Some(ContainerExit::default()), ..unreported };
+    for pod in [evicted, exited, PodView::default()] {
+        observed.pods.insert(2, pod);
+        assert!(report::has_unreported_stopped_member(&desired, &status, &observed.pods));
+        let marked = report::mark_stopped_members(&desired, &status, &observed.pods, NOW);
+        // If the two writers disagreed, they would keep overwriting each other's status.
+        for written in [marked, planned_status(&desired, &observed)] {
+            assert_eq!(written.ready_replicas, 2);
+            assert!(!report::has_unreported_stopped_member(&desired, &written, &observed.pods));
+        }
+    }
 }
 
 #[test]
