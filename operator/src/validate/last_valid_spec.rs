@@ -23,7 +23,7 @@ use crate::{
 /// because it matters only when the cluster is created.
 ///
 /// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields.
-const FIELDS_RESTORED_IF_PRUNED: [&str; 9] = [
+const FIELDS_RESTORED_IF_PRUNED: [&str; 11] = [
     "tls",
     "networkPolicy",
     "backup",
@@ -33,6 +33,8 @@ const FIELDS_RESTORED_IF_PRUNED: [&str; 9] = [
     "backup.encryption",
     "backup.identitySecretRef",
     "backup.continuous",
+    "backup.store.s3.serverSideEncryption",
+    "backup.store.s3.kmsKeyId",
 ];
 
 /// The last valid spec of a cluster, as stored in JSON in the StatefulSet's `followed-spec` annotation.
@@ -452,8 +454,11 @@ mod tests {
     #[test]
     fn backups_stay_encrypted_if_an_old_crd_prunes_only_the_newer_backup_fields() {
         let store = json!({"s3": {"bucket": "b", "credentialsSecretRef": {"name": "c"}}});
+        let mut with_kms = store.clone();
+        with_kms["s3"]["serverSideEncryption"] = json!("aws:kms");
+        with_kms["s3"]["kmsKeyId"] = json!("alias/etcd");
         let had = json!({"size": 3, "backup": {
-            "store": store, "continuous": {}, "encryption": {"recipients": [RECIPIENT]},
+            "store": with_kms, "continuous": {}, "encryption": {"recipients": [RECIPIENT]},
             "identitySecretRef": {"name": "keys"}, "schedule": "0 * * * *",
         }});
         let had = cluster(1, had);
