@@ -11,31 +11,17 @@ use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Desired, InvalidSpec, validate_without_template_hash};
+use super::{
+    Desired, InvalidSpec,
+    pruned_fields::{pruned_fields_message, restore_pruned_fields, was_pruned_by_old_crd},
+    validate_without_template_hash,
+};
 use crate::{
     api::{EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy, SpecError},
     cluster::identity::DEFAULT_DOMAIN,
     observe::is_owned_by,
     resources::LAST_VALID_SPEC_ANNOTATION,
 };
-
-/// The spec fields to restore from the last valid spec after an older CRD has pruned them. `bootstrap` is not restored,
-/// because it matters only when the cluster is created.
-///
-/// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields.
-const FIELDS_RESTORED_IF_PRUNED: [&str; 11] = [
-    "tls",
-    "networkPolicy",
-    "backup",
-    "defragmentation",
-    "maintenance",
-    "clientService",
-    "backup.encryption",
-    "backup.identitySecretRef",
-    "backup.continuous",
-    "backup.store.s3.serverSideEncryption",
-    "backup.store.s3.kmsKeyId",
-];
 
 /// The last valid spec of a cluster, as stored in JSON in the StatefulSet's `followed-spec` annotation.
 #[derive(Serialize, Deserialize)]
@@ -257,13 +243,8 @@ fn recover_fields_pruned_by_old_crd<'a>(
     if let Some(last) = last {
         let was_dropped =
             last.generation == cluster.metadata.generation || was_pruned_by_old_crd(cluster);
-        for field in FIELDS_RESTORED_IF_PRUNED {
-            let name = field.to_owned();
-            let is_lost = was_dropped || last.lost.contains(&name);
-            if is_lost && copy_field_if_missing(field, &last.spec, &mut spec) {
-                lost.push(name);
-            }
-        }
+        let is_lost = |field: &str| was_dropped || last.lost.iter().any(|it| it == field);
+        lost = restore_pruned_fields(&last.spec, &mut spec, is_lost);
     }
     let restored = (!lost.is_empty()).then(|| cluster_with_json_spec(cluster, spec.clone()));
     let cluster = restored.flatten().map_or(Cow::Borrowed(cluster), Cow::Owned);
@@ -276,52 +257,6 @@ fn recover_fields_pruned_by_old_crd<'a>(
         note: serde_json::to_string(&note).ok(),
         cluster,
     })
-}
-
-/// Copies the field at the dotted `path` from `from` to `to`, if `to` has its parent but not the field. Returns whether
-/// it copied the field.
-fn copy_field_if_missing(
-    path: &str,
-    from: &Map<String, Value>,
-    to: &mut Map<String, Value>,
-) -> bool {
-    if let Some((parent, rest)) = path.split_once('.') {
-        return match (from.get(parent), to.get_mut(parent)) {
-            (Some(Value::Object(from)), Some(Value::Object(to))) => {
-                copy_field_if_missing(rest, from, to)
-            }
-            _ => false,
-        };
-    }
-    if to.contains_key(path) {
-        return false;
-    }
-    let Some(value) = from.get(path) else { return false };
-    to.insert(path.to_owned(), value.clone());
-    true
-}
-
-/// Whether the API server has dropped fields from `cluster` because an outdated CRD (the first release's) is installed.
-pub(crate) fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
-    let status = cluster.status.as_ref();
-    // The operator always sets these two fields together, but the first CRD lacks `status.retentionPolicy`.
-    status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())
-}
-
-fn pruned_fields_message(lost: &[String]) -> String {
-    let fields: Vec<String> = lost.iter().map(|field| format!("spec.{field}")).collect();
-    let off = if lost.iter().any(|it| it == "tls") {
-        ". If you left out spec.tls on purpose to turn TLS off, write `tls: {mode: Disabled}` \
-         instead"
-    } else {
-        ""
-    };
-    format!(
-        "the API server dropped {} from the spec, because an older CRD was installed. For now, the \
-         operator uses its own copy of the previous settings. Install the current CRD, then add \
-         the dropped fields to the spec again{off}",
-        fields.join(" and ")
-    )
 }
 
 fn cluster_with_json_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Option<EtcdCluster> {

@@ -12,6 +12,7 @@ mod defaults;
 pub(crate) mod desired_state;
 mod inputs;
 mod last_valid_spec;
+mod pruned_fields;
 
 use kube::ResourceExt;
 
@@ -19,8 +20,9 @@ pub use crate::cluster::desired::Desired;
 pub(crate) use desired_state::desired_state;
 pub(crate) use inputs::{CurrentMemberConfig, DesiredStateInputs, EtcdRelease};
 pub(crate) use last_valid_spec::{
-    LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups, was_pruned_by_old_crd,
+    LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups,
 };
+pub(crate) use pruned_fields::was_pruned_by_old_crd;
 
 use rustls::pki_types::ServerName;
 

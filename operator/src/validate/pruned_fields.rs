@@ -1,0 +1,79 @@
+//! Restores the spec fields that the API server pruned because an older CRD was installed.
+
+use serde_json::{Map, Value};
+
+use crate::api::EtcdCluster;
+
+/// The spec fields to restore from the last valid spec after an older CRD has pruned them. `bootstrap` is not restored,
+/// because it matters only when the cluster is created.
+///
+/// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields.
+const FIELDS_RESTORED_IF_PRUNED: [&str; 11] = [
+    "tls",
+    "networkPolicy",
+    "backup",
+    "defragmentation",
+    "maintenance",
+    "clientService",
+    "backup.encryption",
+    "backup.identitySecretRef",
+    "backup.continuous",
+    "backup.store.s3.serverSideEncryption",
+    "backup.store.s3.kmsKeyId",
+];
+
+/// Copies the missing fields for which `is_lost` is true from `last_valid` to `spec`, and returns their paths.
+pub(super) fn restore_pruned_fields(
+    last_valid: &Map<String, Value>,
+    spec: &mut Map<String, Value>,
+    is_lost: impl Fn(&str) -> bool,
+) -> Vec<String> {
+    let lost = FIELDS_RESTORED_IF_PRUNED.into_iter().filter(|field| is_lost(field));
+    lost.filter(|field| copy_field_if_missing(field, last_valid, spec)).map(str::to_owned).collect()
+}
+
+/// Copies the field at the dotted `path` from `from` to `to`, if `to` has its parent but not the field. Returns whether
+/// it copied the field.
+fn copy_field_if_missing(
+    path: &str,
+    from: &Map<String, Value>,
+    to: &mut Map<String, Value>,
+) -> bool {
+    if let Some((parent, rest)) = path.split_once('.') {
+        return match (from.get(parent), to.get_mut(parent)) {
+            (Some(Value::Object(from)), Some(Value::Object(to))) => {
+                copy_field_if_missing(rest, from, to)
+            }
+            _ => false,
+        };
+    }
+    if to.contains_key(path) {
+        return false;
+    }
+    let Some(value) = from.get(path) else { return false };
+    to.insert(path.to_owned(), value.clone());
+    true
+}
+
+/// Whether the API server has dropped fields from `cluster` because an outdated CRD (the first release's) is installed.
+pub(crate) fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
+    let status = cluster.status.as_ref();
+    // The operator always sets these two fields together, but the first CRD lacks `status.retentionPolicy`.
+    status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())
+}
+
+pub(super) fn pruned_fields_message(lost: &[String]) -> String {
+    let fields: Vec<String> = lost.iter().map(|field| format!("spec.{field}")).collect();
+    let off = if lost.iter().any(|it| it == "tls") {
+        ". If you left out spec.tls on purpose to turn TLS off, write `tls: {mode: Disabled}` \
+         instead"
+    } else {
+        ""
+    };
+    format!(
+        "the API server dropped {} from the spec, because an older CRD was installed. For now, the \
+         operator uses its own copy of the previous settings. Install the current CRD, then add \
+         the dropped fields to the spec again{off}",
+        fields.join(" and ")
+    )
+}
