@@ -13,7 +13,9 @@ use serde_json::{Map, Value, json};
 
 use super::{
     Desired, InvalidSpec,
-    pruned_fields::{pruned_fields_message, restore_pruned_fields, was_pruned_by_old_crd},
+    pruned_fields::{
+        explain_conflict, pruned_fields_message, restore_pruned_fields, was_pruned_by_old_crd,
+    },
     validate_without_template_hash,
 };
 use crate::{
@@ -39,6 +41,8 @@ pub(crate) struct LastValidSpec<'a> {
     /// The reason for falling back to the last valid spec. `None` if the current spec is used unchanged.
     why: Option<String>,
     note: Option<String>,
+    /// Whether the current spec is valid by itself, but not together with the fields that an older CRD pruned.
+    conflicts_with_pruned_fields: bool,
 }
 
 impl LastValidSpec<'_> {
@@ -66,6 +70,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let last_spec = last.as_ref().map(|it| &it.spec);
     let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
     let checked = checked.and_then(|_| check_spec_against_newer_rules(cluster, last_spec));
+    let is_valid_by_itself = checked.is_ok();
     let invalid =
         match checked.and_then(|()| recover_fields_pruned_by_old_crd(cluster, last.as_ref())) {
             Ok(recovered) => return Ok(recovered),
@@ -93,6 +98,7 @@ pub(crate) fn resolve_valid_spec<'a>(
         cluster: Cow::Owned(earlier),
         why: Some(SpecError::join_as_sentences(&[invalid.to_string(), fallback])),
         note: text.cloned(),
+        conflicts_with_pruned_fields: is_valid_by_itself,
     })
 }
 
@@ -134,6 +140,11 @@ fn violations_of_newer_validation_rules(spec: &EtcdClusterSpec) -> Vec<SpecError
     windows.chain(suites).chain(others).collect()
 }
 
+fn has_backup_error(spec: &EtcdClusterSpec) -> bool {
+    let newer = violations_of_newer_validation_rules(spec);
+    spec.refused.iter().chain(&newer).any(SpecError::affects_backups)
+}
+
 /// Returns a copy of `last_valid` that uses the decryption keys of the `current` spec, so that an unrelated error does
 /// not block a restore.
 ///
@@ -143,8 +154,7 @@ fn with_current_decryption_keys(
     last_valid: &EtcdCluster,
 ) -> Option<EtcdCluster> {
     let keys = current.backup.as_ref()?.identity_secret_ref.clone()?;
-    let newer = violations_of_newer_validation_rules(current);
-    if current.refused.iter().chain(&newer).any(SpecError::affects_backups) {
+    if has_backup_error(current) {
         return None;
     }
     let mut cluster = last_valid.clone();
@@ -205,10 +215,9 @@ pub(crate) fn spec_for_backups<'a>(
         let cluster = Cow::Owned(without_settings_invalid_for_backups(cluster));
         return SpecForBackups { cluster, may_prune: false };
     };
-    let newer =
-        followed.why.iter().flat_map(|_| violations_of_newer_validation_rules(&cluster.spec));
-    let mut errors = cluster.spec.refused.iter().cloned().chain(newer);
-    let may_prune = !errors.any(|it| it.affects_backups());
+    let is_fallback = followed.why.is_some();
+    let may_prune =
+        !(followed.conflicts_with_pruned_fields || is_fallback && has_backup_error(&cluster.spec));
     SpecForBackups { cluster: followed.cluster, may_prune }
 }
 
@@ -237,7 +246,12 @@ fn recover_fields_pruned_by_old_crd<'a>(
     last: Option<&StoredLastValidSpec>,
 ) -> Result<LastValidSpec<'a>, InvalidSpec> {
     let Value::Object(mut spec) = json!(cluster.spec) else {
-        return Ok(LastValidSpec { cluster: Cow::Borrowed(cluster), why: None, note: None });
+        return Ok(LastValidSpec {
+            cluster: Cow::Borrowed(cluster),
+            why: None,
+            note: None,
+            conflicts_with_pruned_fields: false,
+        });
     };
     let mut lost = Vec::new();
     if let Some(last) = last {
@@ -249,13 +263,15 @@ fn recover_fields_pruned_by_old_crd<'a>(
     let restored = (!lost.is_empty()).then(|| cluster_with_json_spec(cluster, spec.clone()));
     let cluster = restored.flatten().map_or(Cow::Borrowed(cluster), Cow::Owned);
     if !lost.is_empty() {
-        validate_without_template_hash(&cluster, DEFAULT_DOMAIN)?;
+        validate_without_template_hash(&cluster, DEFAULT_DOMAIN)
+            .map_err(|error| explain_conflict(&error, &lost))?;
     }
     let note = StoredLastValidSpec { generation: cluster.metadata.generation, lost, spec };
     Ok(LastValidSpec {
         why: (!note.lost.is_empty()).then(|| pruned_fields_message(&note.lost)),
         note: serde_json::to_string(&note).ok(),
         cluster,
+        conflicts_with_pruned_fields: false,
     })
 }
 
@@ -422,6 +438,14 @@ mod tests {
         );
         let no_schedule = cluster(2, json!({"size": 3, "backup": {"store": store}}));
         assert_eq!(backup(&no_schedule, &since), json!(had.spec.backup), "a conflicting edit");
+        assert!(spec_for_backups(&without(2), Some(&since)).may_prune);
+        assert!(!spec_for_backups(&no_schedule, Some(&since)).may_prune);
+        let why = resolve_valid_spec(&no_schedule, Some(&since)).expect("a spec").why;
+        assert!(why.is_some_and(|it| it.contains("which an older CRD dropped")));
+        let mut with_aes = without(2);
+        let s3 = with_aes.spec.backup.as_mut().and_then(|it| it.store.s3.as_mut()).expect("S3");
+        s3.server_side_encryption = serde_json::from_value(json!("AES256")).expect("a mode");
+        assert_eq!(backup(&with_aes, &since)["store"]["s3"]["kmsKeyId"], Value::Null);
         let why = resolve_valid_spec(&without(1), Some(&before)).expect("a spec").why;
         assert!(why.is_some_and(|it| it.contains("dropped spec.backup.encryption")));
     }

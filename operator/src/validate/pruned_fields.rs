@@ -2,7 +2,8 @@
 
 use serde_json::{Map, Value};
 
-use crate::api::EtcdCluster;
+use super::InvalidSpec;
+use crate::api::{EtcdCluster, SpecError};
 
 /// The spec fields to restore from the last valid spec after an older CRD has pruned them. `bootstrap` is not restored,
 /// because it matters only when the cluster is created.
@@ -19,8 +20,9 @@ const FIELDS_RESTORED_IF_PRUNED: [&str; 11] = [
     "backup.identitySecretRef",
     "backup.continuous",
     "backup.store.s3.serverSideEncryption",
-    "backup.store.s3.kmsKeyId",
+    KMS_KEY_FIELD,
 ];
+const KMS_KEY_FIELD: &str = "backup.store.s3.kmsKeyId";
 
 /// Copies the missing fields for which `is_lost` is true from `last_valid` to `spec`, and returns their paths.
 pub(super) fn restore_pruned_fields(
@@ -28,7 +30,11 @@ pub(super) fn restore_pruned_fields(
     spec: &mut Map<String, Value>,
     is_lost: impl Fn(&str) -> bool,
 ) -> Vec<String> {
-    let lost = FIELDS_RESTORED_IF_PRUNED.into_iter().filter(|field| is_lost(field));
+    // S3 rejects a request that names a KMS key together with `AES256`.
+    let mode = spec.get("backup").and_then(|it| it.pointer("/store/s3/serverSideEncryption"));
+    let excluded = mode.is_some_and(|it| it == "AES256").then_some(KMS_KEY_FIELD);
+    let fields = FIELDS_RESTORED_IF_PRUNED.into_iter();
+    let lost = fields.filter(|field| is_lost(field) && Some(*field) != excluded);
     lost.filter(|field| copy_field_if_missing(field, last_valid, spec)).map(str::to_owned).collect()
 }
 
@@ -62,8 +68,22 @@ pub(crate) fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
     status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())
 }
 
+fn join_field_paths(fields: &[String]) -> String {
+    let paths: Vec<String> = fields.iter().map(|field| format!("spec.{field}")).collect();
+    paths.join(" and ")
+}
+
+/// Explains a validation error that is caused by restored fields, which the user cannot see in the spec.
+pub(super) fn explain_conflict(error: &InvalidSpec, lost: &[String]) -> InvalidSpec {
+    let cause = format!(
+        "The operator still uses {}, which an older CRD dropped. To remove such a field, install \
+         the current CRD, add the field again, and then remove it",
+        join_field_paths(lost)
+    );
+    InvalidSpec::Fields(SpecError::join_as_sentences(&[error.to_string(), cause]))
+}
+
 pub(super) fn pruned_fields_message(lost: &[String]) -> String {
-    let fields: Vec<String> = lost.iter().map(|field| format!("spec.{field}")).collect();
     let off = if lost.iter().any(|it| it == "tls") {
         ". If you left out spec.tls on purpose to turn TLS off, write `tls: {mode: Disabled}` \
          instead"
@@ -74,6 +94,6 @@ pub(super) fn pruned_fields_message(lost: &[String]) -> String {
         "the API server dropped {} from the spec, because an older CRD was installed. For now, the \
          operator uses its own copy of the previous settings. Install the current CRD, then add \
          the dropped fields to the spec again{off}",
-        fields.join(" and ")
+        join_field_paths(lost)
     )
 }
