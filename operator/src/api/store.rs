@@ -224,13 +224,14 @@ impl Store {
         s3.or(gcs).or(azure)
     }
 
-    /// Whether both stores refer to the same location, ignoring credentials.
+    /// Whether both stores refer to the same location, ignoring credentials and upload settings.
     #[must_use]
     pub fn is_same_location(&self, other: &Self) -> bool {
         let location = |store: &Self| {
             let mut location = store.clone();
             if let Some(s3) = &mut location.s3 {
                 (s3.credentials_secret_ref, s3.service_account_name) = Default::default();
+                (s3.server_side_encryption, s3.kms_key_id, s3.checksums) = Default::default();
             }
             if let Some(gcs) = &mut location.gcs {
                 (gcs.credentials_secret_ref, gcs.service_account_name) = Default::default();
@@ -314,3 +315,24 @@ const AZURE_SECRET_KEY_MAPPINGS: &[SecretKeyMapping] = &[
     secret_key_mapping("AZURE_STORAGE_KEY", "AZURE_STORAGE_KEY", false),
     PROXY_URL_SECRET_KEY_MAPPING,
 ];
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn credentials_and_upload_settings_are_not_part_of_the_location() {
+        let store = |s3: Value| serde_json::from_value::<Store>(json!({"s3": s3})).unwrap();
+        let before = store(json!({"bucket": "a", "credentialsSecretRef": {"name": "old"}}));
+        let after = |bucket: &str| {
+            store(json!({
+                "bucket": bucket, "credentialsSecretRef": {"name": "new"},
+                "serverSideEncryption": "aws:kms", "kmsKeyId": "alias/etcd", "checksums": false,
+            }))
+        };
+        assert!(before.is_same_location(&after("a")));
+        assert!(!before.is_same_location(&after("b")));
+    }
+}
