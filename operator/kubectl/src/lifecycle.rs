@@ -120,8 +120,8 @@ pub(crate) fn find_member<'a>(
 ) -> PluginResult<&'a str> {
     if members.is_empty() {
         return fail_with_message(format!(
-            "member {member} of EtcdCluster {cluster} was not found, nor was any other member. \
-             Check the cluster's status"
+            "no members of EtcdCluster {cluster} were found, so member {member} cannot be \
+             selected. Check that the cluster is running"
         ));
     }
     let full = format!("{cluster}-{member}");
@@ -203,7 +203,7 @@ mod tests {
     fn the_error_for_an_unknown_member_lists_the_members_if_there_are_any() {
         let error = |members: &[&str]| find_member("demo", "7", members).unwrap_err().to_string();
         assert!(error(&["demo-0", "demo-1"]).ends_with("Its members are demo-0, demo-1"));
-        assert!(error(&[]).contains("was not found, nor was any other member"));
+        assert!(error(&[]).contains("no members of EtcdCluster demo were found"));
     }
 
     #[tokio::test]
