@@ -22,8 +22,9 @@ pub enum BackupError {
     Unknown(#[from] CatalogError),
     /// Several earlier clusters with this cluster's name have a backup of the requested name, so reuse is ambiguous.
     #[error(
-        "several earlier clusters have a backup with this name. To take a new backup, choose \
-         another name. Existing backups: {}", format_backup_list(.0)
+        "this EtcdCluster was recreated, and several of its predecessors have a backup with this \
+         name. The operator cannot tell which one you mean. For a new backup, choose another name. \
+         Existing backups: {}", format_backup_list(.0)
     )]
     Several(Vec<StoredBackup>),
     #[error(
@@ -34,8 +35,9 @@ pub enum BackupError {
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup was copied from an earlier cluster, but the backup that it describes is not in the store.
     #[error(
-        "this EtcdBackup looks like a copy, but the original backup is not in the store of \
-         cluster {0}. No new backup is taken. To restore the original, give its location in \
+        "this EtcdBackup seems to be copied from an earlier cluster, for example by Velero, but \
+         its data is not in the store of cluster {0}. No new backup is taken. For a new backup, \
+         create another EtcdBackup. To restore the old one, give its location in \
          spec.bootstrap.restore of a new cluster"
     )]
     NotFound(String),

@@ -117,9 +117,9 @@ pub enum BackupFetchError {
     /// The data directory to restore has etcd authentication enabled. The restore starts a temporary etcd on that
     /// directory to take a snapshot, and that etcd denies the request.
     #[error(
-        "the restore pod cannot read data directory {0}, which has etcd authentication enabled. \
-         In spec.bootstrap.restore, replace dataDir with file, set to the directory's \
-         `member/snap/db`. That file may lack the last writes"
+        "the restore pod cannot read data directory {0}, because its etcd data requires a login. \
+         In spec.bootstrap.restore, remove `dataDir` and set `file` to the path of \
+         `member/snap/db` in that directory. That file may lack the last writes"
     )]
     Locked(String),
     /// The snapshot download from the sidecar etcd failed.
@@ -210,9 +210,9 @@ fn describe_other_targets(
     });
     match recommended {
         Some(BackupManifest { name, revision, .. }) => format!(
-            ", because the change log lacks that time{nearest}. Restore backup \"{name}\" by name \
-             to get revision {revision}, which may lack writes from before that time or include \
-             later ones"
+            "{nearest}. Restore backup \"{name}\" by name to get revision {revision}. That backup \
+             only approximates the requested time, so it may lack earlier writes or include later \
+             ones"
         ),
         None => format!(
             "{nearest}. Choose another restore target. Available backups: {}",

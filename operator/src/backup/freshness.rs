@@ -98,14 +98,15 @@ fn freshness_condition(backups: &ObservedBackupState, now: Timestamp) -> Option<
     let last = latest.time.or(backups.since)?;
     let until = time_when_backup_becomes_stale(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
-    let because = failing
-        .map_or_else(String::new, |why| format!(". A new backup has not completed. Reason: {why}"));
+    let because = failing.map_or_else(String::new, |why| format!(". Reason: {why}"));
     let Some(name) = latest.name else {
         let is_normal = because.is_empty() && now < until;
         let note = if is_normal { ", which is normal for a new cluster" } else { because.as_str() };
         let message = format!("there is no backup of this cluster yet{note}");
         return Some((false, "NeverYet", message));
     };
+    let stalled = if because.is_empty() { "" } else { ". A new backup has not completed" };
+    let because = format!("{stalled}{because}");
     if now < until {
         let message = format!("backup {name} has every write up to {last}{because}");
         return Some((true, "Fresh", message));

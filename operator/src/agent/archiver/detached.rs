@@ -52,8 +52,8 @@ impl ChangeLogAwaitingFullBackup {
         }
         info!(
             from_revision = from,
-            "the change log has a gap. New writes are still archived, but can be restored only \
-             after the next full backup, which the operator takes automatically"
+            "the change log has a gap, so the operator will take a full backup. Until that backup \
+             is complete, new writes are archived but cannot be restored"
         );
         Ok(Some(detached))
     }

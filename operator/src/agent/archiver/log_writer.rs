@@ -25,8 +25,10 @@ use crate::{
     etcd::{EtcdCallError, MemberClient},
 };
 
-const POD_REPLACEMENT_NOTE: &str = "After a restore or quorum recovery, the operator fixes this";
-const RECOVERIES_FLAG_HINT: &str = "Outside Kubernetes, check --recoveries";
+const POD_REPLACEMENT_NOTE: &str =
+    "If a restore or quorum recovery caused this, the operator fixes it automatically";
+const RECOVERIES_FLAG_HINT: &str =
+    "If you run the agent yourself, set --recoveries to the number of quorum recoveries";
 
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;

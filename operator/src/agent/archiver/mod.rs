@@ -234,8 +234,8 @@ impl LogArchiver<'_> {
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
             return needed(format!(
-                "the store has no full backup of etcd cluster ID {:x} with quorum recovery count \
-                 {} that the change log can start from",
+                "the store has no full backup that the change log can start from (etcd cluster ID \
+                 {:x}, quorum recovery count {})",
                 history.cluster, history.recoveries
             ));
         };

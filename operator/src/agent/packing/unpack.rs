@@ -36,7 +36,8 @@ pub enum UnpackError {
     /// The file unpacks to more than this many bytes.
     #[error(
         "the file exceeds the decompression limit of {} MiB. Upload the extracted snapshot to the \
-         store, or set spec.options.quotaBackendBytes to more than half of the extracted size",
+         store, or raise spec.options.quotaBackendBytes. The limit is twice that quota, but at \
+         least 10 GiB",
         .0 >> 20
     )]
     TooLarge(u64),

@@ -58,9 +58,9 @@ impl BackupPodSettings<'_> {
         } else if is_stuck
             && annotation(SETTINGS_HASH_ANNOTATION).is_some_and(|it| *it != self.hash())
         {
-            "the backup pod could not start. The operator discarded the pod, because the \
-             EtcdCluster, the EtcdBackup or the operator image changed after the pod was created. \
-             If attempts remain, the next one uses the new settings"
+            "the backup pod could not start. Its settings are now outdated, so the operator \
+             discarded it. If attempts remain, the next one uses the current EtcdCluster, \
+             EtcdBackup and operator image"
         } else {
             return;
         };
