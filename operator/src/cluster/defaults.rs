@@ -70,8 +70,8 @@ impl EtcdDefaultsProfile {
                 "raise spec.options.quotaBackendBytes (if the volumes have enough free space)"
             }
             Self::Lasting | Self::Bounded => {
-                "raise spec.storage.size, and also spec.options.quotaBackendBytes if that field \
-                 is set or you need over 8 GiB"
+                "raise spec.storage.size. The default quota grows with it, up to 8 GiB. For a \
+                 custom or larger quota, also raise spec.options.quotaBackendBytes"
             }
         }
     }

@@ -21,6 +21,10 @@ use crate::{
     resources::FIELD_MANAGER,
 };
 
+const DELETED_CRD_WARNING: &str = "If it was deleted, Kubernetes also deleted all resources of \
+    that kind, and you must recreate those that you need. A cluster's volumes are kept if its \
+    retentionPolicy is Retain";
+
 /// Interval between CRD checks. It is short because, while a CRD is outdated, the API server prunes the newer fields
 /// from every object that is written.
 const CRD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -127,9 +131,7 @@ impl CrdMonitor {
     ) -> Option<CrdProblem> {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(
-                "the CustomResourceDefinition {name} is missing. If it was deleted, Kubernetes \
-                 also deleted all resources of that kind, and you must recreate those that you \
-                 need. A cluster's volumes are kept if its retentionPolicy is Retain"
+                "the CustomResourceDefinition {name} is missing. {DELETED_CRD_WARNING}"
             ),
             CrdState::Missing => format!("the CustomResourceDefinition {name} was not found"),
             _ => format!(
@@ -145,7 +147,16 @@ impl CrdMonitor {
         let why = match done {
             Ok(CrdInstallOutcome::Already) => return None,
             Ok(CrdInstallOutcome::Now) => {
-                info!("{problem}. The operator has now installed this release's CRD");
+                let was = if found == CrdState::Missing { "missing" } else { "outdated" };
+                let installed = format!(
+                    "the operator installed this release's CustomResourceDefinition {name}, \
+                     which was {was}"
+                );
+                if found == CrdState::Missing && self.has_checked {
+                    info!("{installed}. {DELETED_CRD_WARNING}");
+                } else {
+                    info!("{installed}");
+                }
                 return None;
             }
             Ok(CrdInstallOutcome::NotAllowed) => format!(

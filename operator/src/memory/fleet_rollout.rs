@@ -110,10 +110,9 @@ impl FleetRolloutLimiter {
                     namespace,
                     cluster,
                     ordinal = slot.restarted.as_ref().map(|it| it.ordinal),
-                    "an operator upgrade changed the pod template, and the member with this \
-                     ordinal has not recovered from its restart. In case the template is at \
-                     fault, the operator may halt these restarts in other clusters. See this \
-                     cluster's status for the cause"
+                    "an operator upgrade changed the pod template, and a member of this cluster \
+                     has not recovered from its restart. See the cluster's status for the cause. \
+                     This failure counts toward the limit that halts the rollout to other clusters"
                 );
             }
         }
@@ -123,8 +122,8 @@ impl FleetRolloutLimiter {
         let why = if slots.contains_key(cluster) {
             return None;
         } else if is_affected && failures >= self.limits.max_failures {
-            "restarts are halted, because another cluster is not healthy yet after its own \
-             restart. The operator's log names that cluster"
+            "the rollout is halted. Another cluster is not healthy yet after its restart, and the \
+             operator's log names that cluster"
         } else if slots.len() - failures >= self.limits.width {
             "only a limited number of clusters may restart at once"
         } else {

@@ -36,9 +36,10 @@ enum JoinDenied {
     )]
     NoConsent { target: String, joiner: String },
     #[error(
-        "the target cluster may belong to an EtcdCluster in another namespace, which the operator \
-         has no permission to read. Ask the operator's administrator to add the hosts of the \
-         target's peer URLs to --allowed-join-targets"
+        "the target cluster may belong to an EtcdCluster in another namespace. The operator has no \
+         permission to check whether its owner approves the join. To allow the join, ask the \
+         operator's administrator to add the hosts of the target's peer URLs to \
+         --allowed-join-targets"
     )]
     Forbidden,
     #[error(

@@ -62,9 +62,9 @@ fn seed_pod_view(pod: &Pod) -> DataDirSeedPodView {
     let inputs = pod.annotations().get(SEED_CLUSTER_AND_PVC_ID_ANNOTATION).cloned();
     let stripped = || {
         format!(
-            "this pod initializes a member's volume, but the operator cannot use the result \
-             because the pod's annotation {SEED_CLUSTER_AND_PVC_ID_ANNOTATION} was removed, probably by an \
-             admission policy. Exempt the pods named *-seed from that policy"
+            "the pod lacks the annotation {SEED_CLUSTER_AND_PVC_ID_ANNOTATION}, which the operator \
+             needs. An admission policy probably removed it. Exempt the pods named *-seed from \
+             that policy"
         )
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);

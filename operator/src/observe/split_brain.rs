@@ -25,14 +25,16 @@ impl Observed {
     }
 
     /// Whether the status records a split brain (`beganAgain`): a member lost its data and started an empty cluster.
-    #[deprecated = "split brain is now prevented, not detected; read `MemberStatus::began_again`"]
+    #[deprecated = "this release prevents split brain. To find one that an earlier release \
+        recorded, read `MemberStatus::began_again`"]
     #[must_use]
     pub fn doubts_first_member(&self, _identity: &ClusterIdentity) -> bool {
         self.status.members.iter().any(|it| it.began_again)
     }
 
     /// Calls [`Self::discard_status_of_split_brain_member`] if member 0 reports a one-member cluster in `list`.
-    #[deprecated = "split brain is now prevented, not detected; use `discard_status_of_split_brain_member`"]
+    #[deprecated = "this release prevents split brain. To handle one that an earlier release \
+        recorded, use `discard_status_of_split_brain_member`"]
     pub fn hear_first_member(&mut self, _identity: &ClusterIdentity, list: &[Member]) {
         if list.len() == 1 {
             self.discard_status_of_split_brain_member();
@@ -41,7 +43,8 @@ impl Observed {
 
     /// Calls [`Self::discard_status_of_split_brain_member`] if a known voter is missing from `list`, the member list that member
     /// 0 reports.
-    #[deprecated = "split brain is now prevented, not detected; use `discard_status_of_split_brain_member`"]
+    #[deprecated = "this release prevents split brain. To handle one that an earlier release \
+        recorded, use `discard_status_of_split_brain_member`"]
     pub fn compare_first_member(&mut self, list: &[Member]) {
         let mut voters = self.membership.members().into_iter().flatten().filter(|it| !it.learner);
         if voters.any(|voter| list.iter().all(|listed| listed.id != voter.id)) {

@@ -47,9 +47,8 @@ const MAX_TRACING_SAMPLES_PER_MILLION: u64 = 1_000_000;
 
 /// The message that explains why the `initial-corrupt-check` flag is rejected. The flag has its own message because
 /// users may copy it from kubeadm's etcd configuration.
-const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because with this check, one \
-    corrupt member could keep healthy members from starting. Remove the setting, and use \
-    spec.options.compactHashCheck to detect corruption";
+const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "could let one corrupt member keep healthy members \
+    from starting. To detect corruption, use spec.options.compactHashCheck instead";
 
 /// The message for an unknown flag. The list of supported flags is too long for a `SpecError`.
 const UNSUPPORTED_FLAG_MESSAGE: &str = "cannot be set, because the operator does not support this \
@@ -154,7 +153,9 @@ pub(super) fn find_flag_problem(name: &str, value: &str) -> Option<String> {
     }
     let name = normalize_flag_name(name);
     match name {
-        "initial-corrupt-check" => return Some(INITIAL_CORRUPT_CHECK_MESSAGE.to_owned()),
+        "initial-corrupt-check" => {
+            return Some(format!("must be removed. It {INITIAL_CORRUPT_CHECK_MESSAGE}"));
+        }
         "feature-gates" => {
             let advice = comma_separated_items(value).map(feature_gate_advice);
             let advice: String = advice.map(|advice| format!(". {advice}")).collect();
@@ -177,7 +178,9 @@ fn feature_gate_advice(item: &str) -> String {
         (None, "CompactHashCheck") => {
             format!("Instead of the feature gate {gate}, set spec.options.compactHashCheck")
         }
-        (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK_MESSAGE}"),
+        (None, "InitialCorruptCheck") => {
+            format!("The feature gate {gate} {INITIAL_CORRUPT_CHECK_MESSAGE}")
+        }
         (None, _) => format!("The feature gate {gate} has no replacement"),
     }
 }
@@ -425,7 +428,8 @@ mod tests {
     #[test]
     fn kubeadms_flags_are_rejected_with_the_real_reason() {
         let message = INITIAL_CORRUPT_CHECK_MESSAGE;
-        assert_eq!(why("--experimental-initial-corrupt-check", "true"), message);
+        let expected = format!("must be removed. It {message}");
+        assert_eq!(why("--experimental-initial-corrupt-check", "true"), expected);
         assert!(why("--feature-gates", "InitialCorruptCheck=true").ends_with(message));
         let gates = "LeaseCheckpoint=true, CompactHashCheck=false,Other=true";
         let advice = "is not supported, so remove the whole flag. Instead of the feature gate \

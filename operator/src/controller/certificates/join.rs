@@ -22,9 +22,9 @@ pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secr
     spec.tls to be set. Add `tls: {}` to the spec, or `tls: {mode: Preferred}` if some clients \
     connect without TLS";
 
-const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until you remove the external \
-    members, which may not trust the new CAs. Remove those members soon, because the peer \
-    certificates may expire 120 days after this note first appeared. Watch status.tls.notAfter";
+const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits, because members that the operator \
+    does not manage may not trust the new CAs. Remove those external members soon, or the peer \
+    certificates may expire. Watch the expiry date in status.tls.notAfter";
 
 /// The EtcdCluster settings that determine how the operator uses the Secret in `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Copy, Hash)]
@@ -128,9 +128,10 @@ impl<'a> JoinSecretSettings<'a> {
         if self.external_members_need_our_peer_ca(Some(joined)) && !state.useless.is_empty() {
             certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
-                "the cluster's CAs were lost. Add the new CA, peer.crt in Secret {ca_secret}, to \
-                 each external member's --peer-trusted-ca-file, and restart those members. Then \
-                 delete this cluster's member pods one at a time"
+                "the cluster's CAs were lost, so the operator created new ones. Add the new peer \
+                 CA (peer.crt in Secret {ca_secret}) to each external member's \
+                 --peer-trusted-ca-file, and restart those members. Then delete this cluster's \
+                 member pods one at a time"
             ));
         }
     }
@@ -167,10 +168,10 @@ impl<'a> JoinSecretSettings<'a> {
         let names = credentials.client_ca_names().join(" or ");
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(
-                "any certificate signed by {names}, the joined cluster's client CA, grants client \
-                 access. Once all clients use certificates issued by the operator, set \
-                 spec.tls.trustJoinedCAForClients to false. To keep that CA, set the field to \
-                 true"
+                "clients can still connect with any certificate signed by {names}, the client CA \
+                 of the etcd cluster that was joined. Once all clients use certificates issued by \
+                 the operator, set spec.tls.trustJoinedCAForClients to false. To keep trusting \
+                 that CA and silence this note, set it to true"
             )
         })
     }
@@ -204,9 +205,9 @@ impl CertificateReconciler<'_> {
         };
         if active.is_none() && !join.is_membership_unknown && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
-                "Secret {}, which held the joined cluster's peer CA, is missing or damaged. \
-                 Restore that Secret, or provide the original credentials, including peer-ca.crt, \
-                 again through spec.bootstrap.join.secretRef",
+                "Secret {} is missing or damaged. It held the peer CA of the etcd cluster that \
+                 this cluster joined. Restore that Secret, or point spec.bootstrap.join.secretRef \
+                 at the credentials that you used for the join, including peer-ca.crt",
                 self.desired.identity.tls_secret_name()
             )));
         }

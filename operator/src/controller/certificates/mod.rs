@@ -411,15 +411,17 @@ impl CertificateReconciler<'_> {
             )
         } else {
             let advice = if own.authorities.is_empty() {
-                "The operator cannot trust that issuer, because the certificate's Secret has no CA \
-                 in ca.crt. To silence this note, set spec.tls.trustIssuerForClients to false"
+                "To accept them, add the issuer's CA as ca.crt to the server certificate's Secret, \
+                 and set spec.tls.trustIssuerForClients to true. To silence this note instead, set \
+                 the field to false"
             } else {
-                "Set spec.tls.trustIssuerForClients to true to accept them, or to false to keep \
-                 rejecting them and silence this note"
+                "Rejecting them is the default for a new or recreated cluster. To accept them, set \
+                 spec.tls.trustIssuerForClients to true. To silence this note instead, set it to \
+                 false"
             };
             format!(
-                "client certificates signed by {signer}, the issuer of the server certificate, are \
-                 rejected, even if an earlier cluster of this name accepted them. {advice}"
+                "the members reject client certificates signed by {signer}, the issuer of the \
+                 server certificate. {advice}"
             )
         })
     }

@@ -88,9 +88,9 @@ async fn take_over_from_shard(lease: &str, context: &ReconcileContext) {
     let kube = held.leadership_guard().wrap_client(&context.backend.kube);
     tokio::select! {
         biased;
-        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "failed to \
-            take over clusters from a stopped shard (another operator instance). The takeover \
-            needs that shard's Lease, which this operator acquired but then lost. Retrying later"),
+        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "lost the \
+            Lease of a stopped shard (another operator instance) while taking over its clusters. \
+            Retrying the takeover later"),
         () = take_over_clusters_from_shard(shard, lease, &kube) => elector.release(held).await,
     }
 }

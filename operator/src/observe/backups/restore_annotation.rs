@@ -46,8 +46,9 @@ pub(super) fn parse_restore_annotation<'a>(
         }
         _ => Some(Err(format!(
             "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}. Write \
-             {cluster_id}/NAME, where NAME is an EtcdBackup, or a revision or time such as \
-             @812344, @2026-12-20T10:03:00Z or @latest"
+             {cluster_id}/NAME, which starts with the etcd cluster ID. Replace NAME with the name \
+             of an EtcdBackup, a revision such as @812344, a time such as @2026-12-20T10:03:00Z, \
+             or @latest"
         ))),
     }
 }

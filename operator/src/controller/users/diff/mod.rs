@@ -94,12 +94,12 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
     {
         all.push(format!(
             "Warning: a bug in etcd {version} lets this user watch keys that it has no permission \
-             to read. Set spec.version of the EtcdCluster to {better} or a later patch of that \
-             minor release"
+             to read. Set spec.version of the EtcdCluster to {better} or a later patch release"
         ));
     }
-    let json = "Note: EtcdUsers need cluster-wide authentication, so JSON API clients such as \
-        Patroni need a password login and json.crt from the cluster's client Secret";
+    let json = "Note: any EtcdUser turns on etcd authentication for all clients. If you use JSON \
+        API clients such as Patroni, create a user with a password for them. Also give them the \
+        certificate json.crt from the cluster's client Secret";
     all.push(json.to_owned());
     all
 }
