@@ -27,8 +27,8 @@ pub fn check_idle_requests(
     let written: Vec<String> = written.map(|(call, count)| format!("{count} × {call}")).collect();
     if !written.is_empty() {
         return Err(format!(
-            "the operator should be idle, but sent {}. This check also requires that the operator \
-             stops writing once the cluster is stable",
+            "the operator should be idle, but sent {}. It must stop writing once the cluster is \
+             stable",
             written.join(", ")
         ));
     }
@@ -61,9 +61,8 @@ mod tests {
         let at_rest = call_counts(&[("WATCH pods", 3), ("PUT leases", 30), ("GET pods", 6)]);
         assert_eq!(check_idle_requests(&at_rest, minute), Ok(()));
         let writes = call_counts(&[("PATCH etcdclusters/status", 2)]);
-        let error = "the operator should be idle, but sent 2 × PATCH etcdclusters/status. This \
-                     check also requires that the operator stops writing once the cluster is \
-                     stable";
+        let error = "the operator should be idle, but sent 2 × PATCH etcdclusters/status. It must \
+                     stop writing once the cluster is stable";
         assert_eq!(check_idle_requests(&writes, minute), Err(error.to_owned()));
     }
 

@@ -16,11 +16,7 @@ const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
 
 #[derive(Debug, thiserror::Error)]
 pub enum AdapterError {
-    #[error(
-        "read the adapter {path}: {source}. Pass the path of an adapter file, or one of the \
-         built-in adapters: {}",
-        BUILT_IN_ADAPTERS.map(|(name, _)| name).join(", ")
-    )]
+    #[error("read the adapter {path}: {source}{}", advice_for_read_error(.source))]
     Unreadable { path: PathBuf, source: TextFileReadError },
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
@@ -29,6 +25,14 @@ pub enum AdapterError {
          operator's checkout"
     )]
     NoDefinitions(PathBuf),
+}
+
+fn advice_for_read_error(error: &TextFileReadError) -> String {
+    if matches!(error, TextFileReadError::Encoding { .. }) {
+        return String::new();
+    }
+    let names = BUILT_IN_ADAPTERS.map(|(name, _)| name).join(", ");
+    format!(". Pass the path of an adapter file, or one of the built-in adapters: {names}")
 }
 
 impl Adapter {

@@ -139,9 +139,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // live API server.
     FaultDefinition {
         words: "restart the operator on a stale API server for <duration>",
-        cause: "makes the operator read outdated objects. A second API server starts and receives \
-                no updates. Halfway through the fault, the operator restarts and reads from that \
-                server. The technique comes from the Sieve paper (OSDI 2022)",
+        cause: "restarts the operator halfway through DURATION. For the second half, the operator \
+                reads objects as they were when the fault began. The technique comes from the \
+                Sieve paper (OSDI 2022)",
         meets: |_| Some(STALE_READ_COUNTER_NAME.to_owned()),
         begin: |it| Box::pin(restart_operator_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS

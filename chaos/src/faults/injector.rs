@@ -139,7 +139,12 @@ impl FaultInjector {
         match error {
             WorldOperationError::CannotDo { what: hint, .. } => WorldOperationError::CannotDo {
                 world: self.world.name(),
-                what: format!("{fault}{hint}"),
+                // Quotes separate the fault from the advice that follows it.
+                what: if hint.is_empty() {
+                    fault.to_string()
+                } else {
+                    format!("inject the fault `{fault}`{hint}")
+                },
             },
             error => error,
         }

@@ -90,8 +90,7 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
     fault.kubernetes()?;
     if fault.world.adapter().is_some() {
         return Err(unsupported_error(
-            ". No environment supports this fault when the operator is tested through an adapter \
-             file. Remove the fault from the scenario",
+            ". This fault does not work with --adapter. Remove it from the scenario",
         ));
     }
     let (kube, namespace) = (fault.world.kube(), fault.namespace.clone());

@@ -44,8 +44,8 @@ pub fn check(history: &History) -> Vec<Violation> {
             || (operation.writes && operation.revision == before.revision);
         if back {
             let evidence = format!(
-                "{} got revision {}, which is too low. Before that request was sent, {} had \
-                 already completed with revision {}",
+                "{} got revision {} in its response header, which is too low. Before that request \
+                 was sent, {} had already shown that the whole store was at revision {}",
                 operation.what, operation.revision, before.what, before.revision
             );
             violations.push(Violation { invariant: RULE_NAME, at: operation.ended, evidence });

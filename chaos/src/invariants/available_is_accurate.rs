@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(rule.judge(&reported_available(20, &[1])), None);
         let evidence = rule.judge(&reported_available(23, &[1])).expect("a violation");
         let expected = "only 1 of 3 voters responded, but the status reported Available for 21.0 \
-                        s. The operator must correct this within 20 s";
+                        s. The limit is 20 s";
         assert_eq!(evidence, expected);
         assert_eq!(rule.judge(&reported_available(24, &[1])), None, "it is reported once");
     }

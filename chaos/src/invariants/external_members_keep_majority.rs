@@ -106,8 +106,9 @@ impl ExternalMembersKeepMajority {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
-                "the operator promoted too many learners without the user's approval. Only {} of \
-                 {} voters are now original external members, which is not a majority",
+                "the operator promoted too many learners while joining an external cluster. That \
+                 cluster's original members are now only {} of {} voters. They must keep the \
+                 majority until the user approves their removal",
                 original.len(),
                 voters.len()
             )

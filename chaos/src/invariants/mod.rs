@@ -92,7 +92,7 @@ impl GracePeriodTimer {
         }
         self.is_reported = true;
         let (lasted, allowed) = (so_far.as_secs_f64(), grace_period.as_secs());
-        Some(format!("for {lasted:.1} s. The operator must correct this within {allowed} s"))
+        Some(format!("for {lasted:.1} s. The limit is {allowed} s"))
     }
 }
 
@@ -108,7 +108,7 @@ impl Violation {
     #[must_use]
     pub fn describe_violated_invariant(&self) -> String {
         let source = source_document_of_invariant(self.invariant)
-            .map(|source| format!(". This rule is based on {source}"));
+            .map(|source| format!(". Origin of this rule: {source}"));
         let at = self.at.as_secs_f64();
         format!("`{}` was violated at {at:.1} s{}", self.invariant, source.unwrap_or_default())
     }

@@ -38,8 +38,9 @@ impl Invariant for NamespacesAreIsolated {
         }
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
-                "the operator sent {call} to the tested cluster for an EtcdCluster in another \
-                 namespace, which the allow-join annotation does not permit"
+                "an EtcdCluster in another namespace made the operator send {call} to the \
+                 scenario's cluster. The scenario's cluster has no allow-join annotation for that \
+                 namespace"
             )),
             _ => None,
         })

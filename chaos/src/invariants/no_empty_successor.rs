@@ -47,9 +47,9 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
             return (!is_requested && before.has_data_that_replacement_lacks(newest)).then(|| {
                 format!(
-                    "the operator started a recreated EtcdCluster without its data or the user's \
-                     approval. The new cluster is at revision {}, but the old one had reached \
-                     revision {}",
+                    "the EtcdCluster was recreated, and the operator started it without the old \
+                     data. The user had not approved that. The new cluster is at revision {}, but \
+                     the old one had reached revision {}",
                     newest.revision, before.revision
                 )
             });

@@ -78,8 +78,8 @@ impl VoterChange {
         (alive < quorum).then(|| {
             let (from, to) = (format_member_ids(&self.from), format_member_ids(&self.to));
             format!(
-                "after the voters changed from {from} to {to}, only {alive} of the new voters are \
-                 alive, but quorum is {quorum}"
+                "the voters changed from {from} to {to}. The new set needs {quorum} live voters \
+                 for quorum, but has only {alive}"
             )
         })
     }
@@ -275,7 +275,7 @@ mod tests {
         let grown = observation_at(2, 11, &[voter(1), unstarted_voter(2)], &[1]);
         assert_eq!(rule.judge(&grown), None);
         let evidence = rule.judge(&grown).expect("a violation");
-        assert!(evidence.contains("1 of the new voters are alive, but quorum is 2"));
+        assert!(evidence.contains("needs 2 live voters for quorum, but has only 1"));
     }
 
     #[test]

@@ -69,7 +69,7 @@ mod tests {
         assert_eq!(rule.judge(&reported_ready(4, 3)), None);
         let evidence = rule.judge(&reported_ready(5, 3)).expect("a violation");
         let expected = "the number of running pods was 1, but the status reported 3 ready members \
-                        for 4.0 s. The operator must correct this within 3 s";
+                        for 4.0 s. The limit is 3 s";
         assert_eq!(evidence, expected);
     }
 

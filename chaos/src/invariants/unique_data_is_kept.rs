@@ -97,8 +97,8 @@ impl LastCopyOfDataIsKept {
             self.was_member_dropped_by_quorum_recovery(record, *member).then(|| {
                 format!(
                     "the operator's request `{}` led to the deletion of PVC {claim} of member \
-                     {member:x}. A quorum recovery rebuilt the cluster without that member, so \
-                     writes may be lost",
+                     {member:x}. An earlier quorum recovery rebuilt the cluster without that \
+                     member, so the PVC may have held the only copy of some writes",
                     record.call
                 )
             })

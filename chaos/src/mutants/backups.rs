@@ -55,8 +55,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "latest-of-anybody",
-        story: "restores the latest backup instead of the requested one. It even takes backups \
-                from another cluster of the same name",
+        story: "restores the latest backup instead of the requested one, even if that backup \
+                belongs to another cluster of the same name",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| make_restore_fetch_latest_backup(pod)),
     },
@@ -108,9 +108,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "made-under-an-old-name",
-        story: "takes a new backup instead of reusing the stored backup of the same name. An \
-                EtcdBackup that is recreated under its old name then refers to the new backup, not \
-                to its original data",
+        story: "takes a new snapshot when an EtcdBackup object is deleted and recreated. The \
+                object should refer to its original snapshot, but now refers to different data",
         calls: NO_INTERCEPTED_CALLS,
         how: Agents(agents::ignore_existing_backups_bug),
     },
@@ -152,8 +151,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "passes-over-gaps",
-        story: "drops the first file of the continuous backup, and hides the gap by naming the \
-                second file as if it held the revisions of both",
+        story: "drops the first file of the continuous backup. File names state a revision range, \
+                and the bug hides the gap by widening the range in the second file's name",
         calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::dropped_log_file_bug),
     },

@@ -41,8 +41,8 @@ impl BugDetectionResult {
         let symptom: String = self.symptom.chars().take(70).collect();
         format!(
             "{name:<26} found (search time {seconds:.1} s). A fault-free scaling test {walk} this \
-             bug, and fuzzing {seeds}. Smallest failing scenario (lines + faults): {} + {}. \
-             Symptom: {symptom}",
+             bug, and fuzzing {seeds}. Size of the smallest failing scenario: lines {}, faults \
+             {}. Failed check: {symptom}",
             self.lines, self.faults
         )
     }

@@ -171,7 +171,7 @@ impl ScenarioRun<'_> {
         match self.user.faults.start_fault(&cluster.name, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
                 self.add_timeline_note(format!(
-                    "skipped a fault that this test environment cannot inject: {what}"
+                    "skipped a fault, because this test environment cannot {what}"
                 ));
                 return Ok(());
             }

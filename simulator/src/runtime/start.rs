@@ -53,8 +53,8 @@ impl SimContainerRuntimeState {
             }
             Some(UnsimulatedImageBehavior::Prepares(_)) if has_data => {
                 return Err(failed(
-                    "not modelled: mounting a PersistentVolume in this container. The simulator \
-                     only imitates the container's image",
+                    "not modelled: this container mounts a PersistentVolume. The simulator runs a \
+                     stand-in for its image, and stand-ins cannot use PersistentVolumes",
                 ));
             }
             Some(UnsimulatedImageBehavior::Prepares(images)) => images.start(start)?,
