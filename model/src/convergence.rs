@@ -181,6 +181,7 @@ fn stuck_violation(world: &World, decisions: &PlannerDecisionCache<'_>) -> Opera
     let view = OperatorView::from_world(world, TimeSinceClusterChange::Old, None);
     let plan = decisions.describe_plan(&view);
     let state =
-        format!("{world}\n     after ten minutes in this state, the operator's plan is: {plan}");
+        format!("{world}\n     the operator does not get out of this state. After ten minutes, \
+                 its plan is: {plan}");
     OperatorRuleViolation::Stuck(state)
 }

@@ -1,4 +1,4 @@
-//! Formats a [`World`] as one line for traces.
+//! Formats a [`World`] for traces: a summary line, then one line per member.
 
 use std::fmt;
 
@@ -68,7 +68,7 @@ impl World {
                 File::Earlier => "config file left over from a removed member",
             },
             match (seen.record.member_ref, seen.record.volume) {
-                (Present, Volume::Other) => "status.members still refers to an earlier PVC",
+                (Present, Volume::Other) => "PVC replaced since status.members recorded it",
                 (Present, _) => "listed in status.members",
                 (Earlier, _) => "status.members still has the ID of a removed member",
                 (Nobody, _) => "",
@@ -78,6 +78,6 @@ impl World {
         if labels.is_empty() {
             return Ok(());
         }
-        write!(f, "; member {slot}: {}", labels.join(", "))
+        write!(f, "\n       member {slot}: {}", labels.join(", "))
     }
 }
