@@ -163,9 +163,11 @@ impl User {
         let backups = self.api_for(ETCD_BACKUPS);
         let found = backups.get(&backup.name).await.context("read the EtcdBackup")?;
         let status = &found.data["status"];
-        let text = |field: &str| status[field].as_str().unwrap_or("none").to_owned();
-        let (phase, message) = (text("phase"), text("message"));
-        let why = format!("the EtcdBackup is in phase {phase} with the message: {message}");
+        let phase = status["phase"].as_str().unwrap_or("none");
+        let why = match status["message"].as_str() {
+            Some(text) => format!("the EtcdBackup is in phase {phase} with the message: {text}"),
+            None => format!("the EtcdBackup is in phase {phase} and has no status message"),
+        };
         Ok((status["phase"] != "Completed").then_some(why))
     }
 
@@ -178,7 +180,7 @@ impl User {
         };
         let found = self.retry_etcd_request(read).await?;
         Ok((found != expected).then(|| {
-            let found = found.as_deref().unwrap_or("nothing").to_owned();
+            let found = found.as_ref().map_or("nothing".to_owned(), |it| format!("the value `{it}`"));
             let expected = expected.as_deref().unwrap_or("nothing");
             format!(
                 "the data does not match the backup. The test wrote {expected} to key \

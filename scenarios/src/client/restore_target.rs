@@ -135,8 +135,8 @@ impl User {
         let age = self.elapsed().saturating_sub(at);
         Ok((age < ASSUMED_ARCHIVING_DELAY).then(|| {
             format!(
-                "this check cannot pass until {} s after `record a restore target`, because the \
-                 continuous backup needs time to store the writes",
+                "the scenario's timeout is too short. This check gives the continuous backup {} s \
+                 after `record a restore target` to store the writes. Raise the timeout",
                 ASSUMED_ARCHIVING_DELAY.as_secs()
             )
         }))

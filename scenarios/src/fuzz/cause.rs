@@ -69,8 +69,13 @@ impl FailureCause {
 
 impl fmt::Display for FailureCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // An invariant's name states what should hold, so without a label it reads as good news. The only other
+        // safety failures are failed expectations, which need no label.
+        if self.verdict == Verdict::Safety.to_string() && !self.what.starts_with("failed:") {
+            f.write_str("this invariant was violated: ")?;
+        }
         f.write_str(&self.what)?;
-        self.call.iter().try_for_each(|call| write!(f, "; operator call: {call}"))?;
+        self.call.iter().try_for_each(|call| write!(f, "; the operator call at fault was {call}"))?;
         self.rule
             .iter()
             .try_for_each(|rule| write!(f, ", chosen by the rule `{rule}` in its decision logic"))
@@ -228,12 +233,14 @@ mod tests {
         let first = cause(restart("a"), "DELETE pods demo-1");
         assert_eq!(
             first.to_string(),
-            "copies; operator call: RestartPod, chosen by the rule `a` in its decision logic"
+            "this invariant was violated: copies; the operator call at fault was RestartPod, \
+             chosen by the rule `a` in its decision logic"
         );
         assert_eq!(first, cause(restart("a"), "POST pods/eviction demo-4"));
         assert_ne!(first, cause(restart("b"), "DELETE pods demo-1"));
         let unplanned = cause(restart("a"), "MemberRemove 8e9f");
-        assert_eq!(unplanned.to_string(), "copies; operator call: MemberRemove");
+        assert_eq!(unplanned.to_string(), "this invariant was violated: copies; the operator call \
+            at fault was MemberRemove");
     }
 
     #[test]
@@ -241,7 +248,7 @@ mod tests {
         let plan = LoggedPlannerDecision::with_action("a", "RestartPod");
         let context = context_from(&[(9, plan, Some("DELETE pods demo-1"))]);
         let cause = violation_cause("no lost write", "key 7 is gone", &context);
-        assert_eq!(cause.to_string(), "no lost write");
+        assert_eq!(cause.to_string(), "this invariant was violated: no lost write");
     }
 
     #[test]

@@ -12,24 +12,23 @@ use crate::report::log_capture::LoggedPlannerDecision;
 const UNTESTABLE_WAIT_REASONS: &[(&str, &str)] = &[
     (
         "ExternalClusterRecreated",
-        "fuzzing need not reach this state, because no scenario wipes etcd members that the \
-         operator does not manage. In this state, such members have lost their data and formed a \
-         new cluster",
+        "external etcd members have lost their data and formed a new cluster. Fuzzing need not \
+         reach this state, because no scenario wipes external members",
     ),
     (
         "ForeignMember",
-        "fuzzing need not reach this state, because no scenario changes a peer URL with `etcdctl \
-         member update`. In this state, a member has a peer URL that the operator did not assign",
+        "a member has a peer URL that the operator did not assign. Fuzzing need not reach this \
+         state, because no scenario runs `etcdctl member update`",
     ),
     (
         "LearnerBehind",
-        "fuzzing need not reach this state, because the test clients write too slowly to cause \
-         it. In this state, a learner lags by more than 1,000 Raft entries",
+        "a learner lags by more than 1,000 Raft entries. Fuzzing need not reach this state, \
+         because the test clients write too slowly to cause it",
     ),
     (
         "LoginRequired",
-        "fuzzing need not reach this state, because no scenario enables authentication directly \
-         in etcd. In this state, etcd requires a login but the operator has no credentials",
+        "etcd requires a login, but the operator has no credentials. Fuzzing need not reach this \
+         state, because no scenario enables authentication directly in etcd",
     ),
 ];
 

@@ -351,8 +351,8 @@ impl ScenarioRun<'_> {
             match result.compacted {
                 0 => String::new(),
                 count => format!(
-                    ". Compaction allowed only a weaker check of {count} more, which passed: \
-                     their keys hold the written value or a newer one"
+                    ". Another {count} writes cannot be read at their own revision, because etcd \
+                     has compacted it. Their keys hold the written value or a newer one"
                 ),
             },
         ));

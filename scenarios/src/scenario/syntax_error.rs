@@ -58,12 +58,20 @@ pub(super) fn syntax_diagnostic(
     let begins = mismatch.at == 0 || words[mismatch.at - 1].text == ":";
     if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > MAX_SUGGESTIONS) {
         diagnostic.message = match mismatch.at {
-            0 => format!("a line cannot start with `{}` in this part of the file", word.text),
+            0 => format!("a line {} cannot start with `{}`", describe_place(section), word.text),
             _ => format!("expected a fault after the colon, found `{}`", word.text),
         };
         explain_unknown_keyword(&mut diagnostic, &word.text, closest_keyword, section);
     }
     diagnostic
+}
+
+fn describe_place(section: ScenarioFileSection) -> &'static str {
+    match section {
+        ScenarioFileSection::Heading => "before the first step",
+        ScenarioFileSection::Step => "in a step",
+        ScenarioFileSection::End => "after `finally`",
+    }
 }
 
 /// Sets the help of `diagnostic` for the unknown keyword `word`. If a similar keyword exists, suggests that keyword

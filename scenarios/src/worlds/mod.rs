@@ -89,9 +89,9 @@ pub fn prepare_world(
         WorldKind::Sim => Ok(WorldSetupOutcome::Here(PreparedWorld::Sim)),
         WorldKind::Process => prepare_process_world(etcd_path),
         WorldKind::Serve => Err(WorldSetupError(
-            "--world serve needs both the command that starts an operator and an adapter file \
-             that describes that operator. Choose another --world, or pass both as in `scenarios \
-             run --operator COMMAND --adapter FILE`"
+            "--world serve needs --operator and --adapter. Choose another --world, or use \
+             `scenarios run --world serve --operator COMMAND --adapter FILE`. COMMAND starts your \
+             operator, and FILE describes it"
                 .to_owned(),
         )),
         WorldKind::Kube => prepare_kube_world(kube),

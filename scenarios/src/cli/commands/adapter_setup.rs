@@ -47,9 +47,8 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> CommandResult<Option<Arc<Ada
         )),
         (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
         (WorldKind::Kube, ..) => Err(bad_input_error(
-            "--operator cannot start an operator when you pass both --adapter and `--world \
-             kube`. Remove --operator to test the operator that is already deployed in your \
-             Kubernetes cluster",
+            "with `--world kube`, an adapter can test only an operator that is already deployed \
+             in the cluster. Deploy your operator, and remove --operator",
         )),
         (_, _, Some(option)) => Err(bad_input_error(format!("{option} requires `--world kube`"))),
         (_, OperatorChoice::Program(_), None) => load_adapter(path).map(Some),

@@ -62,8 +62,8 @@ pub(super) fn run(options: &ShrinkArgs) -> CommandResult<Verdict> {
     let smallest = smallest.map_err(worker_spawn_error)?;
     match smallest.tried {
         0 => eprintln!(
-            "the scenario is unchanged. Either it has no usable smaller version, or shrinking was \
-             stopped before the first attempt"
+            "the scenario is unchanged, because no smaller version was tried. Either nothing in \
+             it can be removed or shortened, or a limit or signal stopped the search first"
         ),
         tried => eprintln!("smallest failing scenario found (attempts: {tried})"),
     }

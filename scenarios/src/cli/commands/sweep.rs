@@ -47,8 +47,8 @@ pub(super) fn run(options: &SweepArgs) -> CommandResult<Verdict> {
     if scheduled_faults.is_empty() {
         let took = format_seconds(took);
         return Err(bad_input_error(format!(
-            "scenario {} ends after {took}, before the first fault would be injected. Choose a \
-             shorter --every",
+            "scenario {} ends after {took}, before the first fault is due. The first fault comes \
+             one --every interval after the start, so set --every below {took}",
             entry.name
         )));
     }
@@ -96,7 +96,7 @@ fn describe_failure(verdict: Verdict, reason: &str, extra_churn: &[String]) -> V
     let own = (verdict != Verdict::Pass).then(|| format!("{verdict}: {reason}"));
     let extra = extra_churn.iter().map(|what| {
         format!(
-            "{}: the fault must not cause extra object creations or deletions, but it did ({what})",
+            "{}: this run created or deleted more objects than the run without the fault: {what}",
             Verdict::Safety
         )
     });

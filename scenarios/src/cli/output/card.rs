@@ -15,8 +15,8 @@ pub fn summarize_run(run: &ScoredRun) -> String {
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => {
             format!(
-                "passes the convergence checks in {} s (the run counts, but at least one fault \
-                 was never triggered)",
+                "passes the convergence checks in {} s and is scored, although at least one fault \
+                 was never triggered",
                 run.took_ms / 1000
             )
         }

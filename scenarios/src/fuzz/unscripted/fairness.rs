@@ -124,8 +124,9 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
         if INPUT_TABLE.validity_of_spec(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0
         {
             return Err(
-                "the scenario expects a running cluster, but spec.size is 0 or the spec is not \
-                 known to be valid",
+                "the scenario expects a running cluster, but its spec does not guarantee one. Set \
+                 spec.size above 0, and use only values that scenarios/src/inputs/table.yaml \
+                 lists as valid",
             );
         }
         match oracle {

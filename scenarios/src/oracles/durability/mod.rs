@@ -231,8 +231,8 @@ impl PendingRecoveryRequests {
         let (invariant, evidence) = match (below_floor, rejected) {
             (Some((request, RevisionThatMustSurvive { revision, because })), _) => {
                 let evidence = format!(
-                    "{lost} {}, although {because} {revision}. The user asked for that operation \
-                     with {}",
+                    "{lost} {}, although {because} {revision}. This loss is not permitted by the \
+                     user's request, which was {}",
                     request.kind.name(),
                     request.describe_source()
                 );
@@ -241,8 +241,8 @@ impl PendingRecoveryRequests {
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,
                 format!(
-                    "{lost} {}. The user had asked for that operation with {}, but the request \
-                     was rejected or withdrawn {} s before the loss",
+                    "{lost} {}. That should not have happened, because the user's request ({}) \
+                     had been rejected or withdrawn {} s earlier",
                     request.kind.name(),
                     request.describe_source(),
                     loss.at.saturating_sub(since).as_secs()

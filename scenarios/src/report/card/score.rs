@@ -80,8 +80,8 @@ impl ScoreCard {
         let unread = match self.conclusive_runs().filter(|run| run.remarks.unread).count() {
             0 => String::new(),
             unread => format!(
-                ". Data loss could not be ruled out in {unread} of the {runs} runs, because \
-                 reading the data back failed"
+                ". Separately, the final check for lost writes could not read the data in \
+                 {unread} of the {runs} runs"
             ),
         };
         let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();

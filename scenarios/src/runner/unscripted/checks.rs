@@ -51,7 +51,8 @@ impl ScenarioRun<'_> {
         match oracle {
             _ if self.oracles.is_at_dead_end => {
                 let why =
-                    "the run is at a dead end, for the reason given at an earlier skipped check";
+                    "an earlier check was impossible to meet, so the later checks are skipped \
+                     too. This is not a failure of the operator";
                 self.record_skipped_line(expectation, why);
                 Ok(())
             }
@@ -85,7 +86,7 @@ impl ScenarioRun<'_> {
                 DeadEnd(why) => {
                     let since = *dead_end_since.get_or_insert(now);
                     if now >= since + UNMEETABLE_EXPECTATION_GRACE_PERIOD {
-                        let why = format!("{why}. The test does not blame the operator");
+                        let why = format!("{why}. This is not a failure of the operator");
                         self.record_skipped_line(expectation, &why);
                         self.oracles.is_at_dead_end = true;
                         return Ok(());
@@ -136,11 +137,14 @@ impl ScenarioRun<'_> {
                 && run.user.can_new_client_read().await;
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
-                (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(
-                    "the operator's members are still learners, and the join is blocked by a \
-                     rejected spec or an edit that waits for the maintenance window"
-                        .to_owned(),
-                ),
+                (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(format!(
+                    "the operator cannot finish joining the external cluster, because {}",
+                    if join_waits {
+                        "a spec edit waits for the maintenance window"
+                    } else {
+                        "the spec was rejected"
+                    }
+                )),
                 (true, _) => waiting_on_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are terminating, and there is no backup".to_owned())
@@ -282,8 +286,8 @@ impl ScenarioRun<'_> {
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
-            "only learners or former members still have data, and the simulator cannot restore \
-             from the database file in pod {} as the status recommends",
+            "no voter has data left. The status recommends a manual restore from the database \
+             file in pod {}, which the simulator cannot perform",
             named.name
         ))
     }

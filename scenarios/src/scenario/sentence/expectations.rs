@@ -62,9 +62,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
-        "the phase or status message of the most recently requested EtcdBackup contains TITLE, \
-         which can be any text. Once the backup is complete, only the text \"the EtcdBackup is \
-         complete\" is searched",
+        "the quoted text appears in the phase or status message of the most recently requested \
+         EtcdBackup. Use this for a backup that has not completed",
         |values| from_text(values, |text, within| Expectation::BackupNames { text, within }),
     ),
     with_args(
@@ -74,9 +73,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     with_args(
         "expect the restore target is archived within <duration>",
-        "the status shows that the continuous backup is running and covers the time of `record a \
-         restore target`. The check passes no sooner than 45 s after that line, to leave time for \
-         the upload",
+        "the continuous backup is running, and covers the point in time that an earlier `record a \
+         restore target` line saved. To allow for the upload, that point must be at least 45 s in \
+         the past",
         |values| sole_duration(values).map(|within| Expectation::MomentStored { within }),
     ),
     with_args(
@@ -99,7 +98,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     with_args(
         "expect the status mentions <title> within <duration>",
-        "the reason or message of a status condition contains TITLE, which can be any text",
+        "the quoted text appears in the reason or message of a status condition",
         |values| from_text(values, |text, within| Expectation::StatusNames { text, within }),
     ),
     with_args(

@@ -39,15 +39,15 @@ pub(super) static HEADER_SENTENCES: &[Sentence] = &[
     with_args(
         "known to fail : <title>",
         "marks the scenario as expected to fail, so a failure is tolerated and a pass is an \
-         error. TITLE says where the bug is tracked",
+         error. The quoted text says where the bug is tracked",
         |values| sole_text(values).map(Statement::Known),
     ),
     without_args(
         "unscripted",
-        "allows user actions in any order, even overlapping, as in randomly generated scenarios. \
-         An action that cannot run is skipped. The run checks general rules: for example, the \
-         operator must accept every valid spec, and must not lose a write without the user's \
-         consent",
+        "marks a scenario whose actions may be random, as in fuzzing. An action that cannot run \
+         is skipped instead of failing the run. Extra invariants apply: for example, the operator \
+         must accept every valid spec, and may lose writes only in a restore or recovery that the \
+         user requested",
         Statement::Unscripted,
     ),
     without_args(

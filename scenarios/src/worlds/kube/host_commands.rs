@@ -101,9 +101,9 @@ impl ConfiguredHostShellCommands {
         }
         let name = command.name();
         Err(unsupported_error(&format!(
-            ". You must supply the shell commands that start and end this fault. \
-             Define the command `{name}` in a YAML file, and pass that file with --commands FILE. \
-             See docs/harness/real-clusters.md"
+            ". This fault needs a shell command that you supply. Define the command `{name}` in a \
+             YAML file, and pass that file with --commands FILE. See \
+             docs/harness/real-clusters.md"
         )))
     }
 

@@ -100,7 +100,7 @@ impl PortForwarder {
 async fn spawn_kubectl(mut command: Command) -> io::Result<Arc<PortForward>> {
     let mut kubectl = command.spawn()?;
     let (Some(stdout), Some(mut stderr)) = (kubectl.stdout.take(), kubectl.stderr.take()) else {
-        return Err(io::Error::other("failed to capture the output of kubectl"));
+        return Err(io::Error::other("no output pipe. This is a bug in the harness"));
     };
     let mut lines = BufReader::new(stdout).lines();
     while let Some(line) = lines.next_line().await? {

@@ -185,9 +185,8 @@ async fn run_scenario(
 fn describe_status_polling(world: &KubeWorld) -> String {
     let found = world.sampler.results();
     format!(
-        "polled the EtcdCluster status to check readyReplicas (successful reads: {}, failed \
-         reads: {}). The field exceeded the number of running pods for at most {} ms at a time, \
-         and up to {} ms is allowed",
+        "checked status.readyReplicas (successful reads: {}, failed reads: {}). Longest time \
+         above the number of running pods: {} ms of the allowed {} ms",
         found.samples,
         found.unanswered,
         found.max_overcount.as_millis(),

@@ -183,13 +183,13 @@ impl World for KubeWorld {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
         interceptor.ok_or_else(|| {
             let remedy = if self.adapter.is_some() {
-                "With --adapter, that is not possible on a real cluster"
+                "Remove the fault, or test your operator without `--world kube`"
             } else {
-                "To allow that, keep --world kube and pass --operator in-process"
+                "To allow that, pass --operator in-process"
             };
             unsupported_error(&format!(
-                ". This is supported only if the test can intercept the operator's requests. \
-                 {remedy}"
+                ". The test would have to intercept the operator's requests, which go directly to \
+                 the real cluster. {remedy}"
             ))
         })
     }

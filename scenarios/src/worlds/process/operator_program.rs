@@ -240,8 +240,8 @@ impl ExternalOperatorProcess for OperatorProgram {
         if another_build {
             let missing = || {
                 unsupported_error(
-                    " without a second build of the operator. Pass the command that starts that \
-                     build with --beside COMMAND",
+                    ". This fault needs a second build of the operator. Add --beside COMMAND, \
+                     where COMMAND starts that build",
                 )
             };
             commands.operator = commands.another_build.take().ok_or_else(missing)?;

@@ -56,7 +56,8 @@ const USER_NAMESPACE_SYSCTLS: [(&str, &str, &str); 3] = [
 
 fn permission_advice(read_sysctl: impl Fn(&str) -> Option<String>) -> String {
     let mut text = String::from(
-        "\nReal processes need a namespace sandbox, but this user is not allowed to create one.",
+        "\nThis test needs a sandbox made of Linux namespaces, but this user is not allowed to \
+         create one.",
     );
     let mut advice = "Run the test as root. If you use a container, start it with --privileged";
     for (name, blocking, allowing) in USER_NAMESPACE_SYSCTLS {

@@ -114,7 +114,7 @@ pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> S
     };
     format!(
         "ignored the {verdict} failure of {file}, because that file is marked `known to fail` \
-         with the note \"{note}\". {hits}. Cause: {cause}"
+         with the note \"{note}\". Cause of the failure: {cause}. {hits}"
     )
 }
 

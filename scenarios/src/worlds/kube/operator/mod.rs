@@ -108,10 +108,9 @@ impl RunningOperator {
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
-        started.map_err(|error| {
-            let what =
-                format!("{}, which needed a restart after an injected fault", self.describe());
-            host_command_error(&what, &error)
+        started.map_err(|error| WorldOperationError::Host {
+            doing: self.describe(),
+            why: format!("{error}. The test was restarting the operator after a fault"),
         })
     }
 
