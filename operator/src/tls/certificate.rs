@@ -93,13 +93,13 @@ fn describe_verification_error(
     const ADVICE_BY_ERROR: [(&str, &str); 5] = [
         (
             "CaUsedAsEndEntity",
-            "it is a CA certificate (CA:TRUE), not a server certificate. Use that CA to issue a \
-             server certificate",
+            "tls.crt is a CA certificate (CA:TRUE), not a server certificate. Use that CA to issue \
+             a server certificate",
         ),
         (
             "UnsupportedCertVersion",
-            "it is an X.509 version 1 certificate, which has no subject alternative names (SANs). \
-             Reissue it with SANs, for example with `openssl x509 -req -extfile`",
+            "tls.crt is an X.509 version 1 certificate, which has no subject alternative names \
+             (SANs). Reissue it with SANs, for example with `openssl x509 -req -extfile`",
         ),
         (
             "KeyMismatch",
@@ -108,8 +108,8 @@ fn describe_verification_error(
         ),
         (
             "UnknownIssuer",
-            "no certificate in ca.crt has signed it. Add the issuing CA to ca.crt, and append any \
-             intermediates to tls.crt",
+            "no certificate in ca.crt has signed tls.crt. Add the issuing CA to ca.crt, and append \
+             any intermediates to tls.crt",
         ),
         (
             "failed to parse private key",
@@ -122,9 +122,9 @@ fn describe_verification_error(
         let wrong = inspect_leaf_certificate(&server.certificate, |it| {
             let (begin, end) = (it.validity().not_before, it.validity().not_after);
             if end.timestamp() < now.as_second() {
-                format!("it expired on {end}")
+                format!("the certificate expired on {end}")
             } else if begin.timestamp() > now.as_second() {
-                format!("it is not valid before {begin}")
+                format!("the certificate is not valid before {begin}")
             } else {
                 "an intermediate certificate in tls.crt has expired, or is not valid yet".to_owned()
             }
@@ -136,7 +136,7 @@ fn describe_verification_error(
         return (*why).to_owned();
     }
     let plain = message.strip_prefix("invalid peer certificate: ");
-    format!("it failed verification ({})", plain.unwrap_or(&message))
+    format!("the certificate failed verification ({})", plain.unwrap_or(&message))
 }
 
 pub(super) fn first_name_covered_by_cert(
@@ -153,13 +153,13 @@ pub(super) fn first_name_covered_by_cert(
         let expected = names.first().cloned().unwrap_or_default();
         if has.is_empty() {
             return Err(TlsError::Unsound(format!(
-                "it has no DNS or IP subject alternative names (SANs), and clients ignore the \
-                 common name. Reissue it with the SAN {expected}"
+                "the certificate has no DNS or IP subject alternative names (SANs), and clients \
+                 ignore the common name. Reissue it with the SAN {expected}"
             )));
         }
         let why = format!(
-            "it is valid for {}, but clients connect to {expected}. Reissue it \
-             with that name as a SAN",
+            "the certificate is valid for {}, but clients connect to {expected}. Reissue it with \
+             that name as a SAN",
             has.join(", ")
         );
         return Err(TlsError::Unsound(why));

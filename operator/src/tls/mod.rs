@@ -65,8 +65,9 @@ pub enum TlsError {
     #[error("{0} is not a PEM-encoded private key")]
     NotAKey(&'static str),
     /// The certificate does not match its key, or fails verification.
-    #[error("the certificate cannot be used because {0}")]
+    #[error("{0}")]
     Unsound(String),
-    #[error("{0:?} is not a valid DNS name, so it cannot be used for TLS")]
+    #[error("{0:?} is not a valid DNS name for a TLS connection. Use a host name without \
+        wildcards")]
     Name(String),
 }

@@ -31,9 +31,10 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
         None if set.is_some_and(|set| !pod_template_requires_client_certs(set)) => return,
-        None => "the edited spec no longer requires client certificates, which would lock out any \
-            EtcdUsers. The edit waits until the operator can list the EtcdUsers. If this message \
-            persists, install the CRDs and the ClusterRole of this operator release"
+        None => "the edited spec no longer requires client certificates, but EtcdUsers log in by \
+            certificate only. The operator cannot list EtcdUsers to check that there are none, so \
+            the edit waits. If this message persists, install the CRDs and the ClusterRole of this \
+            operator release"
             .to_owned(),
         Some(users) => {
             let name = desired.identity.name.as_str();

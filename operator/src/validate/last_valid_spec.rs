@@ -441,7 +441,7 @@ mod tests {
         assert!(spec_for_backups(&without(2), Some(&since)).may_prune);
         assert!(!spec_for_backups(&no_schedule, Some(&since)).may_prune);
         let why = resolve_valid_spec(&no_schedule, Some(&since)).expect("a spec").why;
-        assert!(why.is_some_and(|it| it.contains("which an older CRD dropped")));
+        assert!(why.is_some_and(|it| it.contains("An older CRD dropped spec.")));
         let mut with_aes = without(2);
         let s3 = with_aes.spec.backup.as_mut().and_then(|it| it.store.s3.as_mut()).expect("S3");
         s3.server_side_encryption = serde_json::from_value(json!("AES256")).expect("a mode");

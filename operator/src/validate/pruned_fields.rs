@@ -76,8 +76,9 @@ fn join_field_paths(fields: &[String]) -> String {
 /// Explains a validation error that is caused by restored fields, which the user cannot see in the spec.
 pub(super) fn explain_conflict(error: &InvalidSpec, lost: &[String]) -> InvalidSpec {
     let cause = format!(
-        "The operator still uses {}, which an older CRD dropped. To remove such a field, install \
-         the current CRD, add the field again, and then remove it",
+        "An older CRD dropped {} from the spec, but the operator still uses a saved copy. To \
+         discard that copy instead, install the current CRD, apply the spec with the dropped \
+         settings, then apply it without them",
         join_field_paths(lost)
     );
     InvalidSpec::Fields(SpecError::join_as_sentences(&[error.to_string(), cause]))

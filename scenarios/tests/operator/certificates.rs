@@ -93,7 +93,7 @@ fn cluster_keeps_running_while_the_user_certificate_is_missing_or_invalid() {
         stage.until_ready(3).await;
 
         stage.store_user_certificate("etcd.example.org").await;
-        stage.wait_for_certificates_condition("False", "it is valid for etcd.example.org").await;
+        stage.wait_for_certificates_condition("False", "is valid for etcd.example.org").await;
         stage.store_user_certificate("demo-client.default.svc").await;
         stage.wait_for_certificates_condition("True", "").await;
         stage.until("demo", |status| status["endpoints"] == over_tls).await;
@@ -132,7 +132,7 @@ fn client_certificates_from_the_server_ca_are_accepted_only_if_trusted() {
         stage.edit(json!({"tls": {"secretRef": {"name": "own"}}})).await;
         let over_tls = json!(["https://demo-client.default.svc.cluster.local:2379"]);
         stage.until("demo", |status| status["endpoints"] == over_tls).await;
-        let told = "are rejected, even if an earlier cluster of this name accepted them";
+        let told = "Rejecting them is the default for a new or recreated cluster";
         stage.wait_for_certificates_condition("True", told).await;
         stage.until_ready(1).await;
         assert!(!stage.accepts_client(&stranger).await);

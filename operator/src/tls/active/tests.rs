@@ -156,7 +156,7 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
         own.validate_for_names(&server_names(), now).expect_err("unsound").to_string()
     };
     let other = made(&["etcd.example.org".to_owned()], day(0));
-    let expected = "it is valid for etcd.example.org, but clients connect to demo-client";
+    let expected = "certificate is valid for etcd.example.org, but clients connect to demo-client";
     assert!(refused(&other, day(1)).contains(expected));
     assert!(refused(&own, day(400)).contains("expired"));
     let mut mixed = own.clone();
@@ -164,7 +164,7 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
     assert!(refused(&mixed, day(1)).contains("key"), "{}", refused(&mixed, day(1)));
     let authorities = vec![signers.clients.current.certificate.clone()];
     let untrusted = ExternalCertificate { authorities, ..own };
-    assert!(refused(&untrusted, day(1)).contains("no certificate in ca.crt has signed it"));
+    assert!(refused(&untrusted, day(1)).contains("no certificate in ca.crt has signed tls.crt"));
 }
 
 #[test]
