@@ -271,10 +271,8 @@ impl Executor<'_> {
                     return Ok(client);
                 }
                 Ok(_) => {
-                    last = "the operator has no voter to send the request to. It skipped an \
-                        external member (not run by this operator) whose member list was \
-                        unreadable or unexpected, because that member's URL may lead to another \
-                        cluster"
+                    last = "no suitable voter is available. An external voter did not return the \
+                        expected member list, so check that its client URL leads to this cluster"
                         .to_owned();
                 }
                 Err(why) => {

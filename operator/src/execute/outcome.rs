@@ -73,7 +73,7 @@ pub enum ActionDeferralReason {
     )]
     Stale(&'static str),
     /// The API server rejected the annotation that makes the kubelet retry a mount.
-    #[error("the API server rejected the annotation. The kubelet will retry the mount by itself")]
+    #[error("the API server rejected the annotation. The kubelet will still retry later")]
     AnnotationRejected,
 }
 

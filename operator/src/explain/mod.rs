@@ -16,7 +16,7 @@ use crate::{
     controller::ReconcileFailed,
     etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberStatusResponse},
     observe::{Membership, Observed},
-    plan::{Plan, QuorumSafetyChecker, quorum_size},
+    plan::{Plan, Precondition, QuorumSafetyChecker, quorum_size},
     resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION,
     validate::{Desired, InvalidSpec},
 };
@@ -331,16 +331,26 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
         ));
     }
     let preconditions = plan.action.iter().flat_map(|action| action.preconditions(observed));
-    let checks: Vec<String> = preconditions.map(|it| it.to_string()).collect();
+    let checks: Vec<String> = preconditions.map(|it| describe_precondition(desired, &it)).collect();
     if let Some(action) = plan.action.as_ref().filter(|_| !checks.is_empty()) {
         let step = action.describe(&desired.identity);
         notes.push(format!(
-            "the next step is to {step}. Just before this step, the operator checks that {}. This \
-             command does not run these checks",
-            checks.join(", and that ")
+            "the next step is to {step}. The operator takes it only if these conditions hold, \
+             which this command does not check: {}",
+            checks.join("; ")
         ));
     }
     notes
+}
+
+/// Like `Display`, but uses member names instead of ordinals.
+fn describe_precondition(desired: &Desired, precondition: &Precondition) -> String {
+    let name = |ordinal: &u32| desired.identity.member_name(*ordinal);
+    match precondition {
+        Precondition::KeepsVolume(it) => format!("the PVC with {}'s data is not being deleted", name(it)),
+        Precondition::LacksClaim(it) => format!("the PVC of {} is still unusable", name(it)),
+        other => other.to_string(),
+    }
 }
 
 /// Returns notes on the checks that `operator explain` skips. The running operator's next step may depend on them.

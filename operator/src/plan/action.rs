@@ -261,8 +261,7 @@ impl fmt::Display for RestartReason {
             }
             #[expect(deprecated)]
             Self::SecondCluster => {
-                "the member was removed, but its pod still serves a separate, \
-                 empty cluster"
+                "the pod was left over from a removed member and ran a separate, empty cluster"
             }
         })
     }
@@ -279,8 +278,17 @@ impl Action {
         text
     }
 
+    /// Describes the action once it is done, such as "the operator promoted member demo-1".
     pub(crate) fn describe_as_finished(&self, identity: &ClusterIdentity) -> String {
-        format!("the operator completed the step to {}", self.describe(identity))
+        let step = self.describe(identity);
+        let (verb, rest) = step.split_once(' ').unwrap_or((step.as_str(), ""));
+        let done = match verb {
+            "keep" => "will keep".to_owned(),
+            "grow" => "asked Kubernetes to grow".to_owned(),
+            "cancel" => "cancelled".to_owned(),
+            _ => format!("{}ed", verb.trim_end_matches('e')),
+        };
+        format!("the operator {done} {rest}")
     }
 
     fn fmt_maintenance_action(&self, f: &mut dyn fmt::Write, member: &str) -> fmt::Result {
@@ -351,9 +359,8 @@ impl Action {
             }
             Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
                 f,
-                "remove learner {member}{before_reason} the learner started with the outdated ID \
-                 of an earlier member with the same name. The operator adds the learner again \
-                 later"
+                "remove learner {member}{before_reason} it started with its predecessor's member \
+                 ID. The operator will add the learner again"
             ),
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
                 write!(f, "remove member {member} to replace it{before_reason} {loss}")
@@ -367,8 +374,8 @@ impl Action {
             }
             Self::UpdateImage { .. } => write!(
                 f,
-                "update the image of member {member} in its existing pod. Recreating the pod \
-                 would lose the data, because the member's PVC is being deleted"
+                "update the image of member {member} in its existing pod. The member's PVC is \
+                 being deleted, so recreating the pod would lose the data"
             ),
             Self::WakeKubelet { .. } => write!(
                 f,
@@ -377,9 +384,9 @@ impl Action {
             Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
             Self::KeepVolume { volume, .. } => write!(
                 f,
-                "keep volume {volume} of member {member} even if its PVC is deleted, because the \
-                 volume may hold the only copy of some writes. When the PersistentVolume is no \
-                 longer needed, set its persistentVolumeReclaimPolicy to Delete"
+                "keep volume {volume} of member {member} even if its PVC is deleted. It may hold \
+                 the only copy of some writes. Once you no longer need this PersistentVolume, set \
+                 its persistentVolumeReclaimPolicy to Delete"
             ),
             other => other.fmt_maintenance_action(f, &member),
         }

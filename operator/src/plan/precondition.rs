@@ -45,7 +45,8 @@ impl fmt::Display for Precondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::IsTooMany(_) => {
-                f.write_str("spec.size is unchanged and no other member's PVC is being deleted")
+                f.write_str("spec.size has not changed in the meantime and no other member's PVC \
+                    is being deleted")
             }
             Self::IsLost(..) => f.write_str("the member's data is still lost"),
             Self::IsDismissed(_) => {

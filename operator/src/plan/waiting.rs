@@ -30,8 +30,8 @@ const RESTORING_MESSAGE: &str = "the backup is being restored";
 const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
 /// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
 /// empty cluster at the old address.
-const DISABLE_RESTARTS_HINT: &str = "Keep each external member running but disable its automatic \
-    restart, because a restart without data could create a second cluster";
+const DISABLE_RESTARTS_HINT: &str = "Disable automatic restarts of each external member, but do \
+    not stop it yet. A restart without data could create a second cluster";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
@@ -351,10 +351,10 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the external members form a second cluster with less data than this \
-                     EtcdCluster. They probably lost their volumes and bootstrapped again. The \
-                     operator makes no changes. Either stop the external members or point clients \
-                     at this EtcdCluster"
+                    "split brain: the external members probably lost their volumes and \
+                     bootstrapped again. They now form a second cluster with less data, so the \
+                     operator makes no changes. Keep clients away from that cluster: stop the \
+                     external members, or point the clients at this EtcdCluster"
                 ),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
@@ -375,8 +375,8 @@ impl Waiting {
                 "Recovering",
                 Fault,
                 message!(
-                    "recovering lost quorum from the surviving member {member}, as requested by the \
-                     recover-quorum annotation{}",
+                    "the operator is recovering quorum from the surviving member {member}, as \
+                     requested by the recover-quorum annotation{}",
                     format_or_empty(trouble, |trouble| format!(". Current problem: {trouble}"))
                 ),
             ),
@@ -406,8 +406,8 @@ impl Waiting {
                 "QuorumAtRisk",
                 Fault,
                 message!(
-                    "it is not yet safe to {step}, because {refusal}. The operator continues once \
-                     enough voters are healthy"
+                    "it is not yet safe to {step}, because {refusal}. The operator will continue \
+                     once enough voters are healthy"
                 ),
             ),
             Self::CorruptAlarm => (
@@ -429,9 +429,8 @@ impl Waiting {
                 Fault,
                 message!(
                     "the PVC of {member} was deleted, and its data lasts only as long as the pod, \
-                     so do not delete the pod. The operator replaces {member} only after copying \
-                     the data to an extra member, which can be added only while all voters are \
-                     healthy"
+                     so do not delete the pod. Once all voters are healthy, the operator will copy \
+                     the data to an extra member and then replace {member}"
                 ),
             ),
             Self::VoterUnhealthy { member, why } => {
@@ -475,8 +474,9 @@ impl Waiting {
                 "RollingOut",
                 Step,
                 message!(
-                    "the rollout is blocked, because the external members ({members}) run another \
-                     minor version than spec.version. Make the two versions match{}",
+                    "the rollout is blocked, because spec.version has a different minor version \
+                     from the etcd on the external members ({members}). Make the two versions \
+                     match{}",
                     format_or_empty(command, |command| format!(
                         ". Or remove those members: {}",
                         describe_external_removal_steps(command)
@@ -496,8 +496,8 @@ impl Waiting {
                 "ReplacingVolumes",
                 Step,
                 message!(
-                    "replacing the members' volumes: {left} left to replace. The operator \
-                     continues once {why}"
+                    "replacing the members' volumes: {left} left to replace. The operator will \
+                     continue once {why}"
                 ),
             ),
             Self::VolumeShrinkRefused { wanted, has, database: Some(bytes) } => (
@@ -517,8 +517,8 @@ impl Waiting {
                 message!(
                     "the spec asks for {wanted}, but the volumes have {has}. This difference may \
                      be unintended, so the operator does not shrink them. Set spec.storage.size to \
-                     {has}. If you do want smaller volumes, confirm that by lowering the size \
-                     again once the cluster is Ready"
+                     {has}, even if you want smaller volumes. In that case, lower the size again \
+                     once the cluster is Ready"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
@@ -526,8 +526,9 @@ impl Waiting {
                 Refused,
                 message!(
                     "the spec asks for StorageClass {wanted}, but the volumes use {has}. Set \
-                     spec.storage.storageClassName to {has}. If you do want to migrate the \
-                     volumes, confirm that by setting {wanted} again once the cluster is Ready",
+                     spec.storage.storageClassName to {has}, even if you want {wanted}. In that \
+                     case, set {wanted} again once the cluster is Ready, which starts the \
+                     migration",
                     wanted = display_storage_class(wanted),
                     has = display_storage_class(has)
                 ),
@@ -585,7 +586,7 @@ impl Waiting {
             Self::JoinRefused { why, .. } => (
                 "JoinRefused",
                 Fault,
-                message!("the operator cannot join the existing cluster yet. Reason: {why}"),
+                message!("the operator has not joined the existing cluster. Reason: {why}"),
             ),
             Self::Joining { cluster, others } => (
                 "Joining",
@@ -601,7 +602,7 @@ impl Waiting {
                     "this EtcdCluster has joined {}{}. To finish the migration, remove every \
                      external member: {}",
                     describe_external_members(others).0,
-                    if *alone { ". Quorum does not depend on the new members yet" } else { "" },
+                    if *alone { ". So far, a failure of the new members cannot break quorum" } else { "" },
                     describe_external_removal_steps(word)
                 ),
             ),
@@ -610,9 +611,9 @@ impl Waiting {
                 Step,
                 message!(
                     "this EtcdCluster's first member remains a learner until you approve the \
-                     removal of {}. (1) {DISABLE_RESTARTS_HINT}. (2) Run {word} as is. (3) \
-                     Immediately point clients at this EtcdCluster, because a removed member \
-                     stops serving",
+                     removal of {}, because quorum would depend on the new voter. (1) \
+                     {DISABLE_RESTARTS_HINT}. (2) Run this command as is: {word}. (3) Immediately \
+                     point clients at this EtcdCluster, because a removed member stops serving",
                     describe_external_members(others).0
                 ),
             ),
@@ -648,10 +649,10 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "the operator does not scale to 0 yet, because the cluster has fewer external \
-                     voters ({others}) than managed ones ({ours}). To hand the cluster over, add \
-                     external voters until there are {ours}. To stop etcd instead, set spec.size \
-                     back to {ours} and remove the external members first"
+                    "scaling to 0 hands the cluster over to the external voters, but there are too \
+                     few ({others}) to replace the managed ones ({ours}). Add external voters \
+                     until there are {ours}. To stop etcd instead, set spec.size back to {ours}, \
+                     remove the external members, and scale to 0 again"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -667,9 +668,10 @@ impl Waiting {
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
-                    "a {kind} named {name} already exists and belongs to {owner}. If this \
-                     EtcdCluster has no data yet, give it another name. Otherwise recreate that \
-                     {kind} under another name"
+                    "a {kind} named {name} already exists and belongs to {owner}. This EtcdCluster \
+                     needs the name for its own {kind}. If the EtcdCluster has no data yet, \
+                     recreate it under another name. If it has data, recreate the existing {kind} \
+                     under another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -681,8 +683,8 @@ impl Waiting {
                 "EarlierClusterKept",
                 Fault,
                 message!(
-                    "EtcdCluster {name} has not adopted the PVCs that a deleted cluster with the \
-                     same name left behind. Reason: {why}"
+                    "EtcdCluster {name} has not adopted the PVCs of the deleted cluster with the \
+                     same name. Reason: {why}"
                 ),
             ),
             Self::LoginRequired => (
@@ -734,14 +736,14 @@ fn leftover_pvcs_message(
             return String::new();
         }
         format!(
-            "first raise spec.size from {size} to {all}, or the operator will delete the extra \
-             PVCs. Then "
+            "first raise spec.size from {size} to {all}, the number of PVCs. With a smaller size, \
+             the operator will delete the extra PVCs. Then "
         )
     };
     let others = others.iter().map(|DeletedClusterWithRetainedPvcs { uid, claims }| {
         format!(
-            ". An even earlier cluster also left PVCs ({}). To start with those instead, {}run \
-             the first command with the UID {uid}",
+            ". An even earlier cluster also left PVCs ({}). To start with those instead, {}set the \
+             annotation {USE_VOLUMES_ANNOTATION} to {uid}",
             claims.join(", "),
             resize_first(claims)
         )
@@ -778,7 +780,8 @@ mod tests {
             leftover_pvcs_message("demo", "a", &cluster("new", newest), &[cluster("old", older)], 3)
         };
         let warning =
-            "first raise spec.size from 3 to 5, or the operator will delete the extra PVCs";
+            "first raise spec.size from 3 to 5, the number of PVCs. With a smaller size, the \
+             operator will delete the extra PVCs";
         assert!(message(3, 5).contains(&format!("with those instead, {warning}")));
         assert!(message(5, 3).contains(&format!("with the old data, {warning}")));
         assert!(!message(3, 3).contains("raise spec.size"));

@@ -375,10 +375,12 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
 fn deferred_step_message(step: &str, why: &ActionDeferralReason) -> String {
     match why {
         ActionDeferralReason::Etcd(_) => format!(
-            "the next step is to {step}. The last request to etcd for this step ended in an error: \
-             {why}. The operator retries if the step is still needed"
+            "the operator tried to {step}. Error: {why}. The operator will retry if necessary"
         ),
-        _ => format!("the next step is to {step}. This step must wait, because {why}"),
+        ActionDeferralReason::AnnotationRejected | ActionDeferralReason::VolumeNotGrown(_) => {
+            format!("the operator tried to {step}, but {why}")
+        }
+        _ => format!("the operator plans to {step}. However, {why}"),
     }
 }
 

@@ -36,13 +36,14 @@ pub(super) fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> O
     let upgrade = if is_safe {
         ""
     } else {
-        "first upgrade to the latest etcd patch release, or defragmentation may lose data. Then "
+        "you must defragment, which can lose data in this etcd version. First upgrade to the \
+         latest patch release. Then "
     };
     let rest = describe_steps_after_compaction(desired, observed);
     Some(format!(
         "the database of {member} has reached {quota}, and etcd rejects writes. To allow more \
-         data, {advice}. To free space instead, {upgrade}delete keys and run `{COMPACT_COMMAND}` \
-         as is. {rest}"
+         data, {advice}. To free space instead, {upgrade}delete keys and run this command as is: \
+         `{COMPACT_COMMAND}`. {rest}"
     ))
 }
 
@@ -51,8 +52,8 @@ fn describe_steps_after_compaction(desired: &Desired, observed: &Observed) -> St
     let paused = desired.paused.then_some("the cluster is paused");
     if let Some(when) = why_database_space_is_unmanaged(desired, observed).or(paused) {
         return format!(
-            "Then run etcdctl defrag on each member. Once there is room, run etcdctl alarm disarm. \
-             The operator does neither while {when}"
+            "The operator does not defragment or disarm alarms while {when}. Run etcdctl defrag on \
+             each member yourself. Once there is room, run etcdctl alarm disarm"
         );
     }
     let steps = match desired.defragmentation {

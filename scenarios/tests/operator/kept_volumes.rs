@@ -139,7 +139,7 @@ fn each_deletion_needs_a_new_approval_and_older_volumes_stay_usable() {
         stage.create_with(cluster_spec(3, &json!({}))).await;
         assert_ne!(suggested_approval(&stage, USE_VOLUMES_ANNOTATION).await, first);
         let told = stage.condition("Degraded").await.2;
-        assert!(told.contains(&format!("with the UID {first}")), "{told}");
+        assert!(told.contains(&format!("{USE_VOLUMES_ANNOTATION} to {first}")), "{told}");
         stage.annotate(USE_VOLUMES_ANNOTATION, &first).await;
         stage.until_settled(3).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("october"));

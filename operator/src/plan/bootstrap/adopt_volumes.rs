@@ -33,7 +33,7 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
         let claim = identity.pvc_name(*ordinal);
         let state = match view.terminating {
             true => "is being deleted",
-            false => "is about to be deleted together with that cluster",
+            false => "is still owned by that cluster, so Kubernetes will delete it",
         };
         return Some(format!(
             "PVC {claim} {state}. The operator cannot adopt such a PVC, and waits until it is gone"
@@ -46,21 +46,22 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             // A new member's PVC is annotated only once the member answers. Half of the members overlap every quorum.
             None if annotated * 2 >= observed.left.len() => {
                 return Some(format!(
-                    "PVC {name} does not record its member, which probably had just joined. If all \
-                     PVCs of the deleted cluster still exist, delete PVC {name}. The operator then \
-                     replaces the member or offers a quorum recovery. If a PVC is missing, restore \
-                     the data into an EtcdCluster with another name"
+                    "PVC {name} has no member ID annotation, probably because its member had just \
+                     joined. If no other PVC of that cluster is missing, delete this one. The \
+                     operator will then replace the member or offer a quorum recovery. Otherwise \
+                     keep the PVCs, and restore the data from one of them into an EtcdCluster with \
+                     another name"
                 ));
             }
             None => {
                 return Some(format!(
-                    "PVC {name} does not record its member. {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} has no member ID annotation. {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
-                    "PVC {name} is a copy and may not match the other PVCs. \
-                     {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} is a copy of the member's original PVC, so its data may not match \
+                     the other PVCs. {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
@@ -75,8 +76,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
 }
 
 const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
-    name. In spec.bootstrap.restore, set store.volume.claimName to this PVC and file to the path \
-    of member/snap/db within the volume";
+    name. Set spec.bootstrap.restore.store.volume.claimName to this PVC, and \
+    spec.bootstrap.restore.file to the path of member/snap/db on the volume";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

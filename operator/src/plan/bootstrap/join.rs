@@ -91,9 +91,9 @@ fn why_member_blocks_join(
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
         let ours = identity.member_name(ordinal);
         return Some(format!(
-            "already has the peer URL that pod {ours} needs. If that member is left over from a \
-             deleted EtcdCluster with this name, run {leave}. Otherwise give this EtcdCluster \
-             another name"
+            "of that cluster already has the peer URL that the new pod {ours} would use. If that \
+             member is left over from a deleted EtcdCluster with this name, run {leave}. Otherwise \
+             recreate this EtcdCluster under another name"
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {

@@ -77,15 +77,15 @@ pub(super) fn why_peer_is_inaccessible(
              spec.bootstrap.join.secretRef"
         ),
         PeerTlsProblem::Rejected if target.access.has_peer_ca_key => format!(
-            "rejects the new members' certificate at {url}. Check that the member's \
-             --peer-trusted-ca-file has the CA of peer-ca.key, and that --peer-cert-allowed-cn \
-             and --peer-cert-allowed-hostname are unset"
+            "rejects the new members' certificate at {url}. Its --peer-trusted-ca-file must \
+             contain the peer CA from the Secret in spec.bootstrap.join.secretRef. Its \
+             --peer-cert-allowed-cn and --peer-cert-allowed-hostname must be unset"
         ),
         PeerTlsProblem::Rejected => format!(
-            "rejects the new members' certificate at {url}. Add the existing peer CA's key as \
-             peer-ca.key to the Secret in spec.bootstrap.join.secretRef. Or append peer.crt of \
-             Secret {} to each member's --peer-trusted-ca-file and restart the members one at a \
-             time",
+            "rejects the new members' certificate at {url}. If you have the existing peer CA's \
+             key, add it as peer-ca.key to the Secret in spec.bootstrap.join.secretRef. If not, \
+             make each existing member trust the new CA: append peer.crt of Secret {} to its \
+             --peer-trusted-ca-file, and restart the members one at a time",
             identity.ca_secret_name()
         ),
         PeerTlsProblem::Unreachable(why) => format!(

@@ -204,7 +204,8 @@ pub(in crate::plan) fn advice_if_restart_would_lose_data(
     })?;
     let advice = advice::advice_for_saving_member_data(desired, observed, ordinal);
     let member = desired.identity.member_name(ordinal);
-    Some(Waiting::VoterUnhealthy { member, why: format!("{why}. However, {advice}") })
+    let why = format!("{why}. The operator cannot restart this member, because {advice}");
+    Some(Waiting::VoterUnhealthy { member, why })
 }
 
 fn why_pod_needs_restart(
@@ -214,7 +215,7 @@ fn why_pod_needs_restart(
     pod: &PodView,
 ) -> Option<&'static str> {
     if lost_ca::pod_trusts_only_lost_authorities(observed, pod) {
-        return Some("it needs a new pod, because it trusts only a CA whose private key was lost");
+        return Some("it trusts only a CA whose private key was lost");
     }
     let keeps_exiting = !pod.running
         && observed.status_response_by_ordinal(ordinal).is_none()

@@ -68,8 +68,8 @@ pub(in crate::plan) fn remove_surplus_member(
                 |id| cluster.why_member_is_unhealthy(id),
             );
             let why = format!(
-                "{reason}. This holds up the scale-down, which can remove the leader {name} only \
-                 once another voter is healthy enough to lead"
+                "{reason}. The scale-down must remove the leader {name}, so it waits until another \
+                 voter is healthy and can take over leadership"
             );
             let member = successor.map_or(name, |id| cluster.member_name(id));
             PlannerRuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })

@@ -212,8 +212,8 @@ fn restart_healthy_member(
         }
         if let Some(ahead) = &observed.release_waits {
             return wait(format!(
-                "other clusters have finished their restarts. This cluster must restart because \
-                 the operator was upgraded, but {ahead}"
+                "it is this cluster's turn in the rollout of an operator upgrade. Currently, \
+                 {ahead}"
             ));
         }
     }

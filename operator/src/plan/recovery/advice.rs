@@ -31,9 +31,9 @@ const RECREATE_UNUSED_CLUSTER_HINT: &str = ". The operator has never seen this c
     PVCs and start over";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
-pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so do not delete the \
-    pod yet, or the data will be lost. Save the data with `etcdctl snapshot save`. If that fails \
-    or hangs, copy `member/snap/db` out of the pod";
+pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted. The data lasts only \
+    as long as the pod, so do not delete the pod yet. Save the data with `etcdctl snapshot save`. \
+    If that fails or hangs, copy `member/snap/db` out of the pod";
 
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
@@ -61,7 +61,7 @@ pub(in crate::plan) fn quorum_loss_advice(
                 "{}. A second option, which loses more data, is to",
                 capitalize(&advice_for_restore_from_learner(desired, observed, &learner))
             ),
-            None => "if you cannot bring back the missing members,".to_owned(),
+            None => "if you cannot bring back a majority of the voters,".to_owned(),
         };
         let mut advice =
             advice_for_recovery_from_survivor(desired, observed, survivor, approval, &start, now);
@@ -98,7 +98,7 @@ pub(in crate::plan) fn advice_for_deleted_pvc(
     let Some((stored, restore)) = stored.zip(restore_request_for_latest_backup(observed, now))
     else {
         let message = format!(
-            "member {member} cannot be restarted: {}",
+            "member {member} cannot be restarted, because {}",
             advice_for_saving_member_data(desired, observed, ordinal)
         );
         return RecoveryAdvice { message, ..RecoveryAdvice::default() };
@@ -106,8 +106,9 @@ pub(in crate::plan) fn advice_for_deleted_pvc(
     let RecoveryAdvice { message: steps, approvals } =
         restore_steps(&desired.identity, observed, restore);
     let message = format!(
-        "restarting {member} would lose its data, because its PVC was deleted. The backup store \
-         has all of that member's writes. To restore revision {stored}, {steps}"
+        "a quorum recovery would restart {member} and destroy its data, because its PVC was \
+         deleted. The backup store has all writes of {member}, so restore instead. To restore \
+         revision {stored}, {steps}"
     );
     RecoveryAdvice { message, approvals }
 }
@@ -131,17 +132,15 @@ pub(in crate::plan) fn advice_for_saving_member_data(
     let members = observed.membership.members().unwrap_or_default();
     let is_voter = |id: u64| members.iter().any(|it| it.id == id && !it.learner);
     let has_external_copy = observed.others.reports().any(|it| is_voter(it.member_id));
-    let save = format!(
-        "{SAVE_DATA_FIRST_HINT}. Restore the saved file into an EtcdCluster with another name \
-         (spec.bootstrap.restore.file)"
-    );
+    let restore = "restore the saved file into an EtcdCluster with another name \
+        (spec.bootstrap.restore.file)";
     if !has_backup && !has_external_copy && !observed.pods.keys().any(has_lasting_copy) {
-        return save;
+        return format!("{SAVE_DATA_FIRST_HINT}. Then {restore}");
     }
     let member = desired.identity.member_name(ordinal);
     format!(
-        "{save}. Deleting the pod instead loses the writes that only {member} has. To accept that \
-         loss, run `kubectl delete pod {member} -n {namespace}`"
+        "{SAVE_DATA_FIRST_HINT}. Then either {restore}, or run `kubectl delete pod {member} -n \
+         {namespace}`, which loses the writes that only {member} has"
     )
 }
 
@@ -158,7 +157,7 @@ fn restore_steps(
         external_removal::unapproved_voter_names_and_approval(identity, observed)
     {
         let command = removal.kubectl_command(identity);
-        message = format!("{message}declare that loss with {command}. Finally, ");
+        message = format!("{message}declare the external voters lost with {command}. Finally, ");
         approvals.push(removal);
     }
     let message = format!("{message}run this command as is: {}", restore.kubectl_command(identity));
@@ -174,9 +173,9 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Recov
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the operator cannot log in to the external member {name}, which may have the newest data. \
-         If the missing voters cannot return, save that member's data directory. Then \
-         {STOP_EXTERNAL_MEMBERS_ADVICE}, and delete any Service that routes their client URLs to \
-         this cluster. The next step then appears here",
+         If you cannot bring back a majority of the voters, save the data directory of {name}. \
+         Then {STOP_EXTERNAL_MEMBERS_ADVICE}, and delete any Service that redirects their clients \
+         to this cluster. This message will then show the next step",
         name = voter.name
     );
     Some(RecoveryAdvice { message, ..RecoveryAdvice::default() })
@@ -199,8 +198,9 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
-            "if the missing voters cannot return, you can recover from {member}. To avoid a split \
-             brain, first {STOP_EXTERNAL_MEMBERS_ADVICE}. The next step then appears here"
+            "if you cannot bring back a majority of the voters, {STOP_EXTERNAL_MEMBERS_ADVICE}, so \
+             that a recovery cannot cause a split brain. This message will then show how to \
+             recover from {member}"
         ));
     }
     let (url, _) = newest?;
@@ -210,10 +210,11 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let stored = highest_revision_in_backup_store(observed).map(|it| format!(" (revision {it})"));
     let stored = stored.unwrap_or_default();
     Some(format!(
-        "an external member has the newest data. If the missing voters cannot return, run `etcdctl \
-         snapshot save --endpoints={url} etcd.db`. Restore that file into an EtcdCluster with \
-         another name (spec.bootstrap.restore.file). For other options, such as a backup{stored}, \
-         save that snapshot first, then {STOP_EXTERNAL_MEMBERS_ADVICE}"
+        "an external member has the newest data. If you cannot bring back a majority of the \
+         voters, run `etcdctl snapshot save --endpoints={url} etcd.db`. Restore that file into an \
+         EtcdCluster with another name (spec.bootstrap.restore.file). To use a backup{stored} or \
+         another copy instead, still save etcd.db, then {STOP_EXTERNAL_MEMBERS_ADVICE}. This \
+         message will then show how"
     ))
 }
 
@@ -271,7 +272,7 @@ fn advice_for_restore_from_learner(
         return format!("{copy}, but {SAVE_DATA_FIRST_HINT}");
     }
     let steps = describe_database_restore_steps(identity, learner.ordinal, learner.id);
-    format!("{copy}. To use that copy if the missing voters cannot return, {steps}")
+    format!("{copy}. If you cannot bring back a majority of the voters, use that copy: {steps}")
 }
 
 /// Returns instructions that tell the user how to restore a cluster from the database file of member `id`. The file is
@@ -305,8 +306,8 @@ fn hint_about_former_member_data(
             let steps = describe_database_restore_steps(identity, *ordinal, id);
             (
                 format!(
-                    "The PVC of the former member {member} {MAY_BE_NEWER}, so read both \
-                    options first. "
+                    "The PVC of the former member {member} {MAY_BE_NEWER}, so first decide whether \
+                     to use that PVC or a backup. "
                 ),
                 format!(". To use the PVC of {member} instead, {steps}"),
             )
@@ -364,7 +365,8 @@ fn advice_when_no_voter_survives(
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => format!(
             "no reachable voter has the data. Unless you can get a lost volume or node back, \
-             {what}. {run}. A learner's copy is an alternative, but is no newer. {}",
+             {what}. {run}. If that restore fails, there is a fallback, though its data is no \
+             newer. {}",
             capitalize(&steps)
         ),
         Some((_, steps)) => format!(
@@ -430,8 +432,8 @@ fn advice_for_recovery_from_survivor(
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_newest_archived_revision_known(observed) => {
-            ". The continuous backup may have more recent data, so first try to fix its pod, \
-             which does not answer"
+            ". The continuous backup may have more recent data, but the backup pod does not \
+             answer. Try to fix that pod before you recover"
                 .to_owned()
         }
         (Some(revision), Some(stored)) if revision == stored => {
@@ -442,7 +444,8 @@ fn advice_for_recovery_from_survivor(
             format!(". The backup is {age} than {member} (revision {stored} versus {revision})")
         }
         (None, Some(stored)) => {
-            format!(". The backup (revision {stored}) may be newer than {member}")
+            format!(". The revision of {member} is unknown, so first check whether the backup \
+                (revision {stored}) is newer")
         }
         (_, None) => String::new(),
     };

@@ -220,7 +220,7 @@ fn why_deleted_pvc_blocks_restore(desired: &Desired, observed: &Observed) -> Opt
     let member = deleted_claim::name_of_member_with_deleted_pvc(desired, observed)?;
     let mut deleted = observed.claims.values().filter(|it| it.terminating);
     let remedy = if !has_corrupt_alarm(observed) {
-        "The operator first copies the data to a replacement member"
+        "Keep the pod running. The operator will first copy the data to a replacement member"
     } else if deleted.any(|it| it.kept == Some(DroppedMemberDataRetention::Claim)) {
         "Save the data with `etcdctl snapshot save`. Only then delete the pod, which destroys the \
          member's data"
@@ -229,8 +229,8 @@ fn why_deleted_pvc_blocks_restore(desired: &Desired, observed: &Observed) -> Opt
         return None;
     };
     Some(format!(
-        "the restore must stop {member}, but its PVC was deleted, and the data lasts only as long \
-         as the pod. {remedy}"
+        "the restore must stop {member}, which would destroy its data, because its PVC was \
+         deleted. {remedy}"
     ))
 }
 

@@ -33,7 +33,7 @@ pub(in crate::plan) fn wait_for_restore_retry_request(
     let is_claim_deleted = observed.claims.get(&0).is_some_and(|it| it.terminating);
     if is_claim_deleted && pod.is_some_and(PodView::is_running_and_not_deleted) {
         // The operator cannot reach the member, which may be serving from the only copy.
-        let problem = format!("{member}: {SAVE_DATA_FIRST_HINT}");
+        let problem = format!("the operator cannot reach {member}, and {SAVE_DATA_FIRST_HINT}");
         return Some(restore::plan_for_restore_in_progress(None, Some(problem), true));
     }
     if is_restore_retry_requested(observed, pod) {
@@ -44,8 +44,8 @@ pub(in crate::plan) fn wait_for_restore_retry_request(
     let command = request.iter().map(|it| it.kubectl_command(&desired.identity));
     let advice = command.map(|command| format!(". To retry, run this command as is: {command}"));
     let problem = format!(
-        "{member} lost its data before the restore had finished. If clients had already written to \
-         that member, those writes are lost{}",
+        "{member} lost the restored data before the restore had finished. If it had already \
+         accepted writes from clients, those writes are lost{}",
         advice.collect::<String>()
     );
     Some(Plan {

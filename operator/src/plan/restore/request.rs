@@ -70,7 +70,8 @@ pub(crate) fn why_restore_request_is_rejected(
         }
         // A recorded request has been checked, so one failed call must not reject it.
         _ if serves && recorded.is_none() && is_target_revision_unverifiable(observed) => {
-            "No member that the operator runs answered to confirm the revision, so bring one back"
+            "The operator could not check the revision, because only external members answered. \
+             First get a member of this EtcdCluster running"
                 .to_owned()
         }
         _ if serves => why_restore_target_is_in_future(desired, observed, now)
@@ -79,7 +80,7 @@ pub(crate) fn why_restore_request_is_rejected(
     };
     Some(format!(
         "the restore request {value} is rejected. {why}. Remove the annotation \
-         {RESTORE_ANNOTATION}, and wait until this message is gone before any new request"
+         {RESTORE_ANNOTATION}. Do not make a new request until this message is gone"
     ))
 }
 
@@ -124,9 +125,8 @@ fn why_restore_target_is_in_future(
             if revision <= current {
                 current_restore_request_status(observed)?.revision_at_request?;
                 return Some(format!(
-                    "The cluster reached revision {revision} only after your request, so it may \
-                     not be the revision that you meant. Use a time or a named backup in your next \
-                     request"
+                    "Revision {revision} did not exist until after your request, so it may be a \
+                     typo. Next time, specify a time or a backup name"
                 ));
             }
             let reason = observed.restore_request.as_ref()?.backup_reason;
@@ -142,7 +142,8 @@ fn why_restore_target_is_in_future(
             let obstacle = why_restore_or_its_backup_is_delayed(desired, observed, now)?;
             Some(format!(
                 "Revision {revision} was ahead of the cluster (revision {current}) and may be a \
-                 typo. If the revision is correct, fix this first: {obstacle}"
+                 typo. Such a request is accepted only if the restore can start promptly, but \
+                 {obstacle}"
             ))
         }
     }
@@ -182,7 +183,8 @@ fn why_restore_or_its_backup_is_delayed(
         requested_at.is_some_and(|it| now.duration_since(it.0) > PRE_RESTORE_BACKUP_START_TIMEOUT);
     let reason = observed.restore_request.as_ref()?.backup_reason;
     if reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue) {
-        let why = "the safety backup is failing or has not started";
+        let why = "the safety backup of the current data is failing or has not started. See \
+            `kubectl get etcdbackups`";
         return Some(why.to_owned());
     }
     fault.then_some(why)
