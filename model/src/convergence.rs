@@ -180,8 +180,9 @@ fn is_ordinal_unused(member: &MemberState, objects: &KubeObjectsAtOrdinal) -> bo
 fn stuck_violation(world: &World, decisions: &PlannerDecisionCache<'_>) -> OperatorRuleViolation {
     let view = OperatorView::from_world(world, TimeSinceClusterChange::Old, None);
     let plan = decisions.describe_plan(&view);
-    let state =
-        format!("{world}\n     the operator does not get out of this state. After ten minutes, \
-                 its plan is: {plan}");
+    let state = format!(
+        "{world}\n     the operator does not get out of this state. After ten minutes, \
+                 its plan is: {plan}"
+    );
     OperatorRuleViolation::Stuck(state)
 }

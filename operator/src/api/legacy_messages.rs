@@ -63,7 +63,9 @@ pub(crate) fn restore_failure_message_from_conditions(
     let degraded =
         status.conditions.iter().find(|it| it.type_ == DEGRADED && it.status == "True")?;
     let fault = degraded.message.split(SPEC_ERROR_SEPARATOR).next()?;
-    let failure = fault.strip_prefix("the backup is not restored yet (")?.strip_suffix(')')?;
+    let rest = fault.strip_prefix("the backup is not restored yet")?;
+    let in_parentheses = || rest.strip_prefix(" (")?.strip_suffix(')');
+    let failure = rest.strip_prefix(". Problem: ").or_else(in_parentheses)?;
     let failure = failure.split(ABORT_RESTORE_HINT).next()?;
     failure.split("; to have the cluster start as it was").next().map(str::to_owned)
 }
@@ -120,6 +122,8 @@ mod tests {
             (failure, is_reverted, mentions_recover_quorum_annotation(&status))
         };
         assert_eq!(read(DEGRADED, failed), (Some("no bucket".into()), false, false));
+        let current = "the backup is not restored yet. Problem: no bucket";
+        assert_eq!(read(DEGRADED, current), read(DEGRADED, failed));
         let with_spec_error = format!("{failed}{SPEC_ERROR_SEPARATOR}spec.size is too large");
         assert_eq!(read(DEGRADED, &with_spec_error), read(DEGRADED, failed));
         assert_eq!(read(PROGRESSING, reverting), (None, true, false));

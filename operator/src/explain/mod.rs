@@ -347,7 +347,9 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
 fn describe_precondition(desired: &Desired, precondition: &Precondition) -> String {
     let name = |ordinal: &u32| desired.identity.member_name(*ordinal);
     match precondition {
-        Precondition::KeepsVolume(it) => format!("the PVC with {}'s data is not being deleted", name(it)),
+        Precondition::KeepsVolume(it) => {
+            format!("the PVC with {}'s data is not being deleted", name(it))
+        }
         Precondition::LacksClaim(it) => format!("the PVC of {} is still unusable", name(it)),
         other => other.to_string(),
     }

@@ -130,9 +130,9 @@ impl CrdMonitor {
         found: CrdState,
     ) -> Option<CrdProblem> {
         let problem = match found {
-            CrdState::Missing if self.has_checked => format!(
-                "the CustomResourceDefinition {name} is missing. {DELETED_CRD_WARNING}"
-            ),
+            CrdState::Missing if self.has_checked => {
+                format!("the CustomResourceDefinition {name} is missing. {DELETED_CRD_WARNING}")
+            }
             CrdState::Missing => format!("the CustomResourceDefinition {name} was not found"),
             _ => format!(
                 "the CustomResourceDefinition {name} is older than this operator. An outdated CRD \

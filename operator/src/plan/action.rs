@@ -278,17 +278,8 @@ impl Action {
         text
     }
 
-    /// Describes the action once it is done, such as "the operator promoted member demo-1".
     pub(crate) fn describe_as_finished(&self, identity: &ClusterIdentity) -> String {
-        let step = self.describe(identity);
-        let (verb, rest) = step.split_once(' ').unwrap_or((step.as_str(), ""));
-        let done = match verb {
-            "keep" => "will keep".to_owned(),
-            "grow" => "asked Kubernetes to grow".to_owned(),
-            "cancel" => "cancelled".to_owned(),
-            _ => format!("{}ed", verb.trim_end_matches('e')),
-        };
-        format!("the operator {done} {rest}")
+        format!("the operator completed this step: {}", self.describe(identity))
     }
 
     fn fmt_maintenance_action(&self, f: &mut dyn fmt::Write, member: &str) -> fmt::Result {

@@ -332,6 +332,9 @@ impl Waiting {
             Self::Restoring { is_cancelled: true, .. } => {
                 ("Restoring", Step, message!("{ABORTING_RESTORE_MESSAGE}"))
             }
+            Self::Restoring { trouble: Some(problem), fault: true, .. } => {
+                ("Restoring", Fault, message!("{RESTORE_PROBLEM_MESSAGE}. Problem: {problem}"))
+            }
             Self::Restoring { trouble, fault, is_cancelled: false } => {
                 let what = if *fault { RESTORE_PROBLEM_MESSAGE } else { RESTORING_MESSAGE };
                 (
@@ -602,7 +605,11 @@ impl Waiting {
                     "this EtcdCluster has joined {}{}. To finish the migration, remove every \
                      external member: {}",
                     describe_external_members(others).0,
-                    if *alone { ". So far, a failure of the new members cannot break quorum" } else { "" },
+                    if *alone {
+                        ". So far, a failure of the new members cannot break quorum"
+                    } else {
+                        ""
+                    },
                     describe_external_removal_steps(word)
                 ),
             ),
@@ -779,8 +786,7 @@ mod tests {
         let message = |newest, older| {
             leftover_pvcs_message("demo", "a", &cluster("new", newest), &[cluster("old", older)], 3)
         };
-        let warning =
-            "first raise spec.size from 3 to 5, the number of PVCs. With a smaller size, the \
+        let warning = "first raise spec.size from 3 to 5, the number of PVCs. With a smaller size, the \
              operator will delete the extra PVCs";
         assert!(message(3, 5).contains(&format!("with those instead, {warning}")));
         assert!(message(5, 3).contains(&format!("with the old data, {warning}")));

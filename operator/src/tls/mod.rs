@@ -67,7 +67,9 @@ pub enum TlsError {
     /// The certificate does not match its key, or fails verification.
     #[error("{0}")]
     Unsound(String),
-    #[error("{0:?} is not a valid DNS name for a TLS connection. Use a host name without \
-        wildcards")]
+    #[error(
+        "{0:?} is not a valid DNS name for a TLS connection. Use a host name without \
+        wildcards"
+    )]
     Name(String),
 }

@@ -180,7 +180,8 @@ impl User {
         };
         let found = self.retry_etcd_request(read).await?;
         Ok((found != expected).then(|| {
-            let found = found.as_ref().map_or("nothing".to_owned(), |it| format!("the value `{it}`"));
+            let found =
+                found.as_ref().map_or("nothing".to_owned(), |it| format!("the value `{it}`"));
             let expected = expected.as_deref().unwrap_or("nothing");
             format!(
                 "the data does not match the backup. The test wrote {expected} to key \

@@ -75,7 +75,9 @@ impl fmt::Display for FailureCause {
             f.write_str("this invariant was violated: ")?;
         }
         f.write_str(&self.what)?;
-        self.call.iter().try_for_each(|call| write!(f, "; the operator call at fault was {call}"))?;
+        self.call
+            .iter()
+            .try_for_each(|call| write!(f, "; the operator call at fault was {call}"))?;
         self.rule
             .iter()
             .try_for_each(|rule| write!(f, ", chosen by the rule `{rule}` in its decision logic"))
@@ -239,8 +241,11 @@ mod tests {
         assert_eq!(first, cause(restart("a"), "POST pods/eviction demo-4"));
         assert_ne!(first, cause(restart("b"), "DELETE pods demo-1"));
         let unplanned = cause(restart("a"), "MemberRemove 8e9f");
-        assert_eq!(unplanned.to_string(), "this invariant was violated: copies; the operator call \
-            at fault was MemberRemove");
+        assert_eq!(
+            unplanned.to_string(),
+            "this invariant was violated: copies; the operator call \
+            at fault was MemberRemove"
+        );
     }
 
     #[test]

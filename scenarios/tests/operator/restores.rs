@@ -493,7 +493,8 @@ fn in_place_restore_needs_a_new_request_after_losing_its_volume() {
             sleep(Duration::from_millis(10)).await;
         }
         stage.delete_pod_and_volume(0).await;
-        let has_lost = async || stage.condition("Degraded").await.2.contains("lost the restored data");
+        let has_lost =
+            async || stage.condition("Degraded").await.2.contains("lost the restored data");
         stage.until("the loss is reported", has_lost).await;
         sleep(Duration::from_mins(1)).await;
         let status = stage.status().await;

@@ -47,8 +47,8 @@ enum RestoreRequestError {
     #[error("your restore request was not submitted. The error was")]
     NotSubmitted(#[source] ClusterAccessError),
     #[error(
-        "the operator reported: {0}\nThe restore did not start, and this plugin has withdrawn your \
-         request"
+        "the operator reported: {0}\nThe restore did not start. This plugin has already removed the \
+         annotation for you"
     )]
     Rejected(String),
     #[error(
@@ -119,12 +119,6 @@ pub(crate) async fn request_restore_and_wait(
     request.wait_until_accepted_or_rejected(progress).await.map_err(failed)
 }
 
-/// Cuts the operator's closing advice to remove the restore annotation from `message`, because the plugin does that.
-fn strip_withdrawal_advice(message: &str) -> &str {
-    let advice = format!(". Remove the annotation {RESTORE_ANNOTATION}");
-    message.rsplit_once(advice.as_str()).map_or(message, |(reason, _)| reason)
-}
-
 struct RestoreRequest<'a> {
     api: Api<EtcdCluster>,
     changes: BoxStream<'static, Result<Option<EtcdCluster>, watcher::Error>>,
@@ -189,7 +183,6 @@ impl RestoreRequest<'_> {
             match verdict_on_restore_request(&status, &self.cluster_id) {
                 RestoreRequestState::Accepted => return Ok(()),
                 RestoreRequestState::Rejected(message) => {
-                    let message = strip_withdrawal_advice(message);
                     match self.try_set_restore_annotation(&cluster, None).await {
                         Ok(true) => return Err(RestoreRequestError::Rejected(message.to_owned())),
                         Ok(false) => {}
@@ -254,18 +247,5 @@ impl RestoreRequest<'_> {
 
     fn request_not_withdrawn_error(&self, cause: ClusterAccessError) -> RestoreRequestError {
         RestoreRequestError::StillInPlace { cause, withdraw: self.withdraw.clone() }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_advice_to_withdraw_the_request_is_stripped() {
-        let rejected = "it is rejected. Remove the annotation etcd.etcd.io/restore, and wait";
-        assert_eq!(strip_withdrawal_advice(rejected), "it is rejected");
-        let blocked = "it is blocked. Remove the annotation etcd.etcd.io/fenced";
-        assert_eq!(strip_withdrawal_advice(blocked), blocked);
     }
 }

@@ -174,7 +174,8 @@ fn remove_voter_with_outdated_pvc(cluster: &ClusterWithKnownMembers<'_>) -> Plan
         let why = RemovalReason::VolumeOutdated;
         return PlannerRuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
     }
-    let why = "another voter can take over leadership. The next member to replace is the leader".to_owned();
+    let why = "another voter can take over leadership. The next member to replace is the leader"
+        .to_owned();
     let transfer = steps::leadership_transfer_action(cluster, ordinal, member.id);
     transfer.map_or_else(|| postpone_volume_replacement(cluster, why), PlannerRuleOutcome::Act)
 }

@@ -444,8 +444,10 @@ fn advice_for_recovery_from_survivor(
             format!(". The backup is {age} than {member} (revision {stored} versus {revision})")
         }
         (None, Some(stored)) => {
-            format!(". The revision of {member} is unknown, so first check whether the backup \
-                (revision {stored}) is newer")
+            format!(
+                ". The revision of {member} is unknown, so first check whether the backup \
+                (revision {stored}) is newer"
+            )
         }
         (_, None) => String::new(),
     };

@@ -59,8 +59,10 @@ pub(super) fn run_smoke_test(options: &AdapterCommandArgs) -> CommandResult<Verd
             println!("{key:<16} {}", last.unwrap_or(unevaluated));
         } else {
             let detail = match last {
-                Some(last) => format!("this expression in the adapter file never returned a \
-                    usable value. Correct the expression. Its last result was: {last}"),
+                Some(last) => format!(
+                    "this expression in the adapter file never returned a \
+                    usable value. Correct the expression. Its last result was: {last}"
+                ),
                 None => format!("this expression must return a value, but was {unevaluated}"),
             };
             println!("{key:<16} FAILS: {detail}");

@@ -50,8 +50,7 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         match oracle {
             _ if self.oracles.is_at_dead_end => {
-                let why =
-                    "an earlier check was impossible to meet, so the later checks are skipped \
+                let why = "an earlier check was impossible to meet, so the later checks are skipped \
                      too. This is not a failure of the operator";
                 self.record_skipped_line(expectation, why);
                 Ok(())

@@ -88,8 +88,10 @@ impl FuzzCampaign<'_> {
 /// includes the file name, so that reports do not group it with other failures.
 fn fail_unexpected_pass(attempt: FuzzRunResult, file: &str, note: &str) -> FuzzRunResult {
     let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
-    let what = format!("{file} passed, but its `known to fail` line requires it to fail. If the \
-                        bug is fixed, remove that line");
+    let what = format!(
+        "{file} passed, but its `known to fail` line requires it to fail. If the \
+                        bug is fixed, remove that line"
+    );
     let cause = FailureCause { verdict: verdict.clone(), what, rule: None, call: None };
     let symptom = FailureSymptom { verdict, what: reason.clone() };
     FuzzRunResult { symptom, cause, reason: Some(reason), ..attempt }
