@@ -69,11 +69,6 @@ impl FailureCause {
 
 impl fmt::Display for FailureCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // An invariant's name states what should hold, so without a label it reads as good news. The only other
-        // safety failures are failed expectations, which need no label.
-        if self.verdict == Verdict::Safety.to_string() && !self.what.starts_with("failed:") {
-            f.write_str("this invariant was violated: ")?;
-        }
         f.write_str(&self.what)?;
         self.call
             .iter()
@@ -235,7 +230,7 @@ mod tests {
         let first = cause(restart("a"), "DELETE pods demo-1");
         assert_eq!(
             first.to_string(),
-            "this invariant was violated: copies; the operator call at fault was RestartPod, \
+            "copies; the operator call at fault was RestartPod, \
              chosen by the rule `a` in its decision logic"
         );
         assert_eq!(first, cause(restart("a"), "POST pods/eviction demo-4"));
@@ -243,7 +238,7 @@ mod tests {
         let unplanned = cause(restart("a"), "MemberRemove 8e9f");
         assert_eq!(
             unplanned.to_string(),
-            "this invariant was violated: copies; the operator call \
+            "copies; the operator call \
             at fault was MemberRemove"
         );
     }
@@ -253,7 +248,7 @@ mod tests {
         let plan = LoggedPlannerDecision::with_action("a", "RestartPod");
         let context = context_from(&[(9, plan, Some("DELETE pods demo-1"))]);
         let cause = violation_cause("no lost write", "key 7 is gone", &context);
-        assert_eq!(cause.to_string(), "this invariant was violated: no lost write");
+        assert_eq!(cause.to_string(), "no lost write");
     }
 
     #[test]

@@ -108,8 +108,7 @@ mod tests {
         let mut found = [7, 8].map(|seed| FuzzFailure::example_for_tests(seed, "a <b>\nc"));
         found[0].attempt.explanation = vec!["rule: d".to_owned()];
         let expected = "### 0 of 0 scenario files and 2 of 9 generated scenarios failed\n\n**seed 7**: safety: \
-             a &lt;b> c\n\n> rule: d\n\n> cause: this invariant was violated: a &lt;b> \
-             c\n\n> 2 seeds: 7, 8\n\n```\nscenarios \
+             a &lt;b> c\n\n> rule: d\n\n> cause: a &lt;b> c\n\n> 2 seeds: 7, 8\n\n```\nscenarios \
              run x\n```\n\n";
         assert_eq!(render_markdown(&[], &found, 9), expected);
     }
