@@ -254,14 +254,17 @@ impl ScenarioRun<'_> {
             return Some(DeadEnd(why.to_owned()));
         }
         let has_lost_quorum = NO_QUORUM_REASONS.contains(&reason);
-        if !oracles.is_damaged || self.has_completed_backup() || !has_lost_quorum {
+        let of_this_cluster = format!("/{}", resource.uid);
+        let mut backups = observed.backups.iter().filter_map(|it| it.content.as_ref());
+        let has_own_backup = backups.any(|it| it.cluster.ends_with(&of_this_cluster));
+        if !oracles.is_damaged || has_own_backup || !has_lost_quorum {
             return None;
         }
         self.why_unrecoverable(observed, resource).map(DeadEnd)
     }
 
     /// Returns why the data cannot be recovered from the members' volumes, or `None` if it can. The reasons are:
-    /// - No volume has data.
+    /// - No volume has data, and there is no backup of an earlier cluster with the same name either.
     /// - Only learners or former members have data, and the status recommends restoring the database file of one of
     ///   them. The simulator cannot perform such a restore.
     fn why_unrecoverable(
@@ -272,7 +275,8 @@ impl ScenarioRun<'_> {
         let lasting = observed.pods.iter().filter(|pod| !pod.volume_going);
         let copies: Vec<_> = lasting.filter(|pod| self.user.pod_has_etcd_data(pod)).collect();
         if copies.is_empty() {
-            return Some("no volume or backup holds the cluster's data".to_owned());
+            let why = "no volume or backup holds the cluster's data";
+            return (!self.has_completed_backup()).then(|| why.to_owned());
         }
         let recorded = || self.oracles.object["status"]["members"].as_array().into_iter().flatten();
         let has_no_voter = copies.iter().all(|pod| match &pod.member {
