@@ -446,6 +446,10 @@ mod tests {
         let s3 = with_aes.spec.backup.as_mut().and_then(|it| it.store.s3.as_mut()).expect("S3");
         s3.server_side_encryption = serde_json::from_value(json!("AES256")).expect("a mode");
         assert_eq!(backup(&with_aes, &since)["store"]["s3"]["kmsKeyId"], Value::Null);
+        let mut with_key = without(2);
+        let s3 = with_key.spec.backup.as_mut().and_then(|it| it.store.s3.as_mut()).expect("S3");
+        s3.kms_key_id = Some("alias/other".to_owned());
+        assert_eq!(backup(&with_key, &since)["store"]["s3"]["serverSideEncryption"], Value::Null);
         let why = resolve_valid_spec(&without(1), Some(&before)).expect("a spec").why;
         assert!(why.is_some_and(|it| it.contains("dropped spec.backup.encryption")));
     }

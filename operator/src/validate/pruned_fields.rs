@@ -9,7 +9,7 @@ use crate::api::{EtcdCluster, SpecError};
 /// because it matters only when the cluster is created.
 ///
 /// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields.
-const FIELDS_RESTORED_IF_PRUNED: [&str; 11] = [
+const FIELDS_RESTORED_IF_PRUNED: [&str; 9] = [
     "tls",
     "networkPolicy",
     "backup",
@@ -19,10 +19,11 @@ const FIELDS_RESTORED_IF_PRUNED: [&str; 11] = [
     "backup.encryption",
     "backup.identitySecretRef",
     "backup.continuous",
-    "backup.store.s3.serverSideEncryption",
-    KMS_KEY_FIELD,
 ];
-const KMS_KEY_FIELD: &str = "backup.store.s3.kmsKeyId";
+
+/// Restored only if the spec has neither, because S3 rejects a KMS key together with `AES256`.
+const S3_ENCRYPTION_FIELDS: [&str; 2] =
+    ["backup.store.s3.serverSideEncryption", "backup.store.s3.kmsKeyId"];
 
 /// Copies the missing fields for which `is_lost` is true from `last_valid` to `spec`, and returns their paths.
 pub(super) fn restore_pruned_fields(
@@ -30,11 +31,11 @@ pub(super) fn restore_pruned_fields(
     spec: &mut Map<String, Value>,
     is_lost: impl Fn(&str) -> bool,
 ) -> Vec<String> {
-    // S3 rejects a request that names a KMS key together with `AES256`.
-    let mode = spec.get("backup").and_then(|it| it.pointer("/store/s3/serverSideEncryption"));
-    let excluded = mode.is_some_and(|it| it == "AES256").then_some(KMS_KEY_FIELD);
-    let fields = FIELDS_RESTORED_IF_PRUNED.into_iter();
-    let lost = fields.filter(|field| is_lost(field) && Some(*field) != excluded);
+    let s3 = spec.get("backup").and_then(|it| it.pointer("/store/s3"));
+    let has_s3_encryption =
+        s3.is_some_and(|it| it.get("serverSideEncryption").or(it.get("kmsKeyId")).is_some());
+    let s3_fields = S3_ENCRYPTION_FIELDS.into_iter().filter(|_| !has_s3_encryption);
+    let lost = FIELDS_RESTORED_IF_PRUNED.into_iter().chain(s3_fields).filter(|it| is_lost(it));
     lost.filter(|field| copy_field_if_missing(field, last_valid, spec)).map(str::to_owned).collect()
 }
 
@@ -76,9 +77,9 @@ fn join_field_paths(fields: &[String]) -> String {
 /// Explains a validation error that is caused by restored fields, which the user cannot see in the spec.
 pub(super) fn explain_conflict(error: &InvalidSpec, lost: &[String]) -> InvalidSpec {
     let cause = format!(
-        "An older CRD dropped {} from the spec, but the operator still uses a saved copy. To \
-         discard that copy instead, install the current CRD, apply the spec with the dropped \
-         settings, then apply it without them",
+        "An older CRD dropped {} from the spec, but the operator still uses a saved copy. Install \
+         the current CRD, undo your edit, and add the dropped settings back. Once that spec is \
+         accepted, repeat the edit and remove only the setting that conflicts",
         join_field_paths(lost)
     );
     InvalidSpec::Fields(SpecError::join_as_sentences(&[error.to_string(), cause]))
