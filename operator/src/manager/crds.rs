@@ -147,16 +147,20 @@ impl CrdMonitor {
         let why = match done {
             Ok(CrdInstallOutcome::Already) => return None,
             Ok(CrdInstallOutcome::Now) => {
-                let was = if found == CrdState::Missing { "missing" } else { "outdated" };
-                let installed = format!(
-                    "the operator installed this release's CustomResourceDefinition {name}, \
-                     which was {was}"
+                let details = match found {
+                    CrdState::Missing if self.has_checked => {
+                        format!("missing. {DELETED_CRD_WARNING}")
+                    }
+                    CrdState::Missing => "missing".to_owned(),
+                    _ => {
+                        "outdated. It may have dropped newer fields, so apply your manifests again"
+                            .to_owned()
+                    }
+                };
+                info!(
+                    "the operator installed this release's CustomResourceDefinition {name}, which \
+                     was {details}"
                 );
-                if found == CrdState::Missing && self.has_checked {
-                    info!("{installed}. {DELETED_CRD_WARNING}");
-                } else {
-                    info!("{installed}");
-                }
                 return None;
             }
             Ok(CrdInstallOutcome::NotAllowed) => format!(

@@ -49,8 +49,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
                     "PVC {name} has no member ID annotation, probably because its member had just \
                      joined. If no other PVC of that cluster is missing, delete this one. The \
                      operator will then replace the member or offer a quorum recovery. Otherwise \
-                     keep the PVCs, and restore the data from one of them into an EtcdCluster with \
-                     another name"
+                     keep the PVCs, and restore the data from the one with the highest revision \
+                     into an EtcdCluster with another name"
                 ));
             }
             None => {
