@@ -82,7 +82,7 @@ fn pod_with_a_deleted_pvc_gets_its_image_updated_in_place() {
     pod.image = Some("nobody/has:it".into());
     assert_eq!(
         audited_plan_summary(&desired, &observed),
-        "3 pods, 3 configs, update the image of member 2 in its existing pod. Recreating the pod would lose the data, because the member's PVC is being deleted"
+        "3 pods, 3 configs, update the image of member 2 in its existing pod. The member's PVC is being deleted, so recreating the pod would lose the data"
     );
     observed.pods.get_mut(&2).expect("a pod").image = Some(desired.image.clone());
     assert_eq!(

@@ -254,7 +254,7 @@ fn scale_to_zero_leaves_only_if_enough_external_voters_remain() {
     );
     check(
         &format!("want 0 on 3.5.21 bootstrapped\n guest {THREE_EXTERNAL_VOTERS}\n claim 0"),
-        "0 pods, 0 configs, keep volume  of member 0 even if its PVC is deleted, because the volume may hold the only copy of some writes. When the PersistentVolume is no longer needed, set its persistentVolumeReclaimPolicy to Delete",
+        "0 pods, 0 configs, keep volume  of member 0 even if its PVC is deleted. It may hold the only copy of some writes. Once you no longer need this PersistentVolume, set its persistentVolumeReclaimPolicy to Delete",
     );
 }
 

@@ -33,7 +33,7 @@ fn what_is_lost_what_survives_and_what_helps_is_told() {
     assert_eq!(
         told.to_string(),
         "quorum will not return by itself. demo-1 and demo-2 are lost (the volumes with their data \
-         are gone). demo-0 has its data. If you cannot bring back the missing members, recover \
+         are gone). demo-0 has its data. If you cannot bring back a majority of the voters, recover \
          from demo-0 alone. Writes that only other members had will be lost. To recover, run this \
          command as is: `kubectl annotate etcdcluster demo -n default --overwrite \
          etcd.etcd.io/recover-quorum=c/1`"

@@ -417,8 +417,8 @@ fn a_learner_that_took_itself_for_the_member_before_it_is_added_anew() {
         exit.message = "the member has been permanently removed from the cluster".into();
         print(&plan(&desired, &observed, NOW))
     };
-    let anew = "3 pods, 3 configs, remove learner 2: the learner started with the outdated ID of \
-        an earlier member with the same name. The operator adds the learner again later";
+    let anew = "3 pods, 3 configs, remove learner 2: it started with its predecessor's member \
+        ID. The operator will add the learner again";
     assert_eq!(planned("10s"), anew);
     assert_ne!(planned("0s"), anew, "the pod is that of the member before");
 }

@@ -76,8 +76,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
 }
 
 const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
-    name. Set spec.bootstrap.restore.store.volume.claimName to this PVC, and \
-    spec.bootstrap.restore.file to the path of member/snap/db on the volume";
+    name. In its spec.bootstrap.restore, set store.volume.claimName to this PVC. Set file to \
+    DIRECTORY/member/snap/db, where DIRECTORY is the data directory on the volume";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

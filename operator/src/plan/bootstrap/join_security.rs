@@ -72,9 +72,9 @@ pub(super) fn why_peer_is_inaccessible(
     let url = member.peer_urls.join(", ");
     Some(match target.access.peer_problems.get(&member.id)? {
         PeerTlsProblem::Untrusted(why) => format!(
-            "has an untrusted certificate at {url} ({why}). Check that the certificate names that \
-             host, and that its CA is in peer-ca.crt of the Secret in \
-             spec.bootstrap.join.secretRef"
+            "failed the certificate check at {url}. Its certificate must name that host, and its \
+             CA must be in peer-ca.crt of the Secret in spec.bootstrap.join.secretRef. The error \
+             was: {why}"
         ),
         PeerTlsProblem::Rejected if target.access.has_peer_ca_key => format!(
             "rejects the new members' certificate at {url}. Its --peer-trusted-ca-file must \

@@ -142,8 +142,7 @@ fn why_restore_target_is_in_future(
             let obstacle = why_restore_or_its_backup_is_delayed(desired, observed, now)?;
             Some(format!(
                 "Revision {revision} was ahead of the cluster (revision {current}) and may be a \
-                 typo. Such a request is accepted only if the restore can start promptly, but \
-                 {obstacle}"
+                 typo. The operator could not look for it in the backup store, because {obstacle}"
             ))
         }
     }
