@@ -87,7 +87,7 @@ fn each_peer_tls_problem_has_its_own_remedy() {
     let cases = [
         (PeerTlsProblem::Rejected, false, "append peer.crt of Secret demo-ca"),
         (PeerTlsProblem::Rejected, true, "--peer-cert-allowed-cn"),
-        (PeerTlsProblem::Untrusted("UnknownIssuer".into()), true, "CA is in peer-ca.crt"),
+        (PeerTlsProblem::Untrusted("UnknownIssuer".into()), true, "CA must be in peer-ca.crt"),
         (PeerTlsProblem::Unreachable("refused".into()), true, "cannot be checked"),
     ];
     for (problem, has_key, advice) in cases {
