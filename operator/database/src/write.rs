@@ -15,7 +15,9 @@ use crate::pages::{
 
 /// The page size in bytes for new files.
 pub const DEFAULT_PAGE_SIZE: u32 = 4096;
-const MIN_CHILDREN_PER_BRANCH_PAGE: usize = 2;
+/// bbolt's `MinKeysPerPage`. A leaf per large row would waste the rest of each row's last page, so that a restored
+/// database could be a third larger than the original, and exceed its quota.
+const MIN_ENTRIES_PER_NODE: usize = 2;
 
 /// Packs sorted rows into bbolt pages.
 #[derive(Debug)]
@@ -117,7 +119,7 @@ impl DatabaseWriter {
             self.levels.push(PendingBTreeNode::default());
         }
         let node = &self.levels[level];
-        if !node.items.is_empty()
+        if node.items.len() >= MIN_ENTRIES_PER_NODE
             && PAGE_HEADER_SIZE + node.bytes + item.encoded_len() > self.page_size
         {
             self.flush_full_node(level);
@@ -135,7 +137,7 @@ impl DatabaseWriter {
         }
         let node = &mut self.levels[level];
         // With long keys, three items may not fit in one page. The node then uses overflow pages.
-        if node.items.len() > MIN_CHILDREN_PER_BRANCH_PAGE
+        if node.items.len() > MIN_ENTRIES_PER_NODE
             && let Some(last) = node.items.pop()
         {
             node.bytes -= last.encoded_len();

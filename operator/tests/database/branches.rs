@@ -1,5 +1,5 @@
-//! Tests that every branch page has at least two children. bbolt never writes a branch with one child, and panics when
-//! that child is emptied.
+//! Tests that pages are filled as bbolt fills them. It never writes a branch with one child, and panics when that child
+//! is emptied.
 
 use bytes::Bytes;
 use operator::database::{DatabaseWriter, Revision, RewriteOptions};
@@ -32,10 +32,10 @@ fn branch_child_counts(file: &[u8], page_size: usize) -> Vec<u16> {
     found
 }
 
-/// Builds a file whose `key` bucket has this many leaf pages, with one row each.
+/// Builds a file whose `key` bucket has this many leaf pages, with two rows each.
 fn file_with_leaves(leaves: i64, page_size: u32, key: impl Fn(i64) -> Bytes) -> Vec<u8> {
     let mut writer = DatabaseWriter::new(page_size);
-    for row in 0..leaves {
+    for row in 0..2 * leaves {
         writer.put(key(row), vec![b'v'; page_size as usize / 2]);
     }
     writer.end_bucket("key");
@@ -77,8 +77,8 @@ async fn etcd_compacts_the_last_leaf_and_restarts() {
         let (port, peer) = (free_port(), free_port());
         let member = EtcdProcess::start(&release, &folder.path().join("first"), port, peer).await;
         let mut client = member.client(None).await;
-        // Each put fills one leaf, and 124 leaves are one more than a branch page can hold.
-        for _ in 0..124 {
+        // Two puts fill one leaf, and 124 leaves are one more than a branch page can hold.
+        for _ in 0..2 * 124 {
             let put = client.put("k", vec![b'v'; 2100], None).await;
             put.expect("a put");
         }
@@ -96,5 +96,35 @@ async fn etcd_compacts_the_last_leaf_and_restarts() {
             assert_eq!(read.kvs()[0].value(), b"small");
         }
         println!("{}: compacted and restarted", release.name);
+    }
+}
+
+#[test]
+fn large_rows_share_their_overflow_pages() {
+    let mut writer = DatabaseWriter::new(4096);
+    (0..100).for_each(|row| writer.put(revision_key(row), vec![b'v'; 5000]));
+    writer.end_bucket("key");
+    // Three pages for each pair of rows, one branch page, and the page that lists the buckets.
+    assert_eq!(writer.finish().0.len() / 4096, 50 * 3 + 2);
+}
+
+#[tokio::test]
+async fn a_rewritten_database_is_about_as_small_as_the_snapshot() {
+    for release in installed_releases() {
+        for sizes in [[5000, 5000, 5000], [9000, 9000, 9000], [300, 4200, 2500]] {
+            let folder = tempfile::tempdir().expect("a folder");
+            let data = folder.path().join("data");
+            let member = EtcdProcess::start(&release, &data, free_port(), free_port()).await;
+            let mut client = member.client(None).await;
+            for size in sizes.into_iter().cycle().take(600) {
+                client.put("k", vec![b'v'; size], None).await.expect("a put");
+            }
+            let snapshot = download_snapshot(&mut client).await;
+            let before = snapshot.len();
+            let (_, database) = open_in_memory(snapshot).await;
+            let after = rewrite_in_memory(&database, RewriteOptions::default()).await.0.len();
+            // bbolt stores small buckets inside their parent, whereas the writer gives each a page.
+            assert!(after <= before + 16 * 4096, "{sizes:?}: {before} bytes became {after}");
+        }
     }
 }
