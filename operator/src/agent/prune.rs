@@ -112,7 +112,7 @@ async fn find_prunable_files(
         let times = backups.iter().map(|it| it.manifest.time).collect();
         let mut kept = first_backup_times_after_log_gaps(backups, &files, job);
         kept.extend(times_of_backups_to_keep(&times, retention));
-        kept.extend(oldest_needed_backup_time(&times, job));
+        kept.extend(backup_times_around_window_start(&times, job));
         kept
     };
     // A backup without its snapshot must not displace one that can be restored. It is kept too, because the snapshot
@@ -129,13 +129,21 @@ async fn find_prunable_files(
     Ok((backups, orphaned_snapshots(&files, job.time)))
 }
 
-/// Returns the time of the oldest backup that point-in-time recovery still needs.
+/// Returns the times of the backups on either side of the start of the recovery window (the last `job.log_hours` hours).
 ///
-/// The recovery window is the last `job.log_hours` hours. Restoring to its start needs the last backup taken before the
-/// window. If there is no such backup, the oldest one is used.
-fn oldest_needed_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
-    let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
-    times.range(..=oldest).next_back().or(times.first()).copied()
+/// A restore to the start of the window needs the earlier backup. The later one replaces it as the window moves. If the
+/// later one could expire first, the earlier one and the whole change log since then would be kept forever.
+fn backup_times_around_window_start(
+    times: &BTreeSet<Timestamp>,
+    job: &BackupJob,
+) -> Vec<Timestamp> {
+    let Some(start) = recovery_window_start(job) else { return Vec::new() };
+    let (before, after) = (times.range(..=start).next_back(), times.iter().find(|it| **it > start));
+    before.into_iter().chain(after).copied().collect()
+}
+
+fn recovery_window_start(job: &BackupJob) -> Option<Timestamp> {
+    job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()
 }
 
 /// Returns the time of the first backup after each gap in the change log.
@@ -147,9 +155,7 @@ fn first_backup_times_after_log_gaps(
     files: &[ObjectMeta],
     job: &BackupJob,
 ) -> BTreeSet<Timestamp> {
-    let window = job.log_hours.map(SignedDuration::from_hours);
-    let oldest = window.and_then(|it| job.time.checked_sub(it).ok());
-    let Some(oldest) = oldest else { return BTreeSet::new() };
+    let Some(oldest) = recovery_window_start(job) else { return BTreeSet::new() };
     let log = group_log_files_by_history(files.iter().map(|it| &it.location));
     let mut histories: BTreeMap<RevisionHistoryId, Vec<&StoredBackup>> = BTreeMap::new();
     for backup in backups {
@@ -245,5 +251,29 @@ mod tests {
         // Without the second log file, nothing continues backups 30 and 40.
         store.delete(&log_file(31, 50)).await.expect("deleted");
         assert_eq!(prunable(&job).await, ["30", "40"]);
+    }
+
+    #[tokio::test]
+    async fn the_oldest_backup_expires_even_if_the_log_is_kept_longer_than_backups() {
+        let (store, rule) = (memory_store(), Keep { last: 1, daily: 0, weekly: 0 });
+        let log = LogFileRange { first: 2, last: 23, until: time_at_hour(23) };
+        put_text_file(&store, &log.file_path(&cluster_dir(), TEST_HISTORY_ID), "x").await;
+        let mut kept = BTreeSet::new();
+        for hour in 1..=23 {
+            let (time, revision) = (time_at_hour(hour), i64::from(hour));
+            let mut manifest = manifest_json("b", time, revision, TEST_HISTORY_ID);
+            manifest["scheduled"] = true.into();
+            let file = cluster_dir().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
+            put_text_file(&store, &file, manifest).await;
+            kept.insert(revision);
+            let job = parse_job(&format!("--name n --time {time} --log-hours 4"));
+            for backup in find_prunable_files(&store, &job, &rule).await.expect("a listing").0 {
+                store.delete(&backup.file).await.expect("deleted");
+                kept.remove(&backup.manifest.revision);
+            }
+            let hours_of_log = revision - kept.first().expect("a backup");
+            assert!(hours_of_log >= (revision - 1).min(4), "the window is not covered: {kept:?}");
+            assert!(hours_of_log <= 8 && kept.len() <= 3, "too much is kept: {kept:?}");
+        }
     }
 }
