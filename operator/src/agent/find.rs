@@ -289,8 +289,11 @@ async fn find_revision_at_time(
     let next = next.unwrap_or(files.len());
     let mut found: Option<(Timestamp, i64)> = None;
     let mut end = None;
-    // File names have whole seconds, so the previous file may end slightly later than its name says.
-    for (span, file) in &files[next.saturating_sub(2)..files.len().min(next + 1)] {
+    // Earlier files may end later than their names say: names have whole seconds, and a file that was uploaded early
+    // because it was full repeats the `until` of the file before it.
+    let mut runs = files[..next].chunk_by(|(one, _), (other, _)| one.until == other.until);
+    let earlier = runs.next_back().map_or(0, <[_]>::len).max(2);
+    for (span, file) in &files[next.saturating_sub(earlier)..files.len().min(next + 1)] {
         let Some(known) = last_time_and_revision_until(store, keys, span, file, time).await? else {
             let before = found.map(|(_, revision)| revision);
             let is_behind_gap = end.is_some_and(|end| before == Some(end) && span.first > end + 1);
@@ -346,4 +349,49 @@ async fn last_time_and_revision_until(
         }
     }
     Ok(known)
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::ObjectStoreExt;
+
+    use super::*;
+    use crate::{
+        agent::{
+            catalog::group_log_files_by_history,
+            fixtures::{TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, time_at_hour},
+            log::LogFileBuilder,
+        },
+        database::{KeyValue, PutOrDeleteEvent},
+    };
+
+    #[tokio::test]
+    async fn a_time_is_found_in_any_file_of_a_bulk_write() {
+        let at = |second: i64| time_at_hour(1) + SignedDuration::from_secs(second);
+        let (store, mut paths) = (memory_store(), Vec::new());
+        // Revision N is written at second 10 N. Each fills a file, and only the last file ends an upload interval.
+        for mod_revision in 2..=6 {
+            let now = at(10 * mod_revision);
+            let mut file =
+                LogFileBuilder::new_after_revision(mod_revision - 1, at(10 * mod_revision - 10))
+                    .expect("a file");
+            let kv = KeyValue { key: "k".into(), mod_revision, ..KeyValue::default() };
+            file.append_revision(vec![PutOrDeleteEvent { is_deletion: false, kv }], now)
+                .expect("a write");
+            let until = if mod_revision == 6 { now } else { at(10) };
+            let (span, bytes) = file.finish(until, now).expect("a file");
+            let path = span.file_path(&cluster_dir(), TEST_HISTORY_ID);
+            store.put(&path, bytes.into()).await.expect("an upload");
+            paths.push(path);
+        }
+        let manifest = serde_json::from_value(manifest_json("b", at(0), 1, TEST_HISTORY_ID));
+        let backups =
+            [StoredBackup { manifest: manifest.expect("a manifest"), file: cluster_dir() }];
+        let (log, keys) = (group_log_files_by_history(&paths), DecryptionKeys::default());
+        for revision in 1..=5 {
+            let (time, nearest) = (at(10 * revision + 5), &mut Default::default());
+            let found = find_revision_at_time(&store, &keys, &backups, &log, time, nearest).await;
+            assert_eq!(found.expect("a readable log").map(|it| it.1), Some(revision));
+        }
+    }
 }
