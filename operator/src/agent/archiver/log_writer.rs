@@ -210,8 +210,11 @@ impl ChangeLogWriter {
         if let Some(fingerprint) = self.fingerprint {
             return fingerprint == RevisionPutsFingerprint::from_writes(writes);
         }
-        let known: BTreeMap<_, _> = self.writes.iter().map(|it| (&it.kv.key, it)).collect();
-        known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
+        // A transaction can delete all keys and then put one of them again.
+        let known: BTreeMap<_, _> =
+            self.writes.iter().map(|it| ((&it.kv.key, it.is_deletion), it)).collect();
+        known.is_empty()
+            || writes.iter().all(|it| known.get(&(&it.kv.key, it.is_deletion)) == Some(&it))
     }
 
     /// Returns the TTL of each lease that `revisions` use, by lease ID. Queries `member` for any TTL that is not
@@ -266,16 +269,17 @@ mod tests {
         database::{KeyValue, PutOrDeleteEvent},
     };
 
-    #[tokio::test]
-    async fn a_file_that_begins_within_a_batch_has_the_ttls_of_its_leases() {
+    fn writer_after_revision_1() -> ChangeLogWriter {
         let store = Arc::new(object_store::memory::InMemory::new());
-        let until = Timestamp::UNIX_EPOCH;
-        let position = ResumePosition::new(1, until, ArchiverResumeMode::Log);
+        let position = ResumePosition::new(1, Timestamp::UNIX_EPOCH, ArchiverResumeMode::Log);
         let (history, clock) =
             (RevisionHistoryId { cluster: 1, recoveries: 0 }, Arc::new(SystemClock));
-        let writer =
-            ChangeLogWriter::new(store.clone(), "log".into(), history, position, None, clock);
-        let mut writer = writer.expect("a writer");
+        ChangeLogWriter::new(store, "log".into(), history, position, None, clock).expect("a writer")
+    }
+
+    #[tokio::test]
+    async fn a_file_that_begins_within_a_batch_has_the_ttls_of_its_leases() {
+        let (mut writer, until) = (writer_after_revision_1(), Timestamp::UNIX_EPOCH);
         let revisions = [(2, 18 << 20), (3, 1)].map(|(mod_revision, size)| {
             let mut value = vec![0; size];
             fastrand::Rng::with_seed(1).fill(&mut value);
@@ -289,5 +293,25 @@ mod tests {
         let (_, second) = writer.file.finish(until, until).expect("a file");
         let lines = zstd::decode_all(second.as_slice()).expect("zstd");
         assert!(String::from_utf8_lossy(&lines).contains(r#"{"lease":{"id":7,"granted":3600}}"#));
+    }
+
+    #[tokio::test]
+    async fn a_resent_revision_may_delete_and_put_the_same_key() {
+        let event = |is_deletion, value: &'static str| {
+            let kv = KeyValue {
+                mod_revision: 2,
+                key: "k".into(),
+                value: value.into(),
+                ..KeyValue::default()
+            };
+            PutOrDeleteEvent { is_deletion, kv }
+        };
+        let mut writer = writer_after_revision_1();
+        for (value, is_accepted) in [("first", true), ("first", true), ("diverged", false)] {
+            let revisions = vec![vec![event(true, ""), event(false, value)]];
+            let appended =
+                writer.append_revisions_and_lease_ttls(revisions, &BTreeMap::new()).await;
+            assert_eq!(appended.is_ok(), is_accepted, "{value}");
+        }
     }
 }
