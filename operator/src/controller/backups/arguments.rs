@@ -51,14 +51,15 @@ pub(super) fn optional_backup_args(
 }
 
 /// Returns the `--keep` argument, which makes the backup pod delete expired backups. Returns no argument if `backup` is
-/// not a scheduled backup, or if errors in the cluster's spec make the retention policy uncertain.
+/// not a scheduled backup.
 fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
     let options = effective_spec.cluster.spec.backup.as_ref();
-    let prunes =
-        effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION);
-    let mut rule = options.filter(|_| prunes).map(|it| it.keep.clone());
-    if let Some(rule) = rule.as_mut().filter(|_| is_restore_requested(&effective_spec.cluster)) {
-        // The restore may need any backup. Omitting `--keep` would exempt this one from retention forever.
+    let is_scheduled = backup.annotations().contains_key(SCHEDULED_BACKUP_ANNOTATION);
+    let mut rule = options.filter(|_| is_scheduled).map(|it| it.keep.clone());
+    // An invalid spec makes the retention policy uncertain, and a restore may need any backup.
+    let keeps_all = !effective_spec.may_prune || is_restore_requested(&effective_spec.cluster);
+    if let Some(rule) = rule.as_mut().filter(|_| keeps_all) {
+        // Omitting `--keep` would exempt this backup from retention forever.
         rule.last = u32::MAX;
     }
     let rule = rule.map(|rule| ["--keep".to_owned(), json!(rule).to_string()]);
@@ -101,4 +102,27 @@ pub(super) async fn args_for_restore_preflight_check(
     let cluster = status.and_then(|it| it.cluster);
     let args = cluster.map(|cluster| ["--opens", goal, "--opens-of", &cluster].map(str::to_owned));
     Ok(args.into_iter().flatten().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::Keep;
+
+    #[test]
+    fn a_backup_under_an_invalid_spec_prunes_nothing_but_can_expire_later() {
+        let options = json!({"store": {"volume": {"claimName": "b"}}});
+        let cluster = json!({"metadata": {"name": "demo"}, "spec": {"backup": options}});
+        let cluster = serde_json::from_value(cluster).expect("a cluster");
+        let backup = serde_json::from_value(json!({
+            "metadata": {"name": "b", "annotations": {SCHEDULED_BACKUP_ANNOTATION: "2026-12-20T06:00:00Z"}},
+            "spec": {"clusterRef": {"name": "demo"}},
+        }));
+        let args = retention_args(
+            &backup.expect("a backup"),
+            &SpecForBackups { cluster, may_prune: false },
+        );
+        let keep_all = json!(Keep { last: u32::MAX, ..Keep::default() }).to_string();
+        assert_eq!(args, ["--keep", &keep_all]);
+    }
 }
