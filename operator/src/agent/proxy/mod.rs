@@ -57,6 +57,16 @@ fn strip_proxy_credentials(proxy: String) -> String {
     }
 }
 
+/// Percent-encodes the URL delimiters in a proxy's user name and password. hyper would otherwise take part of the
+/// password for the host name, which appears in error messages.
+fn escape_proxy_credentials(proxy: String) -> String {
+    let Some((before, host)) = proxy.rsplit_once('@') else { return proxy };
+    let (scheme, login) = before.split_once("://").unwrap_or(("http", before));
+    let login =
+        login.replace('@', "%40").replace('#', "%23").replace('/', "%2F").replace('?', "%3F");
+    format!("{scheme}://{login}@{host}")
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct ProxyRules(Arc<Matcher>);
 
@@ -71,7 +81,7 @@ impl ProxyRules {
             set.map(|it| it.trim().to_owned()).unwrap_or_default()
         };
         let proxy = |name: &'static str| {
-            let value = value(name);
+            let value = escape_proxy_credentials(value(name));
             if !value.is_empty() {
                 check_proxy_url(name, &value)?;
             }
@@ -80,7 +90,9 @@ impl ProxyRules {
         let of_store = proxy(STORE_PROXY_ENV_VAR)?;
         let rules = Matcher::builder();
         let rules = if of_store.is_empty() {
-            let direct = format!("{},{EKS_POD_IDENTITY_HOSTS}", value("NO_PROXY"));
+            // Go programs, such as the kubelet, also accept `*.example.org`.
+            let direct =
+                format!("{},{EKS_POD_IDENTITY_HOSTS}", value("NO_PROXY").replace("*.", "."));
             let rules = rules.all(proxy("ALL_PROXY")?).no(direct);
             rules.https(proxy("HTTPS_PROXY")?).http(proxy("HTTP_PROXY")?)
         } else {

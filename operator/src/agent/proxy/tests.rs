@@ -121,3 +121,22 @@ fn eks_pod_identity_bypasses_every_proxy() {
         assert!(!is_direct("http://minio:9000/backups"), "{name}");
     }
 }
+
+#[test]
+fn a_password_may_contain_url_delimiters() {
+    let via = |proxy: &str| {
+        let rules = ProxyRules::new(&env_vars([("HTTPS_PROXY", proxy)])).unwrap();
+        let via = rules.0.intercept(&Uri::from_static("https://store.test")).unwrap();
+        (via.uri().to_string(), via.basic_auth().cloned())
+    };
+    assert_eq!(via("http://me:P@ss@proxy.test:3128"), via("http://me:P%40ss@proxy.test:3128"));
+    assert_eq!(via("me:1#/?@proxy.test:3128"), via("http://me:1%23%2F%3F@proxy.test:3128"));
+}
+
+#[test]
+fn no_proxy_accepts_wildcard_domains() {
+    let vars = env_vars([("HTTPS_PROXY", "proxy.test:3128"), ("NO_PROXY", "a.test, *.svc.test")]);
+    let rules = ProxyRules::new(&vars).unwrap();
+    let is_direct = |url| rules.0.intercept(&Uri::from_static(url)).is_none();
+    assert!(is_direct("https://minio.store.svc.test") && !is_direct("https://store.test"));
+}
