@@ -107,6 +107,9 @@ pub(super) async fn open_store_with_retry_timeout(
     if is_access_denied(&error) {
         // Credentials that can write but not list are enough for most backups; restores can use other credentials.
         Ok(opened)
+    } else if matches!(error, object_store::Error::InvalidPath { .. }) {
+        // The store works, but lists another tool's object with a name such as `etcd//old.db`.
+        Ok(opened)
     } else if message.contains("status code: 404") {
         Err(StoreError::NoBucket(bucket, error))
     } else {

@@ -198,3 +198,11 @@ async fn without_list_permission_only_unambiguous_backups_are_taken() {
         assert!(refused.contains("s3:ListBucket"), "{refused}");
     }
 }
+
+#[tokio::test]
+async fn an_unrelated_object_with_an_empty_path_segment_does_not_block_the_store() {
+    let listing = "<ListBucketResult><Contents><Key>shop/demo/u1//old.db</Key><Size>1</Size>\
+                   <LastModified>2026-12-20T06:00:00Z</LastModified></Contents></ListBucketResult>";
+    let (store, _) = open_fake_s3(json!({}), (StatusCode::OK, listing)).await;
+    assert!(store.is_ok(), "{store:?}");
+}
