@@ -31,11 +31,17 @@ use super::{
 };
 use crate::{
     api::{EtcdCluster, EtcdUser},
-    cluster::identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
+    cluster::{
+        desired::RestoreSource,
+        identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
+    },
     k8s::{indexed_store::IndexedStore, object::NamespacedResource},
     resources::{
         backup::{
-            agent_pod::{PEER_URL_ANNOTATION, restore_pod_name},
+            agent_pod::{
+                PEER_URL_ANNOTATION, RESTORE_SOURCE_ANNOTATION, bootstrap_source_hash,
+                restore_pod_name,
+            },
             archiver_pod::archiver_pod_name,
         },
         tls,
@@ -167,24 +173,29 @@ impl ObjectCaches {
         views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))
     }
 
-    /// Returns the state of the restore pod. The state is `Failed` if an edit of `spec.tls` has changed the peer URL
-    /// since the pod was created: the restored data would contain the old URL, and no member could use it.
+    /// Returns the state of the restore pod. The state is `Failed` if a spec edit has made the pod's result unusable:
+    /// the pod restores other data than `source`, or writes an outdated peer URL into that data.
     pub(crate) fn observe_restore_pod(
         &self,
         identity: &ClusterIdentity,
+        source: Option<&RestoreSource>,
         now: Timestamp,
     ) -> Option<AgentPod> {
         let pod = get_cached_arc(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
         view.mark_stuck_if_not_started_in_time(&pod, now);
-        let url = pod.annotations().get(PEER_URL_ANNOTATION);
-        if url.is_some_and(|url| *url != identity.peer_url(0)) {
-            let message =
-                "an edit of spec.tls changed the peer URL during the restore, so the operator \
-                 retries the restore"
-                    .to_owned();
-            view.state = AgentState::Failed { message, finished: None };
-        }
+        let has_changed = |annotation, current: Option<String>| {
+            pod.annotations().get(annotation).zip(current).is_some_and(|(old, new)| *old != new)
+        };
+        let change = if has_changed(PEER_URL_ANNOTATION, Some(identity.peer_url(0))) {
+            "an edit of spec.tls changed the peer URL"
+        } else if has_changed(RESTORE_SOURCE_ANNOTATION, source.and_then(bootstrap_source_hash)) {
+            "spec.bootstrap.restore was edited"
+        } else {
+            return Some(view);
+        };
+        let message = format!("{change} during the restore, so the operator retries the restore");
+        view.state = AgentState::Failed { message, finished: None };
         Some(view)
     }
 

@@ -313,3 +313,29 @@ fn restore_can_be_aborted_before_the_first_member_starts() {
     });
     run.expect("a simulation");
 }
+
+#[test]
+fn a_bootstrap_source_that_is_corrected_during_the_restore_takes_effect() {
+    for corrects_revision in [false, true] {
+        let run = simulate(58, async move |simulation| {
+            let stage = Stage::set(&simulation).await;
+            create_cluster_and_backup(&stage, 1, json!({})).await;
+            stage.put(0, "kept", "a bad write").await;
+            request_backup(&stage, "later").await;
+            wait_for_backup(&stage, "later").await;
+            let correction = match corrects_revision {
+                true => json!({"to": backup_status(&stage, "b").await.revision}),
+                false => json!({"backupRef": {"name": "b"}}),
+            };
+            delete_cluster_and_wait(&stage).await;
+            create_from_backup(&stage, 1, json!({"backupRef": {"name": "later"}})).await;
+            let pods = stage.objects::<Pod>();
+            let has_pod = async || pods.get_opt("demo-restore").await.expect("an answer").is_some();
+            stage.until("restoring", has_pod).await;
+            stage.edit(json!({"bootstrap": {"restore": correction}})).await;
+            stage.until_settled(1).await;
+            assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
+        });
+        run.expect("a simulation");
+    }
+}

@@ -11,6 +11,7 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity,
 };
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 use super::{
     agent_keys::mount_decryption_keys,
@@ -37,6 +38,7 @@ use crate::{
         },
         tls,
     },
+    tls::hex,
 };
 
 /// The name of the container that runs `etcdutl snapshot restore` to create a data directory.
@@ -54,6 +56,23 @@ pub(crate) const BACKUP_SOURCE_CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
 /// The annotation on a restore pod that records the restored member's peer URL, which determines its member ID.
 pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
+
+/// The annotation on a new cluster's restore pod that identifies the data to restore.
+pub(crate) const RESTORE_SOURCE_ANNOTATION: &str = "etcd.etcd.io/restore-source";
+
+/// Returns the value of [`RESTORE_SOURCE_ANNOTATION`]. It omits credentials and keys, which do not affect the data.
+/// Returns `None` for an in-place restore, whose result the planner compares with the request.
+pub(crate) fn bootstrap_source_hash(source: &RestoreSource) -> Option<String> {
+    let RestoreSource { store, cluster, backup, .. } = source;
+    let server = [
+        store.s3.as_ref().and_then(|it| it.endpoint.as_ref()),
+        store.azure.as_ref().and_then(|it| it.endpoint.as_ref().or(it.account.as_ref())),
+    ];
+    // An EtcdBackup's name is enough. Its location may become more precise during the restore.
+    let location = (!source.by_name).then(|| (server, store.url(store.prefix()), cluster));
+    let data = json!([location, backup, source.to.map(|it| it.to_string())]).to_string();
+    source.replaces.is_none().then(|| hex::encode(&Sha256::digest(data)[..8]))
+}
 
 /// Returns the name of the cluster that `pod` backs up, from the label `etcd.etcd.io/backup-of`. Falls back to
 /// `app.kubernetes.io/instance`, because pods created by earlier operator releases have only that label.
@@ -198,6 +217,9 @@ pub fn restore_pod(
         metadata["annotations"][key] = json!(value);
     }
     metadata["annotations"][PEER_URL_ANNOTATION] = json!(identity.peer_url(0));
+    if let Some(hash) = bootstrap_source_hash(source) {
+        metadata["annotations"][RESTORE_SOURCE_ANNOTATION] = json!(hash);
+    }
     // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
     metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);
     let mut spec = base_agent_pod_spec(user, &source.store);
