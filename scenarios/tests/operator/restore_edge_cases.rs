@@ -8,7 +8,7 @@ use k8s_openapi::api::{
 };
 use kube::{
     ResourceExt,
-    api::{DeleteParams, PostParams},
+    api::{DeleteParams, Patch, PatchParams, PostParams},
 };
 use operator::api::{BackupPhase, EtcdBackup};
 use serde_json::json;
@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use crate::{
     backups::{
         backup_api, backup_status, create_backup, create_cluster_with_bucket, create_from_backup,
-        delete_cluster_and_wait, request_backup, wait_for_backup,
+        delete_cluster_and_wait, request_backup, volume_store, wait_for_backup,
     },
     one_cluster::Stage,
     restores::{
@@ -338,4 +338,40 @@ fn a_bootstrap_source_that_is_corrected_during_the_restore_takes_effect() {
         });
         run.expect("a simulation");
     }
+}
+
+#[test]
+fn a_repeated_request_does_not_inherit_the_failed_check_of_the_first() {
+    let run = simulate(59, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let options = json!({"store": volume_store()});
+        create_cluster_and_backup(&stage, 1, json!({"backup": options})).await;
+        let revision = backup_status(&stage, "b").await.revision.expect("a revision");
+        let target = format!("@{revision}");
+        // After this compaction, the safety backup cannot be rolled back to the target.
+        stage.put(0, "kept", "today").await;
+        let mut client = stage.etcd(0).await.expect("a member");
+        client.compact(revision + 1, None).await.expect("a compaction");
+        let set_folder = async |path: Option<&str>| {
+            stage.edit(json!({"backup": {"store": {"volume": {"subPath": path}}}})).await;
+        };
+        set_folder(Some("mistyped")).await;
+        let earlier = restore_in_place(&stage, &target).await;
+        let is_rejected = async || stage.status().await["restore"]["phase"] == "Rejected";
+        wait_up_to_hours(&stage, "rejected", is_rejected).await;
+        let withdrawal = json!({"metadata": {"annotations": {"etcd.etcd.io/restore": null}}});
+        let params = PatchParams::default();
+        stage.clusters().patch("demo", &params, &Patch::Merge(withdrawal)).await.expect("a patch");
+        stage.until("withdrawn", async || stage.status().await["restore"].is_null()).await;
+
+        set_folder(None).await;
+        restore_in_place(&stage, &target).await;
+        let is_restored = async || {
+            let status = stage.status().await;
+            assert!(status["restore"]["blockedSince"].is_null(), "{}", status["restore"]);
+            status["clusterID"] != earlier.as_str()
+        };
+        stage.until("restored", is_restored).await;
+    });
+    run.expect("a simulation");
 }

@@ -63,12 +63,16 @@ impl<'a> ParsedBeforeRestoreAnnotation<'a> {
 
 /// Returns the state of the backup that the operator takes before it restores `source`. If that backup exists but is
 /// not complete, also returns the reason, if known.
+///
+/// `requested_at` is `None` until the status records the request. `wants_skip` is true if the request has `/anyway`.
 pub(super) fn pre_restore_backup_state(
     backups: &[EtcdBackup],
     cluster_name: &str,
     source: &RestoreSource,
     observed: &Observed,
-    (requested_at, now): (Timestamp, Timestamp),
+    requested_at: Option<Timestamp>,
+    wants_skip: bool,
+    now: Timestamp,
 ) -> (PreRestoreBackupProgress, Option<BackupWaitReason>) {
     let before = annotation_value_for_pre_restore_backup(source);
     let is_for_this = |it: &&EtcdBackup| {
@@ -83,10 +87,15 @@ pub(super) fn pre_restore_backup_state(
     let created = latest.creation_timestamp().map(|it| it.0);
     let made: Vec<BackupCreationAndEndTimes> =
         known.iter().filter_map(|it| BackupCreationAndEndTimes::from_backup(it)).collect();
-    let is_of_earlier_request =
-        created.is_none_or(|it| requested_at.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
+    let is_of_earlier_request = created.is_none_or(|it| {
+        requested_at.unwrap_or(now).duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD
+    });
     let is_retry_due =
         created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
+    // The user may have repaired the source since it failed its check. `/anyway` would not wait for a new check.
+    let needs_new_check = is_of_earlier_request
+        && !wants_skip
+        && status.reason == Some(BackupWaitReason::RestoreSourceUnusable);
     match status.phase {
         BackupPhase::Completed if is_backup_fresh(&made, observed, now) => {
             (PreRestoreBackupProgress::Done, None)
@@ -95,6 +104,11 @@ pub(super) fn pre_restore_backup_state(
         BackupPhase::Failed if is_of_earlier_request => (missing, None),
         // A backup fails permanently one hour after its creation.
         BackupPhase::Failed if is_retry_due => (missing, None),
+        _ if needs_new_check && requested_at.is_some() => (missing, None),
+        _ if needs_new_check && !is_request_missing_from_status(observed) => {
+            let name = latest.name_any();
+            (PreRestoreBackupProgress::Awaited { name, message: None, failed: false }, None)
+        }
         phase => {
             let legacy = status.message.as_deref().map(legacy_messages::infer_backup_wait_reason);
             let reason = status.reason.or(legacy);
@@ -102,4 +116,11 @@ pub(super) fn pre_restore_backup_state(
             (PreRestoreBackupProgress::Awaited { name, message: status.message, failed }, reason)
         }
     }
+}
+
+/// Whether the operator has reported a restore request without recording it, because an older CRD lacks
+/// `status.restore`. The request then looks new in every reconcile.
+fn is_request_missing_from_status(observed: &Observed) -> bool {
+    let status = &observed.status;
+    status.restore.is_none() && status.conditions.iter().any(|it| it.reason == "RestorePending")
 }

@@ -223,8 +223,8 @@ impl RestoreRequestResolver<'_> {
         if recorded.is_some_and(|it| it.phase == RestorePhase::Rejected) {
             return (None, Some(request));
         }
-        let since = recorded.and_then(|it| it.requested_at.as_ref()).map_or(now, |it| it.0);
-        let view = match self.resolve_in_place_restore(id, parsed, observed, (since, now)).await {
+        let since = recorded.and_then(|it| it.requested_at.as_ref()).map(|it| it.0);
+        let view = match self.resolve_in_place_restore(id, parsed, observed, since, now).await {
             Ok((source, first, reason)) => {
                 request.backup_reason = reason;
                 self.build_restore_view(Ok(source), first, now)
@@ -312,7 +312,8 @@ impl RestoreRequestResolver<'_> {
         cluster_id: &str,
         parsed: Result<ParsedRestoreAnnotation<'_>, String>,
         observed: &Observed,
-        (requested_at, now): (Timestamp, Timestamp),
+        requested_at: Option<Timestamp>,
+        now: Timestamp,
     ) -> Result<
         (RestoreSource, PreRestoreBackupProgress, Option<BackupWaitReason>),
         RestoreSourceError,
@@ -333,7 +334,15 @@ impl RestoreRequestResolver<'_> {
         let source = with_decryption_keys(source, self.decryption_secret(), "spec.backup")?;
         let first = self.list_backups_created_by_operator().await.map(|backups| {
             let name = &self.desired.identity.name;
-            pre_restore_backup_state(&backups, name, &source, observed, (requested_at, now))
+            pre_restore_backup_state(
+                &backups,
+                name,
+                &source,
+                observed,
+                requested_at,
+                parsed.anyway,
+                now,
+            )
         });
         let is_saved = matches!(first, Ok((PreRestoreBackupProgress::Done, _)));
         let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
