@@ -83,6 +83,12 @@ pub async fn restore_with_timeout(
              pass --yes",
         );
     }
+    if cluster.spec.size == 0 {
+        progress(&format!(
+            "EtcdCluster {name} is scaled to 0, and the safety backup needs a running member. To \
+             start the restore, raise spec.size"
+        ));
+    }
     let value = format!("{id}/{backup}");
     request::request_restore_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
     let status = session.format_plugin_command("status", name);

@@ -126,3 +126,11 @@ async fn the_retry_of_a_running_restore_can_be_approved() {
     mock.run_plugin("approve demo restore --yes").await.assert_succeeded();
     assert_eq!(mock.annotation("restore"), Some(retry));
 }
+
+#[tokio::test]
+async fn the_user_is_asked_to_start_a_stopped_cluster() {
+    let mock = MockApiServer::start(accepting_operator).await;
+    mock.update_cluster(|it| it["spec"]["size"] = 0.into());
+    let run = mock.run_plugin(RESTORE_COMMAND).await;
+    assert!(run.stderr.contains("raise spec.size"), "{run:?}");
+}
