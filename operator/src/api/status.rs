@@ -143,6 +143,10 @@ impl EtcdClusterStatus {
         self.cluster_id.is_some() && !self.is_awaiting_first_members()
     }
 
+    pub(crate) fn largest_database_bytes(&self) -> Option<i64> {
+        self.members.iter().filter_map(|it| it.db_size).max()
+    }
+
     /// Returns the status without `recoveredAt`, `loggedRevision`, `restore` and `pendingApprovals`. CRDs before
     /// revision 25 do not have these fields.
     pub(crate) fn without_restore_fields(self) -> Self {

@@ -12,8 +12,8 @@ use kube::{
 };
 
 use crate::{
-    api::EtcdCluster,
-    cluster::identity::RESTORE_ANNOTATION,
+    api::{EtcdCluster, restore_target::RESTORE_TARGET_PREFIX},
+    cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
     execute::{
         ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
         create_agent_pod_if_absent, new_write_error,
@@ -111,7 +111,9 @@ impl Executor<'_> {
             return Ok(claimed);
         }
         let now = self.backend.clock.now();
-        let pod = restore_pod(self.desired, image, self.agent_variables, source, now);
+        let source =
+            RestoreSource { size: expected_database_bytes(source, observed), ..source.clone() };
+        let pod = restore_pod(self.desired, image, self.agent_variables, &source, now);
         let pod = with_pull_policy(pod, self.agent_pull_policy);
         let name = restore_pod_name(&self.desired.identity);
         let made =
@@ -134,5 +136,40 @@ impl Executor<'_> {
                 && id == observed.status.cluster_id.as_ref()
                 && request(&live) == request(self.cluster)
         }))
+    }
+}
+
+/// Estimates the size of the restored database, which determines the restore pod's ephemeral storage limit. Replaying
+/// the change log can grow a small backup to the size of the current database.
+fn expected_database_bytes(source: &RestoreSource, observed: &Observed) -> Option<i64> {
+    let replays_log = source.backup.starts_with(RESTORE_TARGET_PREFIX);
+    let current = observed.status.largest_database_bytes().filter(|_| replays_log);
+    Some(source.size?.max(current.unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::MemberStatus;
+
+    fn cluster_with_database_of(bytes: i64) -> Observed {
+        let mut observed = Observed::default();
+        observed.status.members =
+            vec![MemberStatus { db_size: Some(bytes), ..MemberStatus::default() }];
+        observed
+    }
+
+    #[test]
+    fn a_replayed_backup_may_grow_to_the_size_of_the_current_database() {
+        for (backup, size, expected) in [
+            ("@latest", Some(20), Some(500)),
+            ("@latest", Some(900), Some(900)),
+            ("@latest", None, None),
+            ("nightly", Some(20), Some(20)),
+        ] {
+            let source =
+                RestoreSource { backup: backup.to_owned(), size, ..RestoreSource::default() };
+            assert_eq!(expected_database_bytes(&source, &cluster_with_database_of(500)), expected);
+        }
     }
 }

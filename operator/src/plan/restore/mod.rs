@@ -139,8 +139,7 @@ pub(super) fn why_backup_is_too_large(
     }
     // An in-place restore keeps the replaced data on the volume, along with the data from an earlier in-place restore
     // that had no backup. Leftover data that was backed up is deleted first.
-    let earlier = observed.status.members.iter().filter_map(|it| it.db_size);
-    let earlier = earlier.max().filter(|_| source.replaces.is_some());
+    let earlier = observed.status.largest_database_bytes().filter(|_| source.replaces.is_some());
     let made_room = claim.and_then(|it| it.replaces.as_ref());
     let is_left = made_room.is_some() && made_room != source.replaces.as_ref();
     let copies = 1 + i128::from(is_left && source.backed_up.is_none());
