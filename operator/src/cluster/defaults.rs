@@ -31,7 +31,7 @@ const DEFAULT_RETAINED_REVISIONS: &str = "10000";
 const DEFAULT_SNAPSHOT_COUNT: i64 = 10_000;
 
 /// Volume space reserved for the WAL: etcd keeps five 64 MB files and preallocates one more.
-const WAL_RESERVED_BYTES: i128 = 512 << 20;
+pub(crate) const WAL_RESERVED_BYTES: i128 = 512 << 20;
 /// The largest default quota. etcd recommends no more (etcd documentation, "System limits").
 const MAX_DEFAULT_QUOTA_BYTES: i128 = 8 << 30;
 const MIN_DEFAULT_QUOTA_BYTES: i128 = 16 << 20;

@@ -299,6 +299,8 @@ pub struct ClaimView {
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
     pub replaces: Option<String>,
+    /// The size of the old database that an in-place restore left on this volume, if known.
+    pub replaced_bytes: Option<i64>,
     /// The name of an old data directory that an in-place restore left on this volume. Set only if a backup contains
     /// that directory's data, so that the next restore may delete the directory.
     pub backed_up: Option<String>,

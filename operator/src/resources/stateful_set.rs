@@ -60,6 +60,8 @@ pub(crate) const REPLACED_CLUSTER_ID_ANNOTATION: &str = "etcd.etcd.io/replaces-c
 /// The PVC annotation that names the data directory that a restore replaced. It is set only if that data was backed up,
 /// and it allows the next restore to delete the directory.
 pub(crate) const BACKED_UP_DATA_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
+/// The PVC annotation with the size of the database that an in-place restore replaced and left on the volume.
+pub(crate) const REPLACED_BYTES_ANNOTATION: &str = "etcd.etcd.io/replaced-bytes";
 
 /// The PVC annotation with the name of the backup that is being written to the volume.
 pub(crate) const RESTORE_IN_PROGRESS_ANNOTATION: &str = "etcd.etcd.io/restoring";
@@ -82,11 +84,13 @@ pub(crate) fn patch_to_mark_restore_completed(
     backup: &str,
     replaced_cluster_id: Option<&String>,
     backed_up_dir: Option<String>,
+    replaced_bytes: Option<i64>,
 ) -> Value {
     let annotations = json!({
         RESTORED_BACKUP_NAME_ANNOTATION: backup,
         REPLACED_CLUSTER_ID_ANNOTATION: replaced_cluster_id,
         BACKED_UP_DATA_DIR_ANNOTATION: backed_up_dir,
+        REPLACED_BYTES_ANNOTATION: replaced_bytes.map(|it| it.to_string()),
         RESTORE_IN_PROGRESS_ANNOTATION: null,
     });
     annotation_patch(uid, resource_version, annotations)

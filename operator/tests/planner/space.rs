@@ -158,3 +158,15 @@ fn nospace_alarm_is_disarmed_once_every_database_has_room() {
         "disarm the NOSPACE alarm of member 11, because the database is below its quota again";
     assert_eq!(planned_step(&desired, &observed), expected);
 }
+
+#[test]
+fn a_small_database_left_by_a_restore_does_not_prevent_defragmentation() {
+    for (left, has_room) in [(Some(20), true), (Some(3500), false), (None, false)] {
+        let (desired, mut observed) =
+            cluster_with_databases(THREE_VOTERS, 3840, &[(3840, 1000), (1000, 1000), (1000, 1000)]);
+        let claim = observed.claims.get_mut(&0).expect("a PVC");
+        claim.capacity.get_or_insert_default().0 = "8Gi".to_owned();
+        (claim.replaces, claim.replaced_bytes) = (Some("old".to_owned()), left.map(|it| it * MIB));
+        assert_eq!(planned_step(&desired, &observed).starts_with("move leadership"), has_room);
+    }
+}

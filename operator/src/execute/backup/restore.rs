@@ -60,8 +60,9 @@ impl Executor<'_> {
                 let data =
                     saved.and_then(|_| first_member_data_dir(&self.desired.identity, observed));
                 let version = version.unwrap_or_default();
+                let bytes = source.and_then(|it| replaced_database_bytes(it, observed));
                 let change =
-                    patch_to_mark_restore_completed(claim, version, backup, replaces, data);
+                    patch_to_mark_restore_completed(claim, version, backup, replaces, data, bytes);
                 self.patch_member_pvc(0, change).await
             }
             RestoreStep::CleanUp { pod } => {
@@ -139,6 +140,17 @@ impl Executor<'_> {
     }
 }
 
+/// Returns the size of the database that an in-place restore leaves on the first member's volume. Returns `None` if
+/// earlier restores may have left more data there.
+fn replaced_database_bytes(source: &RestoreSource, observed: &Observed) -> Option<i64> {
+    let claim = observed.claims.get(&0).filter(|_| source.replaces.is_some())?;
+    let is_earlier_data_deleted = claim.replaced_bytes.is_some() && source.backed_up.is_some();
+    observed
+        .status
+        .largest_database_bytes()
+        .filter(|_| claim.replaces.is_none() || is_earlier_data_deleted)
+}
+
 /// Estimates the size of the restored database, which determines the restore pod's ephemeral storage limit. Replaying
 /// the change log can grow a small backup to the size of the current database.
 fn expected_database_bytes(source: &RestoreSource, observed: &Observed) -> Option<i64> {
@@ -171,5 +183,19 @@ mod tests {
                 RestoreSource { backup: backup.to_owned(), size, ..RestoreSource::default() };
             assert_eq!(expected_database_bytes(&source, &cluster_with_database_of(500)), expected);
         }
+    }
+
+    #[test]
+    fn the_replaced_size_is_recorded_only_if_no_other_data_is_left() {
+        let mut observed = cluster_with_database_of(500);
+        let mut source =
+            RestoreSource { replaces: Some("b".to_owned()), ..RestoreSource::default() };
+        observed.claims.entry(0).or_default();
+        assert_eq!(replaced_database_bytes(&source, &observed), Some(500));
+        let claim = observed.claims.entry(0).or_default();
+        (claim.replaces, claim.replaced_bytes) = (Some("a".to_owned()), Some(20));
+        assert_eq!(replaced_database_bytes(&source, &observed), None);
+        source.backed_up = Some("0123".to_owned());
+        assert_eq!(replaced_database_bytes(&source, &observed), Some(500));
     }
 }

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 
 use crate::{
     api::{Defragmentation, version::EtcdVersion},
+    cluster::defaults::WAL_RESERVED_BYTES,
     etcd::{Member, MemberStatusResponse},
     k8s::quantity,
     observe::Observed,
@@ -144,13 +145,14 @@ fn should_defragment(
 
 /// Whether the volume can hold both the current database (`size` bytes) and its defragmented copy (`in_use` bytes).
 /// True if the capacity is unknown. If an in-place restore left the previous data on the volume, that data is assumed
-/// to take another `size` bytes.
+/// to take another `size` bytes, unless its recorded size and its WAL need less.
 fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i64, i64)) -> bool {
     let claim = observed.claims.get(&ordinal);
     let earlier = claim.and_then(|claim| claim.replaces.as_ref()).map_or(0, |_| size);
-    let bytes = size + in_use + earlier;
+    let recorded = claim.and_then(|it| Some(i128::from(it.replaced_bytes?) + WAL_RESERVED_BYTES));
+    let bytes = i128::from(size + in_use) + i128::from(earlier).min(recorded.unwrap_or(i128::MAX));
     let capacity = claim.and_then(|claim| quantity::parse_as_whole_units(claim.capacity.as_ref()?));
-    capacity.is_none_or(|capacity| i128::from(bytes) < capacity)
+    capacity.is_none_or(|capacity| bytes < capacity)
 }
 
 /// Finds a `NOSPACE` alarm that is still raised although every database now fits the quota, and returns the alarm's
