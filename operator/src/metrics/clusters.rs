@@ -21,7 +21,7 @@ use crate::{
     cluster::identity::ClusterKey,
     memory::cluster_key,
     observe::Observed,
-    plan::{Plan, QuorumSafetyChecker, quorum_size},
+    plan::{Plan, QuorumSafetyChecker, enforced_quota_bytes, quorum_size},
     validate::Desired,
 };
 
@@ -177,7 +177,7 @@ impl ClusterGauges {
 fn quota_used_ratio(desired: &Desired, observed: &Observed) -> Option<f64> {
     let reports = observed.reports.values().flatten();
     let largest = reports.map(|report| report.db_size).max()?;
-    Some(largest as f64 / desired.options.effective_quota_bytes() as f64)
+    Some(largest as f64 / enforced_quota_bytes(desired, observed) as f64)
 }
 
 fn is_condition_true(status: &EtcdClusterStatus, condition_type: &str) -> Option<bool> {

@@ -59,7 +59,7 @@ pub(crate) use restore::{
 pub(crate) use rules::is_rolling_restart;
 pub use rules::rule_names;
 pub(crate) use storage::{
-    defragment::why_database_space_is_unmanaged,
+    defragment::{enforced_quota_bytes, why_database_space_is_unmanaged},
     downgrade::is_downgrade_prepared,
     volumes::{are_volumes_expanding, largest_volume_size},
 };

@@ -3,7 +3,7 @@
 use crate::{
     api::{Defragmentation, version::EtcdVersion},
     observe::Observed,
-    plan::why_database_space_is_unmanaged,
+    plan::{enforced_quota_bytes, why_database_space_is_unmanaged},
     validate::Desired,
 };
 
@@ -15,7 +15,7 @@ pub(super) fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> O
     let mut reports = observed.reports.values().flatten();
     let id = reports.find_map(|report| report.member_ids_with_nospace_alarm().next())?;
     let identity = &desired.identity;
-    let quota = format!("its quota of {} MiB", desired.options.effective_quota_bytes() >> 20);
+    let quota = format!("its quota of {} MiB", enforced_quota_bytes(desired, observed) >> 20);
     let advice = desired.defaults.advice_for_raising_quota();
     let full = observed.membership.members().unwrap_or_default().iter().find(|it| it.id == id);
     let (member, quota, advice) = match full {

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::tls;
 pub use crate::compat::resources_member_config::*;
 use crate::{
-    api::render_flags,
+    api::{EtcdOptions, render_flags},
     cluster::{
         desired::Desired,
         identity::{ClusterIdentity, DATA_MOUNT, METRICS_PORT, data_dir},
@@ -268,6 +268,12 @@ pub fn peer_url(file: &str) -> Option<&str> {
 #[must_use]
 pub fn member_name(file: &str) -> Option<&str> {
     setting_value(file, "name")
+}
+
+/// Returns the backend quota that a member's configuration file sets, or else etcd's default.
+pub(crate) fn quota_bytes(file: &str) -> i64 {
+    let quota = setting_value(file, "quota-backend-bytes").and_then(|it| it.parse().ok());
+    quota.filter(|it| *it > 0).unwrap_or_else(|| EtcdOptions::default().effective_quota_bytes())
 }
 
 fn setting_value<'a>(file: &'a str, key: &str) -> Option<&'a str> {

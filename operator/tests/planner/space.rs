@@ -170,3 +170,19 @@ fn a_small_database_left_by_a_restore_does_not_prevent_defragmentation() {
         assert_eq!(planned_step(&desired, &observed).starts_with("move leadership"), has_room);
     }
 }
+
+#[test]
+fn a_pending_quota_increase_does_not_delay_an_urgent_defragmentation() {
+    for is_reported_by_etcd in [true, false] {
+        let (mut desired, mut observed) =
+            cluster_with_databases(THREE_VOTERS, 256, &[(240, 150); 3]);
+        if is_reported_by_etcd {
+            observed.databases.values_mut().for_each(|it| it.quota = 256 * MIB);
+        } else {
+            observed.config = plan(&desired, &observed, NOW).config;
+        }
+        desired.options.quota_backend_bytes = Some(7936 * MIB);
+        desired.maintenance = Some(Default::default());
+        assert_eq!(planned_step(&desired, &observed), "defragment the database of member 2");
+    }
+}

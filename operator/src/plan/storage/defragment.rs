@@ -18,7 +18,7 @@ use crate::{
         outcome::PlannerRuleOutcome,
         pods::{maintenance, rollout, template},
     },
-    resources::pod::max_defragmentable_bytes,
+    resources::{member_config, pod::max_defragmentable_bytes},
     validate::Desired,
 };
 
@@ -97,9 +97,19 @@ pub(crate) fn why_database_space_is_unmanaged(
 /// Whether etcd rejects writes for lack of space, or soon will. Defragmentation then ignores the maintenance window.
 fn is_defragmentation_urgent(cluster: &ClusterWithKnownMembers<'_>, member: &Member) -> bool {
     let report = cluster.observed.status_response_by_member_id(member.id);
-    let quota = cluster.desired.options.effective_quota_bytes();
+    let quota = enforced_quota_bytes(cluster.desired, cluster.observed);
     has_nospace_alarm(cluster.observed)
         || report.is_some_and(|report| is_near_quota(report.db_size, quota))
+}
+
+/// Returns the quota that the databases must fit. A higher quota in the spec counts only once the members have it,
+/// because their restart may wait for a maintenance window.
+pub(crate) fn enforced_quota_bytes(desired: &Desired, observed: &Observed) -> i64 {
+    let reported = observed.databases.values().map(|it| it.quota).filter(|it| *it > 0).min();
+    // etcd 3.5 does not report its quota.
+    let configured =
+        || observed.config.as_ref()?.values().map(|it| member_config::quota_bytes(it)).max();
+    desired.options.effective_quota_bytes().min(reported.or_else(configured).unwrap_or(i64::MAX))
 }
 
 fn is_near_quota(size: i64, quota: i64) -> bool {
@@ -131,7 +141,7 @@ fn should_defragment(
     let observed = cluster.observed;
     let database = observed.databases.get(&ordinal);
     let Some(in_use) = database.map(|it| it.in_use).filter(|it| *it > 0) else { return false };
-    let (size, quota) = (report.db_size, cluster.desired.options.effective_quota_bytes());
+    let (size, quota) = (report.db_size, enforced_quota_bytes(cluster.desired, observed));
     let (free, share) = (size - in_use, |percent: i64| size / 100 * percent);
     let is_near = is_near_quota(size, quota);
     let is_worth_it = free >= MIN_RECLAIMABLE_BYTES && free >= share(MIN_RECLAIMABLE_PERCENT)
