@@ -15,7 +15,7 @@ use crate::{
     k8s::quantity,
     observe::{LiveObjects, is_owned_by, minimum_pvc_size, pvc_capacity, requested_storage_size},
     resources::{
-        ETCD_DEFAULTS_PROFILE_ANNOTATION,
+        ETCD_DEFAULTS_PROFILE_ANNOTATION, member_config,
         pod::ETCD_CONTAINER,
         stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, PVC_REPLACEMENT_ALLOWED_ANNOTATION},
     },
@@ -49,7 +49,9 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     if desired.defaults != EtcdDefaultsProfile::Etcd {
         let bytes =
             volume_bytes_to_derive_quota_from(desired, live, is_mismatched && is_replaceable);
+        let limit = quota_limit_for_member_volumes(desired, live).unwrap_or(i64::MAX);
         desired.options = desired.defaults.fill_in_etcd_options(&desired.options, bytes);
+        desired.options.quota_backend_bytes = desired.options.quota_backend_bytes.min(Some(limit));
     }
     let name = desired.defaults.to_annotation_value().unwrap_or(USE_ETCD_DEFAULTS_ANNOTATION_VALUE);
     desired.claims.annotations.insert(ETCD_DEFAULTS_PROFILE_ANNOTATION.to_owned(), name.to_owned());
@@ -167,6 +169,20 @@ fn volume_bytes_to_derive_quota_from(
         Some(has.min(requested.max(before.unwrap_or_default())))
     });
     if is_replacing { sizes.min() } else { sizes.max() }.unwrap_or(requested)
+}
+
+/// Returns the highest quota that every member's volume can hold, so that expanding one PVC does not let the database
+/// fill the others. The limit is never below a quota in the spec or the members' current quota, which the database may
+/// already need.
+fn quota_limit_for_member_volumes(desired: &Desired, live: &LiveObjects) -> Option<i64> {
+    let files = live.config_map.as_ref()?.data.as_ref()?;
+    let capacities = files.keys().filter_map(|name| {
+        let claim = live.claims.get(&member_config::ordinal_of_file(&desired.identity, name)?)?;
+        quantity::parse_as_whole_units(pvc_capacity(claim)?)
+    });
+    let for_smallest = desired.defaults.fill_in_etcd_options(&desired.options, capacities.min()?);
+    let current = files.values().map(|it| member_config::quota_bytes(it)).max();
+    for_smallest.quota_backend_bytes.max(current)
 }
 
 #[cfg(test)]
@@ -381,6 +397,31 @@ mod tests {
             let retained = claim_template(&earlier, "data-0".to_owned(), &earlier.storage_size);
             let live = LiveObjects { left: [(0, retained)].into(), ..LiveObjects::default() };
             assert_eq!(desired_with_defaults(&new, &live).defaults, defaults);
+        }
+    }
+
+    #[test]
+    fn the_quota_rises_only_as_far_as_the_volumes_of_all_members_allow() {
+        let cluster = cluster(json!({"clusterID": "c"}));
+        // The third PVC belongs to no member.
+        for (sizes, current, expected) in [
+            (["8Gi", "1Gi", "1Gi"], 256, 256),
+            (["8Gi", "2Gi", "1Gi"], 256, 768),
+            (["8Gi", "8Gi", "1Gi"], 256, 3840),
+            (["8Gi", "1Gi", "1Gi"], 3840_i64, 3840),
+        ] {
+            let mut live = live_objects(&cluster, EtcdDefaultsProfile::Lasting);
+            let file =
+                |at| (format!("demo-{at}.yaml"), format!("quota-backend-bytes: {}", current << 20));
+            live.config_map.as_mut().expect("a ConfigMap").data = Some([0, 1].map(file).into());
+            for (ordinal, size) in (0..).zip(sizes) {
+                let claim = json!({
+                    "spec": {"resources": {"requests": {"storage": size}}},
+                    "status": {"capacity": {"storage": size}},
+                });
+                live.claims.insert(ordinal, serde_json::from_value(claim).expect("a claim"));
+            }
+            assert_eq!(quota_mib(&cluster, &live), Some(expected), "{sizes:?}");
         }
     }
 }
