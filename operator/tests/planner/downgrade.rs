@@ -96,3 +96,14 @@ fn downgrading_cluster_adds_one_learner_at_a_time() {
     desired.downgrade = None;
     assert_eq!(describe_next_step(&desired, &observed), "add member 4 as learner");
 }
+
+#[test]
+fn a_full_database_does_not_start_a_downgrade_outside_the_window() {
+    let (mut desired, mut observed) = downgrading_cluster(HEALTHY_CLUSTER, "3.6.0");
+    desired.maintenance = Some(Default::default());
+    for report in observed.reports.values_mut().flatten() {
+        report.errors = vec!["memberID:17 alarm:NOSPACE ".to_owned()];
+    }
+    let step = describe_next_step(&desired, &observed);
+    assert!(step.starts_with("disarm the NOSPACE alarm"), "{step}");
+}

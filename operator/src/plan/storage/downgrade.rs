@@ -52,6 +52,12 @@ pub(in crate::plan) fn prepare_downgrade(
     {
         return PlannerRuleOutcome::Wait(waiting);
     }
+    // A `NOSPACE` alarm opens the window for repairs, but not for a version change.
+    if downgrade_target(observed).is_none()
+        && maintenance::is_outside_maintenance_window(desired, now)
+    {
+        return PlannerRuleOutcome::Settled;
+    }
     let blocker = rollout::describe_wait_before_disruption(cluster);
     let blocker = blocker.or_else(|| rollout::upgrade_blocker_if_backup_incomplete(observed));
     if blocker.is_none() && downgrade_target(observed).is_none() {
