@@ -524,4 +524,30 @@ mod tests {
         assert_eq!(without_history.spec.pod_template, PodTemplate::default());
         assert!(without_history.spec.refused.iter().any(SpecError::affects_backups));
     }
+
+    #[test]
+    fn nested_fields_pruned_by_an_old_crd_are_restored() {
+        let s3 = json!({"bucket": "b", "credentialsSecretRef": {"name": "c"}});
+        let old = json!({"tls": {}, "networkPolicy": {}, "backup": {"store": {"s3": s3}}});
+        for (path, value) in [
+            ("backup.compression", json!("Zstd")),
+            ("backup.store.s3.checksums", json!(false)),
+            ("networkPolicy.clientsFrom", json!([{"podSelector": {}}])),
+            ("options.compactHashCheck", json!(false)),
+            ("options.flags", json!({"max-txn-ops": "1024"})),
+            ("podTemplate.securityContext", json!({"runAsUser": 1234})),
+            ("podTemplate.spec", json!({"hostNetwork": true})),
+            ("storage.metadata", json!({"labels": {"team": "shop"}})),
+            ("tls.issuerRef", json!({"name": "issuer"})),
+            ("tls.trustIssuerForClients", json!(false)),
+        ] {
+            let mut had = old.clone();
+            *path.split('.').fold(&mut had, |parent, name| &mut parent[name]) = value;
+            let had = cluster(1, had);
+            let set = annotated_stateful_set(&had, None);
+            let (pruned, edited) = (cluster(1, old.clone()), cluster(2, old.clone()));
+            assert_eq!(spec_for_backups(&pruned, Some(&set)).cluster.spec, had.spec, "{path}");
+            assert_eq!(spec_for_backups(&edited, Some(&set)).cluster.spec, edited.spec, "{path}");
+        }
+    }
 }

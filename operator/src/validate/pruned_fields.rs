@@ -8,8 +8,9 @@ use crate::api::{EtcdCluster, SpecError};
 /// The spec fields to restore from the last valid spec after an older CRD has pruned them. `bootstrap` is not restored,
 /// because it matters only when the cluster is created.
 ///
-/// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields.
-const FIELDS_RESTORED_IF_PRUNED: [&str; 9] = [
+/// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields. Fields
+/// that every CRD has are not listed, so that the user can still remove them while an older CRD is installed.
+const FIELDS_RESTORED_IF_PRUNED: [&str; 25] = [
     "tls",
     "networkPolicy",
     "backup",
@@ -19,6 +20,22 @@ const FIELDS_RESTORED_IF_PRUNED: [&str; 9] = [
     "backup.encryption",
     "backup.identitySecretRef",
     "backup.continuous",
+    "backup.compression",
+    "backup.store.azure.account",
+    "backup.store.azure.serviceAccountName",
+    "backup.store.gcs.serviceAccountName",
+    "backup.store.gcs.workloadIdentityProvider",
+    "backup.store.s3.checksums",
+    "backup.store.s3.serviceAccountName",
+    "networkPolicy.clientsFrom",
+    "options.compactHashCheck",
+    "options.flags",
+    "podTemplate.securityContext",
+    "podTemplate.spec",
+    "storage.metadata",
+    "tls.issuerRef",
+    "tls.trustIssuerForClients",
+    "tls.trustJoinedCAForClients",
 ];
 
 /// Restored only if the spec has neither, because S3 rejects a KMS key together with `AES256`.
