@@ -10,6 +10,11 @@ use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 /// Separates a fault from the spec's error in the message of `Degraded`.
 pub(crate) const SPEC_ERROR_SEPARATOR: &str = ". Also, ";
 
+/// Opens the condition message of a restore that has a problem.
+pub(crate) const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
+/// Separates [`RESTORE_PROBLEM_MESSAGE`] from the description of the problem.
+pub(crate) const PROBLEM_SEPARATOR: &str = ". Problem: ";
+
 /// Infers an EtcdBackup's `status.reason` from its `status.message`.
 pub(crate) fn infer_backup_wait_reason(message: &str) -> BackupWaitReason {
     use BackupWaitReason::*;
@@ -63,9 +68,9 @@ pub(crate) fn restore_failure_message_from_conditions(
     let degraded =
         status.conditions.iter().find(|it| it.type_ == DEGRADED && it.status == "True")?;
     let fault = degraded.message.split(SPEC_ERROR_SEPARATOR).next()?;
-    let rest = fault.strip_prefix("the backup is not restored yet")?;
+    let rest = fault.strip_prefix(RESTORE_PROBLEM_MESSAGE)?;
     let in_parentheses = || rest.strip_prefix(" (")?.strip_suffix(')');
-    let failure = rest.strip_prefix(". Problem: ").or_else(in_parentheses)?;
+    let failure = rest.strip_prefix(PROBLEM_SEPARATOR).or_else(in_parentheses)?;
     let failure = failure.split(ABORT_RESTORE_HINT).next()?;
     failure.split("; to have the cluster start as it was").next().map(str::to_owned)
 }

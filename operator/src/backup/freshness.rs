@@ -98,15 +98,17 @@ fn freshness_condition(backups: &ObservedBackupState, now: Timestamp) -> Option<
     let last = latest.time.or(backups.since)?;
     let until = time_when_backup_becomes_stale(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
-    let because = failing.map_or_else(String::new, |why| format!(". Reason: {why}"));
     let Some(name) = latest.name else {
-        let is_normal = because.is_empty() && now < until;
-        let note = if is_normal { ", which is normal for a new cluster" } else { because.as_str() };
-        let message = format!("there is no backup of this cluster yet{note}");
-        return Some((false, "NeverYet", message));
+        let note = match failing {
+            Some(why) => format!(". Reason: {why}"),
+            None if now < until => ", which is normal for a new cluster".to_owned(),
+            None => String::new(),
+        };
+        return Some((false, "NeverYet", format!("there is no backup of this cluster yet{note}")));
     };
-    let stalled = if because.is_empty() { "" } else { ". A new backup has not completed" };
-    let because = format!("{stalled}{because}");
+    let because = failing
+        .map(|why| format!(". A new backup has not completed. Reason: {why}"))
+        .unwrap_or_default();
     if now < until {
         let message = format!("backup {name} has every write up to {last}{because}");
         return Some((true, "Fresh", message));

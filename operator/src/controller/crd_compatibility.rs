@@ -1,4 +1,7 @@
 //! Tracks which status fields the installed CRD lacks, judging by the writes that the API server has rejected.
+//!
+//! Fields are omitted in groups, not one by one. The oldest group includes `retentionPolicy`, whose absence shows a
+//! restarted operator that other fields may be missing too (`validate::was_pruned_by_old_crd`).
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},

@@ -16,7 +16,9 @@ use super::{
 };
 use crate::{
     api::{
-        FENCED_ANNOTATION, legacy_messages::ABORTING_RESTORE_MESSAGE, version::VersionChangeError,
+        FENCED_ANNOTATION,
+        legacy_messages::{ABORTING_RESTORE_MESSAGE, PROBLEM_SEPARATOR, RESTORE_PROBLEM_MESSAGE},
+        version::VersionChangeError,
     },
     cluster::identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     etcd::LOGIN_REQUIRED_MESSAGE,
@@ -25,9 +27,6 @@ use crate::{
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.
 const RESTORING_MESSAGE: &str = "the backup is being restored";
-/// The condition message for a restore that has a problem. Do not reword it:
-/// `legacy_messages::restore_failure_message_from_conditions` looks for this text.
-const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
 /// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
 /// empty cluster at the old address.
 const DISABLE_RESTARTS_HINT: &str = "Disable automatic restarts of each external member, but do \
@@ -332,9 +331,11 @@ impl Waiting {
             Self::Restoring { is_cancelled: true, .. } => {
                 ("Restoring", Step, message!("{ABORTING_RESTORE_MESSAGE}"))
             }
-            Self::Restoring { trouble: Some(problem), fault: true, .. } => {
-                ("Restoring", Fault, message!("{RESTORE_PROBLEM_MESSAGE}. Problem: {problem}"))
-            }
+            Self::Restoring { trouble: Some(problem), fault: true, .. } => (
+                "Restoring",
+                Fault,
+                message!("{RESTORE_PROBLEM_MESSAGE}{PROBLEM_SEPARATOR}{problem}"),
+            ),
             Self::Restoring { trouble, fault, is_cancelled: false } => {
                 let what = if *fault { RESTORE_PROBLEM_MESSAGE } else { RESTORING_MESSAGE };
                 (

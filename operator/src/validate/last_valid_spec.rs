@@ -41,8 +41,8 @@ pub(crate) struct LastValidSpec<'a> {
     /// The reason for falling back to the last valid spec. `None` if the current spec is used unchanged.
     why: Option<String>,
     note: Option<String>,
-    /// Whether the current spec is valid by itself, but not together with the fields that an older CRD pruned.
-    conflicts_with_pruned_fields: bool,
+    /// Whether the retention settings in `cluster` are certain to be what the user wants.
+    may_prune: bool,
 }
 
 impl LastValidSpec<'_> {
@@ -98,7 +98,8 @@ pub(crate) fn resolve_valid_spec<'a>(
         cluster: Cow::Owned(earlier),
         why: Some(SpecError::join_as_sentences(&[invalid.to_string(), fallback])),
         note: text.cloned(),
-        conflicts_with_pruned_fields: is_valid_by_itself,
+        // A spec that is valid by itself conflicts with pruned fields, which may be backup settings.
+        may_prune: !is_valid_by_itself && !has_backup_error(&cluster.spec),
     })
 }
 
@@ -215,10 +216,7 @@ pub(crate) fn spec_for_backups<'a>(
         let cluster = Cow::Owned(without_settings_invalid_for_backups(cluster));
         return SpecForBackups { cluster, may_prune: false };
     };
-    let is_fallback = followed.why.is_some();
-    let may_prune =
-        !(followed.conflicts_with_pruned_fields || is_fallback && has_backup_error(&cluster.spec));
-    SpecForBackups { cluster: followed.cluster, may_prune }
+    SpecForBackups { cluster: followed.cluster, may_prune: followed.may_prune }
 }
 
 /// Returns a copy of `cluster` in which invalid store or pod template settings cannot reach a backup pod.
@@ -250,7 +248,7 @@ fn recover_fields_pruned_by_old_crd<'a>(
             cluster: Cow::Borrowed(cluster),
             why: None,
             note: None,
-            conflicts_with_pruned_fields: false,
+            may_prune: true,
         });
     };
     let mut lost = Vec::new();
@@ -260,6 +258,7 @@ fn recover_fields_pruned_by_old_crd<'a>(
         let is_lost = |field: &str| was_dropped || last.lost.iter().any(|it| it == field);
         lost = restore_pruned_fields(&last.spec, &mut spec, is_lost);
     }
+    let may_prune = lost.is_empty() || !has_backup_error(&cluster.spec);
     let restored = (!lost.is_empty()).then(|| cluster_with_json_spec(cluster, spec.clone()));
     let cluster = restored.flatten().map_or(Cow::Borrowed(cluster), Cow::Owned);
     if !lost.is_empty() {
@@ -271,7 +270,7 @@ fn recover_fields_pruned_by_old_crd<'a>(
         why: (!note.lost.is_empty()).then(|| pruned_fields_message(&note.lost)),
         note: serde_json::to_string(&note).ok(),
         cluster,
-        conflicts_with_pruned_fields: false,
+        may_prune,
     })
 }
 
