@@ -49,7 +49,11 @@ pub(super) async fn reconcile_cluster(
     }
     let done = async {
         check_bootstrap_spec_not_pruned(cluster, context).await?;
-        run_reconcile_rounds(&resolve_valid_spec(cluster, set.as_deref())?, context).await
+        run_reconcile_rounds(
+            &resolve_valid_spec(cluster, set.as_deref(), &context.options.policy)?,
+            context,
+        )
+        .await
     }
     .await;
     let Err(ReconcileFailed::Invalid(invalid)) = done else { return done };

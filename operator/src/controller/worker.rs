@@ -103,6 +103,7 @@ impl ReconcileContext {
             pull_policy: self.options.agent_pull_policy.clone(),
             variables: self.options.agent_variables.clone(),
             domain: self.options.domain.clone(),
+            policy: self.options.policy.clone(),
             clusters: self.clusters.clone(),
             stores: self.stores.clone(),
             filled: caches_synced,

@@ -125,7 +125,7 @@ mod tests {
             users: None,
             certificates: None,
         };
-        let valid = resolve_valid_spec(&cluster, None).expect("a valid one");
+        let valid = resolve_valid_spec(&cluster, None, &Default::default()).expect("a valid one");
         let tls = desired_state(&valid, &inputs).expect("a valid one").tls;
         assert!(tls.as_ref().is_none_or(|it| it.kept.is_some()));
         tls.is_some()

@@ -151,7 +151,7 @@ mod tests {
             users: None,
             certificates: None,
         };
-        let valid = resolve_valid_spec(&cluster, None).expect("a valid spec");
+        let valid = resolve_valid_spec(&cluster, None, &Default::default()).expect("a valid spec");
         let desired = desired_state(&valid, &inputs).expect("a desired state");
         assert_eq!(desired.version.to_string(), "3.6.17");
     }

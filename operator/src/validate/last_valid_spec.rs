@@ -19,7 +19,10 @@ use super::{
     validate_without_template_hash,
 };
 use crate::{
-    api::{EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy, SpecError},
+    api::{
+        EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy, SpecError,
+        TenantPolicy,
+    },
     cluster::identity::DEFAULT_DOMAIN,
     observe::is_owned_by,
     resources::LAST_VALID_SPEC_ANNOTATION,
@@ -62,6 +65,7 @@ impl LastValidSpec<'_> {
 pub(crate) fn resolve_valid_spec<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
+    policy: &TenantPolicy,
 ) -> Result<LastValidSpec<'a>, InvalidSpec> {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let set = set.filter(|set| is_owned_by(*set, uid));
@@ -71,11 +75,12 @@ pub(crate) fn resolve_valid_spec<'a>(
     let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
     let checked = checked.and_then(|_| check_spec_against_newer_rules(cluster, last_spec));
     let is_valid_by_itself = checked.is_ok();
-    let invalid =
-        match checked.and_then(|()| recover_fields_pruned_by_old_crd(cluster, last.as_ref())) {
-            Ok(recovered) => return Ok(recovered),
-            Err(invalid) => invalid,
-        };
+    let invalid = match checked
+        .and_then(|()| recover_fields_pruned_by_old_crd(cluster, last.as_ref(), policy))
+    {
+        Ok(recovered) => return Ok(recovered),
+        Err(invalid) => invalid,
+    };
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
     let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
     let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
@@ -98,7 +103,7 @@ pub(crate) fn resolve_valid_spec<'a>(
         cluster: Cow::Owned(earlier),
         why: Some(SpecError::join_as_sentences(&[invalid.to_string(), fallback])),
         note: text.cloned(),
-        // A spec that is valid by itself conflicts with pruned fields, which may be backup settings.
+        // If the spec is valid by itself, the error comes from pruned fields, which may be backup settings.
         may_prune: !is_valid_by_itself && !has_backup_error(&cluster.spec),
     })
 }
@@ -211,8 +216,9 @@ pub(crate) struct SpecForBackups<'a> {
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
+    policy: &TenantPolicy,
 ) -> SpecForBackups<'a> {
-    let Ok(followed) = resolve_valid_spec(cluster, set) else {
+    let Ok(followed) = resolve_valid_spec(cluster, set, policy) else {
         let cluster = Cow::Owned(without_settings_invalid_for_backups(cluster));
         return SpecForBackups { cluster, may_prune: false };
     };
@@ -238,10 +244,11 @@ fn without_settings_invalid_for_backups(cluster: &EtcdCluster) -> EtcdCluster {
 /// Returns `cluster` with the fields that an older CRD pruned.
 ///
 /// # Errors
-/// Fails if a later edit conflicts with those fields.
+/// Fails if a later edit conflicts with those fields, or if `policy` forbids them.
 fn recover_fields_pruned_by_old_crd<'a>(
     cluster: &'a EtcdCluster,
     last: Option<&StoredLastValidSpec>,
+    policy: &TenantPolicy,
 ) -> Result<LastValidSpec<'a>, InvalidSpec> {
     let Value::Object(mut spec) = json!(cluster.spec) else {
         return Ok(LastValidSpec {
@@ -260,8 +267,14 @@ fn recover_fields_pruned_by_old_crd<'a>(
     }
     let may_prune = lost.is_empty() || !has_backup_error(&cluster.spec);
     let restored = (!lost.is_empty()).then(|| cluster_with_json_spec(cluster, spec.clone()));
-    let cluster = restored.flatten().map_or(Cow::Borrowed(cluster), Cow::Owned);
+    // An earlier build may have saved the same spec in another form, which only looks like a pruned field.
+    let restored = restored.flatten();
+    if restored.as_ref().is_some_and(|it| it.spec == cluster.spec) {
+        return recover_fields_pruned_by_old_crd(cluster, None, policy);
+    }
+    let mut cluster = restored.map_or(Cow::Borrowed(cluster), Cow::Owned);
     if !lost.is_empty() {
+        policy.enforce_on_cluster(cluster.to_mut());
         validate_without_template_hash(&cluster, DEFAULT_DOMAIN)
             .map_err(|error| explain_conflict(&error, &lost))?;
     }
@@ -282,9 +295,23 @@ fn cluster_with_json_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{api::TenantPolicy, resources::stateful_set::stateful_set, validate::validate};
+    use crate::{resources::stateful_set::stateful_set, validate::validate};
 
     const RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj";
+
+    fn resolve_valid_spec<'a>(
+        cluster: &'a EtcdCluster,
+        set: Option<&StatefulSet>,
+    ) -> Result<LastValidSpec<'a>, InvalidSpec> {
+        super::resolve_valid_spec(cluster, set, &TenantPolicy::default())
+    }
+
+    fn spec_for_backups<'a>(
+        cluster: &'a EtcdCluster,
+        set: Option<&StatefulSet>,
+    ) -> SpecForBackups<'a> {
+        super::spec_for_backups(cluster, set, &TenantPolicy::default())
+    }
 
     fn cluster(generation: i64, spec: Value) -> EtcdCluster {
         let status = json!({"clusterID": "c", "version": "3.6.17", "retentionPolicy": "Retain"});
@@ -533,7 +560,7 @@ mod tests {
             ("backup.store.s3.checksums", json!(false)),
             ("networkPolicy.clientsFrom", json!([{"podSelector": {}}])),
             ("options.compactHashCheck", json!(false)),
-            ("options.flags", json!({"max-txn-ops": "1024"})),
+            ("options.flags", json!({"max-wals": "10"})),
             ("podTemplate.securityContext", json!({"runAsUser": 1234})),
             ("podTemplate.spec", json!({"hostNetwork": true})),
             ("storage.metadata", json!({"labels": {"team": "shop"}})),
@@ -548,5 +575,26 @@ mod tests {
             assert_eq!(spec_for_backups(&pruned, Some(&set)).cluster.spec, had.spec, "{path}");
             assert_eq!(spec_for_backups(&edited, Some(&set)).cluster.spec, edited.spec, "{path}");
         }
+    }
+
+    #[test]
+    fn restricted_mode_also_applies_to_restored_fields() {
+        let privileged = cluster(1, json!({"podTemplate": {"spec": {"hostNetwork": true}}}));
+        let before = annotated_stateful_set(&privileged, None);
+        let pruned = annotated_stateful_set(&cluster(1, json!({})), Some(&before));
+        let edited = cluster(2, json!({"image": "example.org/other"}));
+        let policy = TenantPolicy { restricted: true, ..TenantPolicy::default() };
+        let used = super::resolve_valid_spec(&edited, Some(&pruned), &policy).expect("a spec");
+        assert_eq!(used.cluster.spec, privileged.spec);
+    }
+
+    #[test]
+    fn a_spec_that_an_earlier_build_saved_without_normalizing_has_lost_nothing() {
+        let spec = json!({"podTemplate": {"spec": {"nodeSelector": {"disk": "ssd"}}}});
+        let cluster = cluster(1, spec.clone());
+        let mut set = annotated_stateful_set(&cluster, None);
+        let saved = json!({"generation": 1, "spec": spec}).to_string();
+        set.annotations_mut().insert(LAST_VALID_SPEC_ANNOTATION.to_owned(), saved);
+        assert_eq!(resolve_valid_spec(&cluster, Some(&set)).expect("a spec").why, None);
     }
 }

@@ -36,7 +36,7 @@ use super::{shard::Shard, status_patch::UNKNOWN_FIELD_ERROR_TEXT, watches::Backu
 use crate::{
     api::{
         BackupPhase, DesiredStateFingerprint, EtcdBackup, EtcdBackupStatus, EtcdCluster,
-        REQUESTED_AT_ANNOTATION,
+        REQUESTED_AT_ANNOTATION, TenantPolicy,
     },
     backend::Backend,
     backup::{self, BackupReconcilePlan, ObservedBackup, SCHEDULED_BACKUP_ANNOTATION},
@@ -60,6 +60,7 @@ pub(super) struct BackupContext {
     pub(super) pull_policy: Option<String>,
     pub(super) variables: BTreeMap<String, String>,
     pub(super) domain: String,
+    pub(super) policy: TenantPolicy,
     pub(super) clusters: Store<EtcdCluster>,
     pub(super) stores: ObjectCaches,
     pub(super) filled: CachesSynced,
@@ -149,7 +150,8 @@ async fn reconcile(
     };
     let written = context.clusters.get(&ObjectRef::new(name).within(&namespace));
     let set = context.stores.stateful_set(name, &namespace);
-    let effective = written.as_deref().map(|it| spec_for_backups(it, set.as_deref()));
+    let effective =
+        written.as_deref().map(|it| spec_for_backups(it, set.as_deref(), &context.policy));
     let cluster = effective.as_ref().map(|it| &*it.cluster);
     let pod = context.last_attempt_pod(&backup, cluster);
     let cluster_id = context.current_etcd_cluster_id(&backup, cluster).await?;
