@@ -1,0 +1,287 @@
+//! Tests of the fallback to the last valid spec, and of restoring pruned fields.
+
+use super::*;
+use crate::{resources::stateful_set::stateful_set, validate::validate};
+
+const RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj";
+
+fn resolve_valid_spec<'a>(
+    cluster: &'a EtcdCluster,
+    set: Option<&StatefulSet>,
+) -> Result<LastValidSpec<'a>, InvalidSpec> {
+    super::resolve_valid_spec(cluster, set, &TenantPolicy::default())
+}
+
+fn spec_for_backups<'a>(cluster: &'a EtcdCluster, set: Option<&StatefulSet>) -> SpecForBackups<'a> {
+    super::spec_for_backups(cluster, set, &TenantPolicy::default())
+}
+
+fn cluster(generation: i64, spec: Value) -> EtcdCluster {
+    let status = json!({"clusterID": "c", "version": "3.6.17", "retentionPolicy": "Retain"});
+    serde_json::from_value(json!({
+        "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+        "metadata": {"name": "demo", "namespace": "n", "uid": "u-1", "generation": generation},
+        "spec": spec, "status": status,
+    }))
+    .expect("a cluster")
+}
+
+/// Builds the StatefulSet for `cluster`, including its `followed-spec` annotation.
+fn annotated_stateful_set(cluster: &EtcdCluster, before: Option<&StatefulSet>) -> StatefulSet {
+    let followed = resolve_valid_spec(cluster, before).expect("a spec");
+    let desired = validate(&followed.cluster, DEFAULT_DOMAIN).expect("a spec");
+    let desired = followed.attach_spec_and_fallback_reason(desired);
+    let set = stateful_set(&desired, 3, &desired.storage_size);
+    serde_json::from_value(set).expect("a StatefulSet")
+}
+
+#[test]
+fn invalid_spec_falls_back_to_the_last_valid_spec() {
+    let before = annotated_stateful_set(&cluster(1, json!({"size": 5, "tls": {}})), None);
+    for wrong in [
+        json!({"size": 11}),
+        json!({"size": 5, "version": "3.8.0"}),
+        json!({"size": 3, "storage": {"retentionPolicy": "Keep"}}),
+        json!({"size": 3, "options": {"snapshotCount": "many"}}),
+    ] {
+        let wrong = cluster(2, wrong);
+        assert!(resolve_valid_spec(&wrong, None).is_err(), "no earlier spec is recorded");
+        let followed = resolve_valid_spec(&wrong, Some(&before)).expect("the last valid spec");
+        assert_eq!(followed.cluster.spec.size, 5);
+        assert!(followed.cluster.spec.tls.is_some());
+        let why = followed.why.expect("a reason");
+        assert!(why.contains("spec.") && why.contains("last valid spec"), "{why}");
+    }
+}
+
+#[test]
+fn no_period_follows_an_error_that_ends_in_a_question_mark() {
+    let before = annotated_stateful_set(&cluster(1, json!({"size": 3})), None);
+    let wrong = cluster(2, json!({"replicas": 5}));
+    let why = resolve_valid_spec(&wrong, Some(&before)).unwrap().why.unwrap();
+    assert!(why.contains("did you mean spec.size? The cluster keeps"), "{why}");
+}
+
+#[test]
+fn retain_policy_applies_even_if_the_spec_is_invalid() {
+    let policy = |policy: &str| json!({"size": 3, "storage": {"retentionPolicy": policy}});
+    let before = annotated_stateful_set(&cluster(1, policy("Delete")), None);
+    let effective = |spec: Value| {
+        let cluster = cluster(2, spec);
+        let followed = resolve_valid_spec(&cluster, Some(&before)).expect("the last valid spec");
+        followed.cluster.spec.storage.retention_policy
+    };
+    for name in ["Retain", "retain", "Keep"] {
+        let mut wrong = policy(name);
+        wrong["size"] = json!(11);
+        assert_eq!(effective(wrong), RetentionPolicy::Retain, "{name}");
+    }
+    let mut wrong = policy("Delete");
+    wrong["size"] = json!(11);
+    assert_eq!(effective(wrong), RetentionPolicy::Delete, "as before");
+}
+
+#[test]
+fn invalid_backup_settings_neither_prune_nor_move_backups() {
+    let backup = |claim: &str, daily: u32| {
+        json!({"size": 3, "backup": {
+            "store": {"volume": {"claimName": claim}}, "keep": {"daily": daily},
+        }})
+    };
+    let before = annotated_stateful_set(&cluster(1, backup("b", 30)), None);
+    let right = cluster(2, backup("b", 60));
+    let effective = spec_for_backups(&right, Some(&before));
+    assert!(effective.may_prune);
+    let wrong = cluster(2, backup("elsewhere", 3650));
+    let effective = spec_for_backups(&wrong, Some(&before));
+    let options = effective.cluster.spec.backup.as_ref().expect("backups");
+    assert_eq!(json!(options.store), json!({"volume": {"claimName": "b"}}));
+    assert_eq!((options.keep.daily, effective.may_prune), (30, false));
+    assert!(!spec_for_backups(&wrong, None).may_prune);
+
+    let mut elsewhere = backup("b", 60);
+    elsewhere["size"] = json!(11);
+    let elsewhere = cluster(2, elsewhere);
+    assert!(spec_for_backups(&elsewhere, Some(&before)).may_prune);
+    assert!(!spec_for_backups(&elsewhere, None).may_prune, "nothing is known");
+}
+
+#[test]
+fn fields_pruned_by_an_old_crd_are_restored_but_removed_fields_are_not() {
+    let had = json!({"size": 3, "tls": {}, "backup": {"store": {"volume": {"claimName": "b"}}}});
+    let before = annotated_stateful_set(&cluster(1, had), None);
+    let has_tls = |cluster: &EtcdCluster, set: &StatefulSet| {
+        let followed = resolve_valid_spec(cluster, Some(set)).expect("a spec");
+        assert_eq!(followed.why.is_some(), followed.cluster.spec.tls.is_some());
+        followed.cluster.spec.tls.is_some() && followed.cluster.spec.backup.is_some()
+    };
+    assert!(!has_tls(&cluster(2, json!({"size": 3})), &before), "an edit");
+    let dropped = cluster(1, json!({"size": 3}));
+    assert!(has_tls(&dropped, &before), "pruned without an edit");
+    let since = annotated_stateful_set(&dropped, Some(&before));
+    assert!(has_tls(&cluster(2, json!({"size": 5})), &since), "scaled since");
+    let mut edited = cluster(7, json!({"size": 5}));
+    edited.status.as_mut().expect("a status").retention_policy = None;
+    assert!(has_tls(&edited, &before), "edited under the old CRD");
+    let off = cluster(3, json!({"size": 3, "tls": {"mode": "Disabled"}}));
+    let off = resolve_valid_spec(&off, Some(&since)).expect("a spec").cluster;
+    let tls = off.spec.tls.as_ref().map(|tls| tls.mode);
+    assert_eq!(tls, Some(crate::api::TlsMode::Disabled));
+}
+
+#[test]
+fn backups_stay_encrypted_if_an_old_crd_prunes_only_the_newer_backup_fields() {
+    let store = json!({"s3": {"bucket": "b", "credentialsSecretRef": {"name": "c"}}});
+    let mut with_kms = store.clone();
+    with_kms["s3"]["serverSideEncryption"] = json!("aws:kms");
+    with_kms["s3"]["kmsKeyId"] = json!("alias/etcd");
+    let had = json!({"size": 3, "backup": {
+        "store": with_kms, "continuous": {}, "encryption": {"recipients": [RECIPIENT]},
+        "identitySecretRef": {"name": "keys"}, "schedule": "0 * * * *",
+    }});
+    let had = cluster(1, had);
+    let before = annotated_stateful_set(&had, None);
+    let without = |generation| {
+        cluster(generation, json!({"size": 3, "backup": {"store": store, "schedule": "0 * * * *"}}))
+    };
+    let backup = |cluster: &EtcdCluster, set: &StatefulSet| {
+        json!(spec_for_backups(cluster, Some(set)).cluster.spec.backup)
+    };
+    assert_eq!(backup(&without(1), &before), json!(had.spec.backup), "pruned without an edit");
+    let since = annotated_stateful_set(&without(1), Some(&before));
+    assert_eq!(backup(&without(2), &since), json!(had.spec.backup), "edited since");
+    assert_eq!(backup(&without(2), &before), json!(without(2).spec.backup), "removed by the user");
+    assert_eq!(backup(&cluster(2, json!({"size": 3})), &since), Value::Null, "backups turned off");
+    let no_schedule = cluster(2, json!({"size": 3, "backup": {"store": store}}));
+    assert_eq!(backup(&no_schedule, &since), json!(had.spec.backup), "a conflicting edit");
+    assert!(spec_for_backups(&without(2), Some(&since)).may_prune);
+    assert!(!spec_for_backups(&no_schedule, Some(&since)).may_prune);
+    let why = resolve_valid_spec(&no_schedule, Some(&since)).expect("a spec").why;
+    assert!(why.is_some_and(|it| it.contains("An older CRD dropped spec.")));
+    let mut with_aes = without(2);
+    let s3 = with_aes.spec.backup.as_mut().and_then(|it| it.store.s3.as_mut()).expect("S3");
+    s3.server_side_encryption = serde_json::from_value(json!("AES256")).expect("a mode");
+    assert_eq!(backup(&with_aes, &since)["store"]["s3"]["kmsKeyId"], Value::Null);
+    let mut with_key = without(2);
+    let s3 = with_key.spec.backup.as_mut().and_then(|it| it.store.s3.as_mut()).expect("S3");
+    s3.kms_key_id = Some("alias/other".to_owned());
+    assert_eq!(backup(&with_key, &since)["store"]["s3"]["serverSideEncryption"], Value::Null);
+    let why = resolve_valid_spec(&without(1), Some(&before)).expect("a spec").why;
+    assert!(why.is_some_and(|it| it.contains("dropped spec.backup.encryption")));
+}
+
+#[test]
+fn valid_decryption_keys_apply_even_if_another_field_is_invalid() {
+    let before = annotated_stateful_set(&with_claim(1, "b"), None);
+    for (secret, applies) in [("keys", true), ("../keys", false)] {
+        let store = json!({"volume": {"claimName": "b"}});
+        let backup = json!({"store": store, "identitySecretRef": {"name": secret}});
+        let wrong = cluster(2, json!({"size": 11, "backup": backup}));
+        let effective = resolve_valid_spec(&wrong, Some(&before)).expect("a spec").cluster;
+        let keys = effective.spec.backup.as_ref().and_then(|it| it.identity_secret_ref.as_ref());
+        assert_eq!(keys.map(|it| it.name.as_str()), applies.then_some(secret));
+    }
+}
+
+fn with_claim(generation: i64, claim: &str) -> EtcdCluster {
+    cluster(generation, json!({"backup": {"store": {"volume": {"claimName": claim}}}}))
+}
+
+#[test]
+fn an_invalid_reference_is_rejected_unless_the_cluster_already_runs_with_it() {
+    let wrong = with_claim(2, "../b");
+    let before = annotated_stateful_set(&with_claim(1, "b"), None);
+    let why = resolve_valid_spec(&wrong, Some(&before)).unwrap().why.unwrap();
+    assert!(why.contains("spec.backup.store.volume.claimName"), "{why}");
+    assert!(!spec_for_backups(&wrong, Some(&before)).may_prune);
+
+    let upgraded = annotated_stateful_set(&wrong, None);
+    assert_eq!(resolve_valid_spec(&wrong, Some(&upgraded)).unwrap().why, None);
+    assert!(resolve_valid_spec(&with_claim(3, "../c"), Some(&upgraded)).unwrap().why.is_some());
+}
+
+#[test]
+fn errors_of_newer_rules_are_bounded() {
+    let labels: Value = (0..65).map(|at| (format!("a{at}"), "b")).collect();
+    let secrets = vec![json!({"name": "?"}); 1000];
+    let template = json!({"imagePullSecrets": secrets, "metadata": {"labels": labels}});
+    let mut new = cluster(1, json!({"podTemplate": template}));
+    new.status = None;
+    let message = check_spec_against_newer_rules(&new, None).unwrap_err().to_string();
+    assert!(message.len() < 2000, "{message}");
+    assert!(message.ends_with("996 more errors are not shown"), "{message}");
+}
+
+#[test]
+fn backups_continue_without_pruning_if_the_spec_is_over_the_limit() {
+    let valid = with_claim(1, "b");
+    let before = annotated_stateful_set(&valid, None);
+    let measured =
+        json!({"bytes": 1_000_000, "depth": 3, "values": 3, "mentions_encryption": false});
+    let large = cluster(2, json!({"etcd.etcd.io/over-limit": measured}));
+    let effective = spec_for_backups(&large, Some(&before));
+    assert_eq!(effective.cluster.spec, valid.spec);
+    assert!(!effective.may_prune);
+}
+
+#[test]
+fn backup_pods_never_use_what_restricted_mode_rejects() {
+    let store = json!({"s3": {"bucket": "b", "serviceAccountName": "admin"}});
+    let template = json!({"securityContext": {"runAsUser": 0}});
+    let mut rejected = cluster(2, json!({"podTemplate": template, "backup": {"store": store}}));
+    TenantPolicy { restricted: true, ..TenantPolicy::default() }.enforce_on_cluster(&mut rejected);
+
+    let valid = with_claim(1, "b");
+    let before = annotated_stateful_set(&valid, None);
+    assert_eq!(spec_for_backups(&rejected, Some(&before)).cluster.spec, valid.spec);
+    let without_history = spec_for_backups(&rejected, None).cluster;
+    assert_eq!(without_history.spec.pod_template, PodTemplate::default());
+    assert!(without_history.spec.refused.iter().any(SpecError::affects_backups));
+}
+
+#[test]
+fn nested_fields_pruned_by_an_old_crd_are_restored() {
+    let s3 = json!({"bucket": "b", "credentialsSecretRef": {"name": "c"}});
+    let old = json!({"tls": {}, "networkPolicy": {}, "backup": {"store": {"s3": s3}}});
+    for (path, value) in [
+        ("backup.compression", json!("Zstd")),
+        ("backup.store.s3.checksums", json!(false)),
+        ("networkPolicy.clientsFrom", json!([{"podSelector": {}}])),
+        ("options.compactHashCheck", json!(false)),
+        ("options.flags", json!({"max-wals": "10"})),
+        ("podTemplate.securityContext", json!({"runAsUser": 1234})),
+        ("podTemplate.spec", json!({"hostNetwork": true})),
+        ("storage.metadata", json!({"labels": {"team": "shop"}})),
+        ("tls.issuerRef", json!({"name": "issuer"})),
+        ("tls.trustIssuerForClients", json!(false)),
+    ] {
+        let mut had = old.clone();
+        *path.split('.').fold(&mut had, |parent, name| &mut parent[name]) = value;
+        let had = cluster(1, had);
+        let set = annotated_stateful_set(&had, None);
+        let (pruned, edited) = (cluster(1, old.clone()), cluster(2, old.clone()));
+        assert_eq!(spec_for_backups(&pruned, Some(&set)).cluster.spec, had.spec, "{path}");
+        assert_eq!(spec_for_backups(&edited, Some(&set)).cluster.spec, edited.spec, "{path}");
+    }
+}
+
+#[test]
+fn restricted_mode_also_applies_to_restored_fields() {
+    let privileged = cluster(1, json!({"podTemplate": {"spec": {"hostNetwork": true}}}));
+    let before = annotated_stateful_set(&privileged, None);
+    let pruned = annotated_stateful_set(&cluster(1, json!({})), Some(&before));
+    let edited = cluster(2, json!({"image": "example.org/other"}));
+    let policy = TenantPolicy { restricted: true, ..TenantPolicy::default() };
+    let used = super::resolve_valid_spec(&edited, Some(&pruned), &policy).expect("a spec");
+    assert_eq!(used.cluster.spec, privileged.spec);
+}
+
+#[test]
+fn a_spec_that_an_earlier_build_saved_without_normalizing_has_lost_nothing() {
+    let spec = json!({"podTemplate": {"spec": {"nodeSelector": {"disk": "ssd"}}}});
+    let cluster = cluster(1, spec.clone());
+    let mut set = annotated_stateful_set(&cluster, None);
+    let saved = json!({"generation": 1, "spec": spec}).to_string();
+    set.annotations_mut().insert(LAST_VALID_SPEC_ANNOTATION.to_owned(), saved);
+    assert_eq!(resolve_valid_spec(&cluster, Some(&set)).expect("a spec").why, None);
+}
