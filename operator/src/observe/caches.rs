@@ -32,16 +32,13 @@ use super::{
 use crate::{
     api::{EtcdCluster, EtcdUser},
     cluster::{
-        desired::RestoreSource,
+        desired::{Desired, RestoreSource},
         identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     },
     k8s::{indexed_store::IndexedStore, object::NamespacedResource},
     resources::{
         backup::{
-            agent_pod::{
-                PEER_URL_ANNOTATION, RESTORE_SOURCE_ANNOTATION, bootstrap_source_hash,
-                restore_pod_name,
-            },
+            agent_pod::{PEER_URL_ANNOTATION, restore_pod_name, was_bootstrap_source_edited},
             archiver_pod::archiver_pod_name,
         },
         tls,
@@ -177,19 +174,18 @@ impl ObjectCaches {
     /// the pod restores other data than `source`, or writes an outdated peer URL into that data.
     pub(crate) fn observe_restore_pod(
         &self,
-        identity: &ClusterIdentity,
+        desired: &Desired,
         source: Option<&RestoreSource>,
         now: Timestamp,
     ) -> Option<AgentPod> {
+        let identity = &desired.identity;
         let pod = get_cached_arc(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
         view.mark_stuck_if_not_started_in_time(&pod, now);
-        let has_changed = |annotation, current: Option<String>| {
-            pod.annotations().get(annotation).zip(current).is_some_and(|(old, new)| *old != new)
-        };
-        let change = if has_changed(PEER_URL_ANNOTATION, Some(identity.peer_url(0))) {
+        let url = pod.annotations().get(PEER_URL_ANNOTATION);
+        let change = if url.is_some_and(|url| *url != identity.peer_url(0)) {
             "an edit of spec.tls changed the peer URL"
-        } else if has_changed(RESTORE_SOURCE_ANNOTATION, source.and_then(bootstrap_source_hash)) {
+        } else if source.is_some_and(|it| was_bootstrap_source_edited(&pod, desired, it)) {
             "spec.bootstrap.restore was edited"
         } else {
             return Some(view);

@@ -253,8 +253,7 @@ impl RestoreRequestResolver<'_> {
             )),
             source => source.map_err(RestoreSourceError::into_message),
         };
-        let pod =
-            self.stores.observe_restore_pod(&self.desired.identity, source.as_ref().ok(), now);
+        let pod = self.stores.observe_restore_pod(self.desired, source.as_ref().ok(), now);
         RestoreView { source, pod, first: pre_restore_backup }
     }
 

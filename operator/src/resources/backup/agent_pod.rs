@@ -57,18 +57,35 @@ pub(crate) const BACKUP_SOURCE_CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 /// The annotation on a restore pod that records the restored member's peer URL, which determines its member ID.
 pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
 
-/// The annotation on a new cluster's restore pod that identifies the data to restore.
+/// The annotation on a new cluster's restore pod that identifies the data to restore, as `GENERATION/HASH`.
 pub(crate) const RESTORE_SOURCE_ANNOTATION: &str = "etcd.etcd.io/restore-source";
 
-/// Returns the value of [`RESTORE_SOURCE_ANNOTATION`]. It omits credentials and keys, which do not affect the data.
+/// Whether the user has chosen other data for a new cluster since its restore `pod` was created. A difference without a
+/// new generation is no edit: an older CRD has pruned a field.
+pub(crate) fn was_bootstrap_source_edited(
+    pod: &Pod,
+    desired: &Desired,
+    source: &RestoreSource,
+) -> bool {
+    let recorded = pod
+        .metadata
+        .annotations
+        .as_ref()
+        .and_then(|it| it.get(RESTORE_SOURCE_ANNOTATION)?.split_once('/'));
+    recorded.zip(bootstrap_source_hash(source)).is_some_and(|((generation, old), new)| {
+        old != new && generation.parse().ok() < desired.generation
+    })
+}
+
+/// Hashes what selects the data to restore. It omits credentials and keys, which do not affect the data.
 /// Returns `None` for an in-place restore, whose result the planner compares with the request.
-pub(crate) fn bootstrap_source_hash(source: &RestoreSource) -> Option<String> {
+fn bootstrap_source_hash(source: &RestoreSource) -> Option<String> {
     let RestoreSource { store, cluster, backup, .. } = source;
     let server = [
         store.s3.as_ref().and_then(|it| it.endpoint.as_ref()),
         store.azure.as_ref().and_then(|it| it.endpoint.as_ref().or(it.account.as_ref())),
     ];
-    // An EtcdBackup's name is enough. Its location may become more precise during the restore.
+    // A copied EtcdBackup may get its status during the restore, which changes `cluster` but not the data.
     let location = (!source.by_name).then(|| (server, store.url(store.prefix()), cluster));
     let data = json!([location, backup, source.to.map(|it| it.to_string())]).to_string();
     source.replaces.is_none().then(|| hex::encode(&Sha256::digest(data)[..8]))
@@ -218,7 +235,8 @@ pub fn restore_pod(
     }
     metadata["annotations"][PEER_URL_ANNOTATION] = json!(identity.peer_url(0));
     if let Some(hash) = bootstrap_source_hash(source) {
-        metadata["annotations"][RESTORE_SOURCE_ANNOTATION] = json!(hash);
+        let generation = desired.generation.unwrap_or_default();
+        metadata["annotations"][RESTORE_SOURCE_ANNOTATION] = json!(format!("{generation}/{hash}"));
     }
     // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
     metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);

@@ -7,7 +7,8 @@ use crate::{
     api::{EtcdBackup, EtcdCluster},
     cluster::desired::{Desired, RestoreSource},
     resources::backup::agent_pod::{
-        BackupPodInputs, backup_pod, restore_pod, source_cluster_of_backup_pod, with_pull_policy,
+        BackupPodInputs, backup_pod, restore_pod, source_cluster_of_backup_pod,
+        was_bootstrap_source_edited, with_pull_policy,
     },
     validate::validate,
 };
@@ -241,4 +242,17 @@ fn escapes_arguments_and_mounts_store_ca() {
         let file = json!({"name": "STORE_CA_FILE", "value": "/store/ca.crt"});
         assert!(variables.contains(&file), "{variables:?}");
     }
+}
+
+#[test]
+fn a_restore_target_that_an_older_crd_pruned_is_not_an_edit() {
+    let at = |generation| Desired { generation: Some(generation), ..desired_from_spec(json!({})) };
+    let store = serde_json::from_value(s3_store()).expect("a store");
+    let latest = RestoreSource { store, ..RestoreSource::default() };
+    let source = RestoreSource { to: "7".parse().ok(), ..latest.clone() };
+    let pod = restore_pod(&at(1), "operator", &BTreeMap::new(), &source, Default::default());
+    let pod: Pod = serde_json::from_value(pod).expect("a pod");
+    assert!(!was_bootstrap_source_edited(&pod, &at(1), &latest), "pruned");
+    assert!(!was_bootstrap_source_edited(&pod, &at(2), &source), "another field was edited");
+    assert!(was_bootstrap_source_edited(&pod, &at(2), &latest));
 }
