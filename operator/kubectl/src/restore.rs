@@ -85,8 +85,8 @@ pub async fn restore_with_timeout(
     }
     if cluster.spec.size == 0 {
         progress(&format!(
-            "EtcdCluster {name} is scaled to 0, and the safety backup needs a running member. To \
-             start the restore, raise spec.size"
+            "EtcdCluster {name} is scaled to 0, and the safety backup needs a running member. The \
+             restore starts once you raise spec.size, for example from another terminal"
         ));
     }
     let value = format!("{id}/{backup}");

@@ -21,6 +21,9 @@ const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hour
 /// waiting for the retry delay.
 const PRE_RESTORE_BACKUP_REUSE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
+/// How far the API server's clock, which dates a backup, may be behind the operator's, which dates a request.
+const CLOCK_SKEW_TOLERANCE: SignedDuration = SignedDuration::from_secs(5);
+
 /// Progress of the backup that saves the cluster's current data before an in-place restore replaces that data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum PreRestoreBackupProgress {
@@ -87,15 +90,19 @@ pub(super) fn pre_restore_backup_state(
     let created = latest.creation_timestamp().map(|it| it.0);
     let made: Vec<BackupCreationAndEndTimes> =
         known.iter().filter_map(|it| BackupCreationAndEndTimes::from_backup(it)).collect();
-    let is_of_earlier_request = created.is_none_or(|it| {
-        requested_at.unwrap_or(now).duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD
-    });
+    let precedes_request_by =
+        |period| created.is_none_or(|it| requested_at.unwrap_or(now).duration_since(it) > period);
+    let is_of_earlier_request = precedes_request_by(PRE_RESTORE_BACKUP_REUSE_PERIOD);
     let is_retry_due =
         created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
-    // The user may have repaired the source since it failed its check. `/anyway` would not wait for a new check.
-    let needs_new_check = is_of_earlier_request
+    // The user may have fixed the cause since an earlier request failed its checks. With `/anyway`, the old error
+    // stays, because clearing it would start the restore unchecked.
+    let needs_new_check = precedes_request_by(CLOCK_SKEW_TOLERANCE)
         && !wants_skip
-        && status.reason == Some(BackupWaitReason::RestoreSourceUnusable);
+        && matches!(
+            status.reason,
+            Some(BackupWaitReason::RestoreSourceUnusable | BackupWaitReason::EtcdutlMissing)
+        );
     match status.phase {
         BackupPhase::Completed if is_backup_fresh(&made, observed, now) => {
             (PreRestoreBackupProgress::Done, None)
@@ -105,6 +112,7 @@ pub(super) fn pre_restore_backup_state(
         // A backup fails permanently one hour after its creation.
         BackupPhase::Failed if is_retry_due => (missing, None),
         _ if needs_new_check && requested_at.is_some() => (missing, None),
+        // Until the status records the time of the request, every backup would seem to precede it.
         _ if needs_new_check && !is_request_missing_from_status(observed) => {
             let name = latest.name_any();
             (PreRestoreBackupProgress::Awaited { name, message: None, failed: false }, None)
