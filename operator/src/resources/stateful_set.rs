@@ -102,7 +102,10 @@ pub(crate) const BACKUP_NAME_OF_DISCARDED_RESTORE: &str = "@withdrawn";
 
 /// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.
 pub(crate) fn patch_to_mark_restore_discarded(uid: &str, resource_version: &str) -> Value {
-    let annotations = json!({RESTORED_BACKUP_NAME_ANNOTATION: BACKUP_NAME_OF_DISCARDED_RESTORE});
+    let annotations = json!({
+        RESTORED_BACKUP_NAME_ANNOTATION: BACKUP_NAME_OF_DISCARDED_RESTORE,
+        REPLACED_BYTES_ANNOTATION: null,
+    });
     annotation_patch(uid, resource_version, annotations)
 }
 

@@ -155,6 +155,7 @@ fn is_joining_external_cluster(cluster: &EtcdCluster) -> bool {
 /// Returns the volume size in bytes from which etcd's backend quota is computed.
 ///
 /// - Normally, this is the largest existing volume. So the quota rises only after a volume has actually grown.
+///   [`quota_limit_for_member_volumes`] then caps the quota.
 /// - While volumes are being replaced (`is_replacing`), it is the smallest one. So etcd raises its NOSPACE alarm
 ///   before any volume is full.
 fn volume_bytes_to_derive_quota_from(
@@ -178,7 +179,12 @@ fn quota_limit_for_member_volumes(desired: &Desired, live: &LiveObjects) -> Opti
     let files = live.config_map.as_ref()?.data.as_ref()?;
     let capacities = files.keys().filter_map(|name| {
         let claim = live.claims.get(&member_config::ordinal_of_file(&desired.identity, name)?)?;
-        quantity::parse_as_whole_units(pvc_capacity(claim)?)
+        // The volume of a stopped member has grown already, and the kubelet resizes its file system at the next mount.
+        let mut conditions = claim.status.iter().flat_map(|it| it.conditions.iter().flatten());
+        let has_grown = conditions.any(|it| it.type_ == "FileSystemResizePending");
+        quantity::parse_as_whole_units(
+            requested_storage_size(claim).filter(|_| has_grown).or(pvc_capacity(claim))?,
+        )
     });
     let for_smallest = desired.defaults.fill_in_etcd_options(&desired.options, capacities.min()?);
     let current = files.values().map(|it| member_config::quota_bytes(it)).max();
@@ -422,6 +428,16 @@ mod tests {
                 live.claims.insert(ordinal, serde_json::from_value(claim).expect("a claim"));
             }
             assert_eq!(quota_mib(&cluster, &live), Some(expected), "{sizes:?}");
+
+            let stopped = json!({
+                "spec": {"resources": {"requests": {"storage": "8Gi"}}},
+                "status": {
+                    "capacity": {"storage": "1Gi"},
+                    "conditions": [{"type": "FileSystemResizePending", "status": "True"}],
+                },
+            });
+            live.claims.insert(1, serde_json::from_value(stopped).expect("a claim"));
+            assert_eq!(quota_mib(&cluster, &live), Some(3840));
         }
     }
 }

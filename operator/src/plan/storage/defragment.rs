@@ -155,11 +155,12 @@ fn should_defragment(
 
 /// Whether the volume can hold both the current database (`size` bytes) and its defragmented copy (`in_use` bytes).
 /// True if the capacity is unknown. If an in-place restore left the previous data on the volume, that data is assumed
-/// to take another `size` bytes, unless its recorded size and its WAL need less.
+/// to take another `size` bytes, unless its recorded size plus the old and the current WAL is less.
 fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i64, i64)) -> bool {
     let claim = observed.claims.get(&ordinal);
     let earlier = claim.and_then(|claim| claim.replaces.as_ref()).map_or(0, |_| size);
-    let recorded = claim.and_then(|it| Some(i128::from(it.replaced_bytes?) + WAL_RESERVED_BYTES));
+    let recorded =
+        claim.and_then(|it| Some(i128::from(it.replaced_bytes?) + 2 * WAL_RESERVED_BYTES));
     let bytes = i128::from(size + in_use) + i128::from(earlier).min(recorded.unwrap_or(i128::MAX));
     let capacity = claim.and_then(|claim| quantity::parse_as_whole_units(claim.capacity.as_ref()?));
     capacity.is_none_or(|capacity| bytes < capacity)
@@ -168,7 +169,8 @@ fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i6
 /// Finds a `NOSPACE` alarm that is still raised although every database now fits the quota, and returns the alarm's
 /// member ID. Returns `None` while any member is unreachable, because that member's database may be full.
 fn member_with_stale_nospace_alarm(cluster: &ClusterWithKnownMembers<'_>) -> Option<u64> {
-    let (observed, quota) = (cluster.observed, cluster.desired.options.effective_quota_bytes());
+    let (observed, quota) =
+        (cluster.observed, enforced_quota_bytes(cluster.desired, cluster.observed));
     let mut reports = observed.reports.values().flatten();
     let id = reports.find_map(|report| report.member_ids_with_nospace_alarm().next())?;
     let fits = |member: &Member| {
