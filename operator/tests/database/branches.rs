@@ -1,4 +1,4 @@
-//! Tests that pages are filled as bbolt fills them. It never writes a branch with one child, and panics when that child
+//! Tests that pages are filled as in bbolt, which never writes a branch with one child, and panics when that child
 //! is emptied.
 
 use bytes::Bytes;
