@@ -116,6 +116,9 @@ fn restarted_operator_renews_expired_certificates() {
 
         operator.kill(HostKillMode::Process);
         stage.expire_all_certificates().await;
+        // Entries that the user has added must not prevent the renewal.
+        let copy = key_pair(&stage.get_secret("demo-client-tls").await, "tls");
+        stage.store_key_pairs("demo-client-tls", &[("copy", &copy)]).await;
         // Wait for the kubelets to refresh the mounted Secrets.
         sleep(Duration::from_secs(180)).await;
         assert!(!stage.can_client_write().await);

@@ -22,6 +22,13 @@ use crate::{
     resources::FIELD_MANAGER,
 };
 
+/// Whether `secret` has every entry of the `rendered` Secret. Entries that a user or a tool has added do not count,
+/// because the operator's merge patch never removes them.
+pub(super) fn has_rendered_entries(secret: &Secret, rendered: &Value) -> bool {
+    let live = json!(secret.data);
+    rendered["data"].as_object().into_iter().flatten().all(|(key, value)| live[key] == *value)
+}
+
 impl CertificateReconciler<'_> {
     pub(super) fn namespaced_api<K: NamespacedResource>(&self) -> Api<K> {
         let namespace = &self.desired.identity.namespace;
@@ -102,7 +109,7 @@ impl CertificateReconciler<'_> {
         seen: Option<&Secret>,
         rendered: Value,
     ) -> Result<bool, CertificateError> {
-        let has_changed = seen.is_none_or(|secret| json!(secret.data) != rendered["data"]);
+        let has_changed = seen.is_none_or(|secret| !has_rendered_entries(secret, &rendered));
         if has_changed {
             self.create_or_patch_object(seen, rendered).await?;
         }

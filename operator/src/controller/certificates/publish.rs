@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Resource, ResourceExt};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{CertificateError, CertificateReconciler};
+use super::{CertificateError, CertificateReconciler, objects::has_rendered_entries};
 use crate::{
     api::EtcdUser,
     resources::tls as render,
@@ -40,7 +40,7 @@ impl CertificateReconciler<'_> {
         self.write_secret_if_changed(for_clients.as_ref(), rendered).await?;
         let mut published = CertificatePublishResult {
             // A change of only the certificate without a common name does not count.
-            has_changed: for_clients.is_none_or(|it| json!(it.data) != known["data"]),
+            has_changed: for_clients.is_none_or(|it| !has_rendered_entries(&it, &known)),
             ..CertificatePublishResult::default()
         };
         let asks = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
