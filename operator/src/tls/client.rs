@@ -11,7 +11,7 @@ use std::{
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use rustls::{
-    ClientConfig, SupportedProtocolVersion,
+    ClientConfig,
     client::Resumption,
     crypto::ring,
     pki_types::{PrivateKeyDer, ServerName, pem::PemObject},
@@ -53,7 +53,7 @@ impl TlsClient {
     ) -> Result<Self, TlsError> {
         let parsed = ServerName::try_from(name.to_owned());
         let name = parsed.map_err(|_| TlsError::Name(name.to_owned()))?;
-        Self::from_server_name(authorities, client_cert, name, &[&TLS13])
+        Self::from_server_name(authorities, client_cert, name)
     }
 
     /// Creates a TLS client for members that serve the PEM certificate `server_cert`. The expected server name is the
@@ -65,17 +65,17 @@ impl TlsClient {
         names: &[String],
     ) -> Result<Self, TlsError> {
         let name = first_name_covered_by_cert(server_cert, names)?;
-        Self::from_server_name(authorities, client_cert, name, &[&TLS13])
+        Self::from_server_name(authorities, client_cert, name)
     }
 
-    /// Creates a client for members that the operator does not manage, which may support only TLS 1.2. Each such member
-    /// has its own certificate, so call [`Self::for_host`] before connecting.
+    /// Creates a client for members that the operator does not manage. Each such member has its own certificate, so
+    /// call [`Self::for_host`] before connecting.
     pub(crate) fn for_external_members(
         authorities: &[String],
         client_cert: Option<&CertKeyPair>,
     ) -> Result<Self, TlsError> {
         let name = ServerName::from(Ipv4Addr::UNSPECIFIED);
-        Self::from_server_name(authorities, client_cert, name, &[&TLS13, &TLS12])
+        Self::from_server_name(authorities, client_cert, name)
     }
 
     /// Returns a copy that expects a certificate for `host`, which is a DNS name or an IP address.
@@ -96,12 +96,12 @@ impl TlsClient {
         authorities: &[String],
         client_cert: Option<&CertKeyPair>,
         name: ServerName<'static>,
-        versions: &[&'static SupportedProtocolVersion],
     ) -> Result<Self, TlsError> {
         let invalid =
             |error: rustls::Error| TlsError::Unsound(format!("the TLS setup failed ({error})"));
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_protocol_versions(versions)
+            // A member with `tls-max-version: TLS1.2` rejects TLS 1.3.
+            .with_protocol_versions(&[&TLS13, &TLS12])
             .map_err(invalid)?
             .with_root_certificates(build_root_store(authorities)?);
         let mut config = match client_cert {
@@ -179,5 +179,28 @@ impl TlsClient {
             let _ = self.presented.set(presented);
         }
         Ok(stream)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_member_that_is_limited_to_tls_1_2_is_reachable() {
+        let issued =
+            rcgen::generate_simple_self_signed(["demo".to_owned()]).expect("a certificate");
+        let key = PrivateKeyDer::try_from(issued.signing_key.serialize_der()).expect("a key");
+        let config =
+            rustls::ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+                .with_protocol_versions(&[&TLS12])
+                .and_then(|it| {
+                    it.with_no_client_auth().with_single_cert(vec![issued.cert.der().clone()], key)
+                });
+        let member = tokio_rustls::TlsAcceptor::from(Arc::new(config.expect("a server")));
+        let client = TlsClient::new(&[issued.cert.pem()], None, "demo").expect("a client");
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let (connected, _) = tokio::join!(client.handshake(near), member.accept(far));
+        assert!(connected.is_ok(), "{connected:?}");
     }
 }
