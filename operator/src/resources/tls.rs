@@ -307,7 +307,22 @@ pub(crate) fn read_external_certificate(secret: &Secret) -> Option<ExternalCerti
         // `ExternalCertificate::validate_for_names` reports a damaged block.
         Err(_) => split_pem_bundle(&secret_text(secret, CA_BUNDLE_KEY).unwrap_or_default()),
     };
-    Some(ExternalCertificate { server: read_key_pair(secret, "tls")?, authorities })
+    let CertKeyPair { certificate, key } = read_key_pair(secret, "tls")?;
+    let [certificate, key] = [certificate, key].map(|it| separate_pem_blocks(&it));
+    Some(ExternalCertificate { server: CertKeyPair { certificate, key }, authorities })
+}
+
+/// Removes byte order marks, and starts a new line after each END marker that has more text on its line. Concatenating
+/// files without a final line break causes that. rustls accepts such a block, but etcd skips it.
+fn separate_pem_blocks(pem: &str) -> String {
+    let separate = |line: &str| match line
+        .strip_prefix("-----END ")
+        .and_then(|it| it.split_once("-----"))
+    {
+        Some((label, rest)) if !rest.trim().is_empty() => format!("-----END {label}-----\n{rest}"),
+        _ => line.to_owned(),
+    };
+    pem.replace('\u{feff}', "").split_inclusive('\n').map(separate).collect()
 }
 
 /// Renders the cert-manager Certificate for the members, with `names` as SANs.
@@ -493,5 +508,23 @@ mod tests {
         let error = check_certificate(&certificate).unwrap_err();
         assert!(error.contains("subject alternative names"), "{error}");
         assert!(error.ends_with(SERVER_DNS_NAME), "{error}");
+    }
+
+    #[test]
+    fn concatenated_files_reach_etcd_as_separate_pem_blocks() {
+        let CertifiedKey { cert, signing_key } =
+            generate_simple_self_signed([SERVER_DNS_NAME.to_owned()]).expect("a certificate");
+        let (pem, key) = (cert.pem(), signing_key.serialize_pem());
+        let windows = pem.replace('\n', "\r\n");
+        for (saved, expected) in [
+            (format!("{}{pem}", pem.trim_end()), pem.repeat(2)),
+            (format!("\u{feff}{pem}").repeat(2), pem.repeat(2)),
+            (windows.clone(), windows),
+        ] {
+            let pasted_key = format!("{}%", key.trim_end());
+            let read = read_from_files(pem.as_bytes(), saved.as_bytes(), pasted_key.as_bytes());
+            assert_eq!(check_certificate(&read), Ok(()));
+            assert_eq!((read.server.certificate, read.server.key), (expected, format!("{key}%")));
+        }
     }
 }
