@@ -6,6 +6,7 @@ mod ports;
 
 use std::{
     fs,
+    os::unix::fs::PermissionsExt,
     path::Path,
     process::{ExitStatus, Stdio},
 };
@@ -61,7 +62,7 @@ pub async fn run_shell(
         }
     }
     process.env("ETCDCTL_ENDPOINTS", &endpoints);
-    let folder = tempfile::tempdir()
+    let folder = create_private_directory()
         .map_err(map_io_error("create a temporary directory for the certificate"))?;
     if uses_tls {
         write_tls_files(session, name, options.user.as_deref(), folder.path(), &mut process)
@@ -159,4 +160,20 @@ async fn certificate_covers_loopback(session: &Session, name: &str) -> bool {
     let text = |key: &str| data.get(key).map(|it| String::from_utf8_lossy(&it.0).into_owned());
     let (Some(server), Some(ca)) = (text("tls.crt"), text("ca.crt")) else { return true };
     TlsClient::from_server_certificate(&[ca], None, &server, &["127.0.0.1".to_owned()]).is_ok()
+}
+
+/// Creates a temporary directory that only the current user can access. `tempfile` would apply just the umask.
+fn create_private_directory() -> std::io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o700)).tempdir()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_users_cannot_read_the_directory_with_the_key() {
+        let folder = create_private_directory().expect("a directory");
+        assert_eq!(folder.path().metadata().expect("metadata").permissions().mode() & 0o077, 0);
+    }
 }
