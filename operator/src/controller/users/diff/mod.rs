@@ -178,6 +178,13 @@ impl AuthChanges {
         }
         let differs = |(keys, access): &(&KeyRange, &Access)| has.get(keys) != Some(access);
         for (keys, access) in permissions.iter().filter(differs) {
+            // etcd updates only the first range with this start key (`RoleGrantPermission`). For a later one, it would
+            // add a second entry and keep the old access.
+            if has.contains_key(keys)
+                && permissions.keys().any(|it| it != keys && it.first == keys.first)
+            {
+                self.changes.push(AccessChange::Revoke(role.clone(), keys.clone()));
+            }
             self.changes.push(AccessChange::Grant(role.clone(), keys.clone(), *access));
         }
         self.grant_role(user, role, current);

@@ -180,3 +180,20 @@ proptest! {
         prop_assert_eq!(has, last);
     }
 }
+
+#[test]
+fn access_is_revoked_before_it_changes_if_two_ranges_share_their_start() {
+    let prefix = KeyRange::from_prefix("/config");
+    let desired = |access| {
+        let key = KeyRange { end: Vec::new(), ..prefix.clone() };
+        BTreeMap::from([(
+            "a".to_owned(),
+            Permissions::from([(key, Access::ReadWrite), (prefix.clone(), access)]),
+        )])
+    };
+    let etcd = apply_all_changes(AuthState::default(), &desired(Access::ReadWrite));
+    let (changes, role) =
+        (plan_auth_changes(&desired(Access::Read), &etcd).changes, role_name_for_user("a"));
+    let revoke = AccessChange::Revoke(role.clone(), prefix.clone());
+    assert_eq!(changes, [revoke, AccessChange::Grant(role, prefix, Access::Read)]);
+}
