@@ -213,7 +213,7 @@ impl ReconcileRound<'_> {
         if !observed.others.urls.is_empty() {
             // External members may belong to another EtcdCluster with its own EtcdUsers, so never revoke access or
             // enable auth.
-            next.changes.retain(|it| !it.removes_access() && *it != AccessChange::Enable);
+            next.keep_only_additions();
         }
         if !next.changes.is_empty()
             && !self.are_cached_users_and_spec_current(users, &target, &found).await?

@@ -159,6 +159,19 @@ pub fn was_auth_enabled_by_operator(current: &AuthState) -> bool {
 }
 
 impl AuthChanges {
+    /// Drops the changes that revoke access or switch authentication.
+    pub(super) fn keep_only_additions(&mut self) {
+        use AccessChange::{Enable, Grant, Revoke};
+        // Without its revocation, a narrower grant would only hide the old access from the next reconcile.
+        self.changes.dedup_by(|next, previous| match (next, previous) {
+            (Grant(role, keys, access), Revoke(revoked_role, revoked_keys)) => {
+                role == revoked_role && keys == revoked_keys && *access != Access::ReadWrite
+            }
+            _ => false,
+        });
+        self.changes.retain(|it| !it.removes_access() && *it != Enable);
+    }
+
     fn ensure_user(&mut self, user: &str, permissions: &Permissions, current: &AuthState) {
         let (role, has) = (role_name_for_user(user), current.roles.get(user));
         // After a crash, the role may exist without having been granted to its user.

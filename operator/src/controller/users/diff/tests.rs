@@ -194,6 +194,9 @@ fn access_is_revoked_before_it_changes_if_two_ranges_share_their_start() {
     let etcd = apply_all_changes(AuthState::default(), &desired(Access::ReadWrite));
     let (changes, role) =
         (plan_auth_changes(&desired(Access::Read), &etcd).changes, role_name_for_user("a"));
+    let mut with_external_members = plan_auth_changes(&desired(Access::Read), &etcd);
+    with_external_members.keep_only_additions();
+    assert_eq!(with_external_members.changes, []);
     let revoke = AccessChange::Revoke(role.clone(), prefix.clone());
     assert_eq!(changes, [revoke, AccessChange::Grant(role, prefix, Access::Read)]);
 }
