@@ -102,6 +102,17 @@ pub(super) fn explain_conflict(error: &InvalidSpec, lost: &[String]) -> InvalidS
     InvalidSpec::Fields(SpecError::join_as_sentences(&[error.to_string(), cause]))
 }
 
+/// Explains that the tenant policy forbids restored fields, which the user can neither remove nor add back.
+pub(super) fn explain_policy_violation(errors: &[SpecError]) -> InvalidSpec {
+    let advice = "An older CRD dropped this setting from the spec, but the operator still uses a \
+                  saved copy. Install the current CRD, and set the field to an allowed value. Once \
+                  that spec is accepted, you can remove the field";
+    InvalidSpec::Fields(SpecError::join_as_sentences(&[
+        SpecError::join_as_sentences(errors).as_str(),
+        advice,
+    ]))
+}
+
 pub(super) fn pruned_fields_message(lost: &[String]) -> String {
     let off = if lost.iter().any(|it| it == "tls") {
         ". If you left out spec.tls on purpose to turn TLS off, write `tls: {mode: Disabled}` \

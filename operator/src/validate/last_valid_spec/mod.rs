@@ -14,7 +14,8 @@ use serde_json::{Map, Value, json};
 use super::{
     Desired, InvalidSpec,
     pruned_fields::{
-        explain_conflict, pruned_fields_message, restore_pruned_fields, was_pruned_by_old_crd,
+        explain_conflict, explain_policy_violation, pruned_fields_message, restore_pruned_fields,
+        was_pruned_by_old_crd,
     },
     validate_without_template_hash,
 };
@@ -274,9 +275,12 @@ fn recover_fields_pruned_by_old_crd<'a>(
     }
     let mut cluster = restored.map_or(Cow::Borrowed(cluster), Cow::Owned);
     if !lost.is_empty() {
-        policy.enforce_on_cluster(cluster.to_mut());
         validate_without_template_hash(&cluster, DEFAULT_DOMAIN)
             .map_err(|error| explain_conflict(&error, &lost))?;
+        policy.enforce_on_cluster(cluster.to_mut());
+        if !cluster.spec.refused.is_empty() {
+            return Err(explain_policy_violation(&cluster.spec.refused));
+        }
     }
     let note = StoredLastValidSpec { generation: cluster.metadata.generation, lost, spec };
     Ok(LastValidSpec {
