@@ -39,6 +39,10 @@ pub enum StopSignal {
 }
 
 impl StopSignal {
+    pub(crate) fn from_number(number: i32) -> Option<Self> {
+        [Self::Interrupt, Self::Terminate].into_iter().find(|it| *it as i32 == number)
+    }
+
     /// Returns the exit code that a shell reports for a process killed by this signal.
     #[must_use]
     pub fn exit_code(self) -> u8 {
@@ -57,8 +61,7 @@ impl fmt::Display for StopSignal {
 
 #[must_use]
 pub fn received_stop_signal() -> Option<StopSignal> {
-    let number = FIRST_RECEIVED_SIGNAL.load(Ordering::Relaxed);
-    [StopSignal::Interrupt, StopSignal::Terminate].into_iter().find(|it| *it as u8 == number)
+    StopSignal::from_number(FIRST_RECEIVED_SIGNAL.load(Ordering::Relaxed).into())
 }
 
 /// Installs handlers for SIGINT and SIGTERM. The first such signal then no longer kills the process. Call

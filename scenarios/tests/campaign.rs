@@ -71,6 +71,44 @@ fn a_campaign_that_was_stopped_has_not_passed() {
     );
 }
 
+/// Waits until the campaign has started its worker process, and sends SIGTERM to that process.
+fn terminate_worker(campaign: &mut Child) {
+    let parent = format!("\nPPid:\t{}\n", campaign.id());
+    let is_worker = |process: &fs::DirEntry| {
+        let read = |file| fs::read_to_string(process.path().join(file)).unwrap_or_default();
+        read("status").contains(&parent) && read("cmdline").contains("--worker")
+    };
+    let worker = loop {
+        assert_eq!(campaign.try_wait().expect("a status"), None, "the campaign ended early");
+        if let Some(worker) = fs::read_dir("/proc").expect("procfs").flatten().find(is_worker) {
+            break worker.file_name();
+        }
+    };
+    assert!(Command::new("kill").arg(worker).status().expect("kill is there").success());
+}
+
+#[test]
+fn a_worker_stopped_together_with_its_campaign_is_not_a_crash() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut campaign = spawn_campaign(folder.path(), &[]);
+    terminate_worker(&mut campaign);
+    send_signal(&campaign, "TERM");
+    let output = campaign.wait_with_output().expect("it ends");
+    assert_eq!(output.status.code(), Some(128 + 15), "{output:?}");
+    assert!(!folder.path().join("found/fuzz-1.scenario").exists());
+}
+
+#[test]
+fn a_worker_stopped_alone_is_a_crash() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut campaign = spawn_campaign(folder.path(), &[]);
+    let mut lines = stderr_lines(&mut campaign);
+    terminate_worker(&mut campaign);
+    assert!(lines.any(|line| line.contains("crash: the worker process died")));
+    send_signal(&campaign, "TERM");
+    assert_eq!(campaign.wait_with_output().expect("it ends").status.code(), Some(3));
+}
+
 #[test]
 fn unwritable_output_paths_are_rejected_before_the_run() {
     let folder = tempfile::tempdir().expect("a folder");

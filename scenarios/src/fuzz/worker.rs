@@ -5,7 +5,7 @@
 
 use std::{
     io::{self, BufRead, BufReader, Write},
-    os::unix::process::CommandExt,
+    os::unix::process::{CommandExt, ExitStatusExt},
     process::{Child, ChildStdin, Command, Stdio},
     sync::mpsc::{self, RecvTimeoutError},
     thread,
@@ -17,6 +17,7 @@ use simulator::determinism::real_monotonic_time;
 
 use super::FuzzRunResult;
 pub use crate::compat::fuzz_worker::*;
+use crate::stop_signal::StopSignal;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FuzzWorkerTask {
@@ -61,6 +62,9 @@ pub enum WorkerError {
 
 /// How often a wait for a worker checks for cancellation and timeout.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long to wait for a cancellation after SIGINT or SIGTERM has killed a worker.
+const CANCELLATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Worker {
     child: Child,
@@ -107,12 +111,12 @@ impl Worker {
     ) -> Result<WorkerTaskResult, WorkerError> {
         use RecvTimeoutError::{Disconnected, Timeout};
         let line = serde_json::to_string(task).map_err(|_| WorkerError::Dead)?;
-        writeln!(self.tasks, "{line}").map_err(|_| WorkerError::Dead)?;
+        writeln!(self.tasks, "{line}").map_err(|_| self.classify_exit(&is_cancelled))?;
         let began = real_monotonic_time();
         loop {
             match self.lines.recv_timeout(POLL_INTERVAL) {
                 Ok(line) => return serde_json::from_str(&line).map_err(|_| WorkerError::Dead),
-                Err(Disconnected) => return Err(WorkerError::Dead),
+                Err(Disconnected) => return Err(self.classify_exit(&is_cancelled)),
                 Err(Timeout) if is_cancelled() => return Err(WorkerError::Unwanted),
                 Err(Timeout) if real_monotonic_time() - began > timeout => {
                     return Err(WorkerError::Late(timeout.as_secs()));
@@ -120,6 +124,26 @@ impl Worker {
                 Err(Timeout) => {}
             }
         }
+    }
+
+    /// Decides whether a worker that closed its pipes has crashed, or was stopped together with its parent. systemd and
+    /// `pkill` signal every process, and the worker can die before the parent has handled its own signal.
+    fn classify_exit(&mut self, is_cancelled: impl Fn() -> bool) -> WorkerError {
+        // This keeps `wait` from blocking, and does not change the status of a process that is already exiting.
+        let _ = self.child.kill();
+        let signal = self.child.wait().ok().and_then(|status| status.signal());
+        if signal.and_then(StopSignal::from_number).is_none() {
+            return WorkerError::Dead;
+        }
+        let deadline = real_monotonic_time() + CANCELLATION_TIMEOUT;
+        while !is_cancelled() {
+            if real_monotonic_time() > deadline {
+                return WorkerError::Dead;
+            }
+            #[expect(clippy::disallowed_methods, reason = "runs outside the simulation")]
+            thread::sleep(POLL_INTERVAL);
+        }
+        WorkerError::Unwanted
     }
 }
 
