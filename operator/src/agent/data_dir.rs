@@ -1,5 +1,5 @@
 //! Restores from the data directory of a stopped member, in three steps. A backup agent copies the directory. A sidecar
-//! etcd starts on the copy and replays its WAL (see `resources/backup/agent_pod.rs`). A second agent then takes a
+//! etcd starts on the copy and replays its WAL (see `resources/backup/agent_pod`). A second agent then takes a
 //! snapshot from the sidecar.
 //!
 //! Invariants: the original directory is never modified. If it changes while being copied, the restore fails.

@@ -28,7 +28,7 @@ use crate::{
     },
     tls::{
         ActiveCertificates, CertKeyPair, ClusterCas, ExternalCertificate, RotatingCa, TlsClient,
-        read_bundle, split_pem_bundle,
+        read_bundle, separate_pem_blocks, split_pem_bundle,
     },
 };
 
@@ -310,19 +310,6 @@ pub(crate) fn read_external_certificate(secret: &Secret) -> Option<ExternalCerti
     let CertKeyPair { certificate, key } = read_key_pair(secret, "tls")?;
     let [certificate, key] = [certificate, key].map(|it| separate_pem_blocks(&it));
     Some(ExternalCertificate { server: CertKeyPair { certificate, key }, authorities })
-}
-
-/// Removes byte order marks, and starts a new line after each END marker that has more text on its line. Concatenating
-/// files without a final line break causes that. rustls accepts such a block, but etcd skips it.
-fn separate_pem_blocks(pem: &str) -> String {
-    let separate = |line: &str| match line
-        .strip_prefix("-----END ")
-        .and_then(|it| it.split_once("-----"))
-    {
-        Some((label, rest)) if !rest.trim().is_empty() => format!("-----END {label}-----\n{rest}"),
-        _ => line.to_owned(),
-    };
-    pem.replace('\u{feff}', "").split_inclusive('\n').map(separate).collect()
 }
 
 /// Renders the cert-manager Certificate for the members, with `names` as SANs.

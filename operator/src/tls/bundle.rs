@@ -35,6 +35,19 @@ pub(crate) fn read_bundle(
     entries.filter(|entries| !entries.is_empty()).ok_or(InvalidCertificateBundle)
 }
 
+/// Removes byte order marks, and starts a new line after each END marker that has more text on its line. Concatenating
+/// files without a final line break causes that. rustls accepts such a block, but etcd skips it.
+pub(crate) fn separate_pem_blocks(pem: &str) -> String {
+    let separate = |line: &str| match line
+        .strip_prefix("-----END ")
+        .and_then(|it| it.split_once("-----"))
+    {
+        Some((label, rest)) if !rest.trim().is_empty() => format!("-----END {label}-----\n{rest}"),
+        _ => line.to_owned(),
+    };
+    pem.replace('\u{feff}', "").split_inclusive('\n').map(separate).collect()
+}
+
 /// Parses one PEM block. `after_begin` is the text after its `BEGIN` line.
 fn parse_pem_block(after_begin: &str) -> Option<BundledCertificate> {
     let (content, _) = after_begin.split_once(PEM_END)?;

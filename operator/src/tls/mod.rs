@@ -22,7 +22,7 @@ use std::fmt;
 
 pub use crate::compat::tls::*;
 pub use active::{ActiveCertificates, DesiredCertificates, ExternalCaClientCertPolicy};
-pub(crate) use bundle::read_bundle;
+pub(crate) use bundle::{read_bundle, separate_pem_blocks};
 pub use ca::{ClusterCas, RotatingCa};
 pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, split_pem_bundle};
 pub use client::TlsClient;

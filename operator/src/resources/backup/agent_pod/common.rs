@@ -1,0 +1,152 @@
+//! The pod spec, labels and agent container that backup, restore and log archiver pods share.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::Toleration;
+use serde_json::{Value, json};
+
+use crate::{
+    agent::protocol::{STAGING_DIR, STORE_MOUNT},
+    api::{PodTemplate, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, Store},
+    resources::{
+        VELERO_EXCLUDE_LABEL,
+        backup::agent_template::{self as template, AGENT_CONTAINER, INSTANCE_LABEL},
+        pod::{
+            add_linux_node_selector, insert_optional_fields, push_to_array,
+            restricted_security_context, scheduling_fields, security_context,
+        },
+    },
+};
+
+/// The name of the init container that copies an existing data directory.
+pub const DATA_DIR_COPY_CONTAINER: &str = "copy";
+
+/// The `activeDeadlineSeconds` of agent pods. It is long because uploading gigabytes over a slow link can take hours.
+const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
+
+/// The taints of a failed node. By default, a pod stays on such a node for five minutes. Backup agent pods are evicted
+/// sooner, because a replacement pod can simply start the work over.
+const FAILED_NODE_TAINTS: [&str; 2] =
+    ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
+const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
+
+const STORE_CA_MOUNT_PATH: &str = "/store";
+
+/// Sets `imagePullPolicy`, if given, on the containers that run the operator's image.
+#[must_use]
+pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
+    let Some(policy) = policy else { return pod };
+    for field in ["initContainers", "containers"] {
+        let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
+        let is_ours = |name: &Value| *name == AGENT_CONTAINER || *name == DATA_DIR_COPY_CONTAINER;
+        for container in containers.filter(|it| is_ours(&it["name"])) {
+            container["imagePullPolicy"] = json!(policy);
+        }
+    }
+    pod
+}
+
+pub(crate) fn to_strings<const N: usize>(arguments: [&str; N]) -> Vec<String> {
+    arguments.map(str::to_owned).into()
+}
+
+pub(crate) fn agent_labels<const N: usize>(
+    app_name: &str,
+    cluster: &str,
+    extra_labels: [(&str, &str); N],
+) -> BTreeMap<String, String> {
+    let common = [
+        ("app.kubernetes.io/name", app_name),
+        (INSTANCE_LABEL, cluster),
+        ("app.kubernetes.io/managed-by", "etcd-operator"),
+        // A pod restored by Velero would repeat its work.
+        (VELERO_EXCLUDE_LABEL, "true"),
+    ];
+    let all = common.into_iter().chain(extra_labels);
+    all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+pub(crate) fn base_agent_pod_spec(member_template: &PodTemplate, store: &Store) -> Value {
+    let mut spec = json!({
+        "restartPolicy": "Never",
+        "activeDeadlineSeconds": ACTIVE_DEADLINE_SECONDS,
+        "automountServiceAccountToken": false,
+        "enableServiceLinks": false,
+        "securityContext": security_context(member_template),
+        "readinessGates": template::never_passing_readiness_gates(),
+        "volumes": [{"name": "staging", "emptyDir": {}}],
+    });
+    if let Some(volume) = &store.volume {
+        let claim = json!({"claimName": volume.claim_name});
+        let volume = json!({"name": "backups", "persistentVolumeClaim": claim});
+        push_to_array(&mut spec["volumes"], volume);
+    }
+    if let Some((secret, _)) = store.credentials() {
+        let file =
+            json!([{"key": STORE_CA_BUNDLE_SECRET_ENTRY, "path": STORE_CA_BUNDLE_SECRET_ENTRY}]);
+        let secret = json!({"secretName": secret, "optional": true, "items": file});
+        push_to_array(&mut spec["volumes"], json!({"name": "store", "secret": secret}));
+    }
+    insert_optional_fields(&mut spec, scheduling_fields(member_template));
+    add_linux_node_selector(&mut spec["nodeSelector"]);
+    let mut tolerations = member_template.tolerations.clone();
+    tolerations.extend(FAILED_NODE_TAINTS.map(|taint| Toleration {
+        key: Some(taint.to_owned()),
+        operator: Some("Exists".to_owned()),
+        effect: Some("NoExecute".to_owned()),
+        toleration_seconds: Some(FAILED_NODE_TOLERATION_SECONDS),
+        ..Toleration::default()
+    }));
+    spec["tolerations"] = json!(tolerations);
+    spec
+}
+
+pub(crate) fn agent_container(
+    image: &str,
+    arguments: &[String],
+    store: &Store,
+    resources: Value,
+) -> Value {
+    let mut mounts = json!([{"name": "staging", "mountPath": STAGING_DIR}]);
+    if store.volume.is_some() {
+        push_to_array(&mut mounts, json!({"name": "backups", "mountPath": STORE_MOUNT}));
+    }
+    if store.credentials().is_some() {
+        let mount = json!({"name": "store", "mountPath": STORE_CA_MOUNT_PATH, "readOnly": true});
+        push_to_array(&mut mounts, mount);
+    }
+    json!({
+        "name": AGENT_CONTAINER,
+        "image": image,
+        "command": ["/operator"],
+        "args": arguments.iter().map(|it| escape_dollars(it)).collect::<Vec<_>>(),
+        "env": credential_env_vars(store),
+        "resources": resources,
+        "securityContext": restricted_security_context(),
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "volumeMounts": mounts,
+    })
+}
+
+/// Escapes `$` as `$$`, so that Kubernetes does not expand `$(NAME)` as a variable.
+fn escape_dollars(text: &str) -> String {
+    text.replace('$', "$$")
+}
+
+pub(crate) fn literal_env_vars(
+    variables: &BTreeMap<String, String>,
+) -> impl Iterator<Item = Value> {
+    variables.iter().map(|(name, value)| json!({"name": name, "value": escape_dollars(value)}))
+}
+
+fn credential_env_vars(store: &Store) -> Vec<Value> {
+    let (secret, keys) = store.credentials().unwrap_or_default();
+    let variable = |it: &crate::api::SecretKeyMapping| {
+        let source = json!({"name": secret, "key": it.key, "optional": it.optional});
+        json!({"name": it.variable, "valueFrom": {"secretKeyRef": source}})
+    };
+    let ca_file = format!("{STORE_CA_MOUNT_PATH}/{STORE_CA_BUNDLE_SECRET_ENTRY}");
+    let ca_file = json!({"name": STORE_CA_FILE_ENV_VAR, "value": ca_file});
+    let ca_file = (!keys.is_empty()).then_some(ca_file);
+    keys.iter().map(variable).chain(ca_file).collect()
+}

@@ -1,0 +1,23 @@
+//! Renders backup pods, and the restore pod that writes a backup to a new member's volume.
+//!
+//! Invariants: a pod runs once, and a retry creates a new pod. Credentials go directly from the user's Secret into the
+//! pod's environment; the operator never reads them. No Service routes clients to these pods.
+
+mod backup;
+mod common;
+mod restore;
+
+pub use super::agent_template::{AGENT_CONTAINER, resources_with_room_for_snapshot};
+pub(crate) use super::agent_template::{is_istio_label, pod_without_default_resource_requests};
+pub use backup::{
+    BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
+};
+pub(crate) use backup::{BACKUP_SOURCE_CLUSTER_LABEL, source_cluster_of_backup_pod};
+pub use common::{DATA_DIR_COPY_CONTAINER, with_pull_policy};
+pub(super) use common::{
+    agent_container, agent_labels, base_agent_pod_spec, literal_env_vars, to_strings,
+};
+#[cfg(test)]
+pub(crate) use restore::RESTORE_SOURCE_ANNOTATION;
+pub(crate) use restore::{ETCDUTL_PATH, PEER_URL_ANNOTATION, was_bootstrap_source_edited};
+pub use restore::{RESTORE_CONTAINER, restore_pod, restore_pod_name};
