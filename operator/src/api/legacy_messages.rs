@@ -10,7 +10,7 @@ use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 /// Separates a fault from the spec's error in the message of `Degraded`.
 pub(crate) const SPEC_ERROR_SEPARATOR: &str = ". Also, ";
 
-/// Opens the condition message of a restore that has a problem.
+/// Opens the condition message of a restore that has a problem. Do not reword it: older builds wrote this text.
 pub(crate) const RESTORE_PROBLEM_MESSAGE: &str = "the backup is not restored yet";
 /// Separates [`RESTORE_PROBLEM_MESSAGE`] from the description of the problem.
 pub(crate) const PROBLEM_SEPARATOR: &str = ". Problem: ";

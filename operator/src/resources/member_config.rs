@@ -270,10 +270,11 @@ pub fn member_name(file: &str) -> Option<&str> {
     setting_value(file, "name")
 }
 
-/// Returns the backend quota that a member's configuration file sets, or else etcd's default.
-pub(crate) fn quota_bytes(file: &str) -> i64 {
-    let quota = setting_value(file, "quota-backend-bytes").and_then(|it| it.parse().ok());
-    quota.filter(|it| *it > 0).unwrap_or_else(|| EtcdOptions::default().effective_quota_bytes())
+/// Returns the highest backend quota in the members' configuration files. A file without one has etcd's default.
+pub(crate) fn highest_quota_bytes(files: &BTreeMap<String, String>) -> Option<i64> {
+    let default = EtcdOptions::default().effective_quota_bytes();
+    let quotas = files.values().map(|it| setting_value(it, "quota-backend-bytes")?.parse().ok());
+    quotas.map(|quota| quota.filter(|it| *it > 0).unwrap_or(default)).max()
 }
 
 fn setting_value<'a>(file: &'a str, key: &str) -> Option<&'a str> {

@@ -187,8 +187,7 @@ fn quota_limit_for_member_volumes(desired: &Desired, live: &LiveObjects) -> Opti
         )
     });
     let for_smallest = desired.defaults.fill_in_etcd_options(&desired.options, capacities.min()?);
-    let current = files.values().map(|it| member_config::quota_bytes(it)).max();
-    for_smallest.quota_backend_bytes.max(current)
+    for_smallest.quota_backend_bytes.max(member_config::highest_quota_bytes(files))
 }
 
 #[cfg(test)]

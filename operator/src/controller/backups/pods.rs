@@ -12,7 +12,7 @@ use super::{
     outdated_pod::BackupPodSettings, wrap_kube_error,
 };
 use crate::{
-    api::{EtcdBackup, EtcdBackupStatus, EtcdCluster, Store},
+    api::{EtcdBackup, EtcdBackupStatus, EtcdCluster, EtcdClusterStatus, Store},
     backup::BackupAttempt,
     cluster::identity::{ClusterIdentity, dns_domain_from_status},
     execute::{create_agent_pod_if_absent, delete_by_uid},
@@ -149,8 +149,7 @@ impl BackupContext {
         let preflight = arguments::args_for_restore_preflight_check(backup, &backups).await;
         let preflight = preflight
             .map_err(wrap_kube_error("read the EtcdBackup that a pending restore will use"))?;
-        let members = cluster.status.iter().flat_map(|it| &it.members);
-        let size = members.filter_map(|it| it.db_size).max();
+        let size = cluster.status.as_ref().and_then(EtcdClusterStatus::largest_database_bytes);
         let source = BackupPodInputs {
             image: self.image.as_deref().unwrap_or_default(),
             variables: &self.variables,

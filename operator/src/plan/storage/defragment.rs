@@ -107,8 +107,7 @@ fn is_defragmentation_urgent(cluster: &ClusterWithKnownMembers<'_>, member: &Mem
 pub(crate) fn enforced_quota_bytes(desired: &Desired, observed: &Observed) -> i64 {
     let reported = observed.databases.values().map(|it| it.quota).filter(|it| *it > 0).min();
     // etcd 3.5 does not report its quota.
-    let configured =
-        || observed.config.as_ref()?.values().map(|it| member_config::quota_bytes(it)).max();
+    let configured = || member_config::highest_quota_bytes(observed.config.as_ref()?);
     desired.options.effective_quota_bytes().min(reported.or_else(configured).unwrap_or(i64::MAX))
 }
 
