@@ -115,7 +115,11 @@ impl Worker {
         let began = real_monotonic_time();
         loop {
             match self.lines.recv_timeout(POLL_INTERVAL) {
-                Ok(line) => return serde_json::from_str(&line).map_err(|_| WorkerError::Dead),
+                // A worker that dies while it writes leaves a truncated line.
+                Ok(line) => {
+                    return serde_json::from_str(&line)
+                        .map_err(|_| self.classify_exit(&is_cancelled));
+                }
                 Err(Disconnected) => return Err(self.classify_exit(&is_cancelled)),
                 Err(Timeout) if is_cancelled() => return Err(WorkerError::Unwanted),
                 Err(Timeout) if real_monotonic_time() - began > timeout => {
@@ -126,7 +130,7 @@ impl Worker {
         }
     }
 
-    /// Decides whether a worker that closed its pipes has crashed, or was stopped together with its parent. systemd and
+    /// Decides whether a worker that gave no result has crashed, or was stopped together with its parent. systemd and
     /// `pkill` signal every process, and the worker can die before the parent has handled its own signal.
     fn classify_exit(&mut self, is_cancelled: impl Fn() -> bool) -> WorkerError {
         // This keeps `wait` from blocking, and does not change the status of a process that is already exiting.
