@@ -64,6 +64,16 @@ pub fn received_stop_signal() -> Option<StopSignal> {
     StopSignal::from_number(FIRST_RECEIVED_SIGNAL.load(Ordering::Relaxed).into())
 }
 
+/// Makes [`received_stop_signal`] return `signal`, unless another one arrived first.
+pub(crate) fn record_stop_signal(signal: StopSignal) {
+    let _ = FIRST_RECEIVED_SIGNAL.compare_exchange(
+        0,
+        signal as u8,
+        Ordering::Relaxed,
+        Ordering::Relaxed,
+    );
+}
+
 /// Installs handlers for SIGINT and SIGTERM. The first such signal then no longer kills the process. Call
 /// [`received_stop_signal`] to find out whether one has arrived.
 ///
@@ -88,9 +98,8 @@ async fn handle_signals(mut interrupt: Signal, mut terminate: Signal) {
             _ = terminate.recv() => StopSignal::Terminate,
         };
         let first = *first.get_or_insert(real_monotonic_time());
-        if received_stop_signal().is_none() {
-            FIRST_RECEIVED_SIGNAL.store(signal as u8, Ordering::Relaxed);
-        } else if real_monotonic_time() - first > DUPLICATE_SIGNAL_WINDOW {
+        record_stop_signal(signal);
+        if real_monotonic_time() - first > DUPLICATE_SIGNAL_WINDOW {
             std::process::exit(signal.exit_code().into());
         }
     }

@@ -29,12 +29,16 @@ use crate::{
         run::{RunEvent, RunOutcomeWithTrace, RunRequest, WorldKind},
     },
     scenario::{Scenario, library, library::NamedScenario},
+    stop_signal::received_stop_signal,
     worlds::PreparedWorld,
 };
 
 pub(super) fn run(options: &RunArgs) -> CommandResult<Verdict> {
     let reports = run_scenarios(options)?;
-    finish_runs(options, &reports)
+    match (finish_runs(options, &reports)?, received_stop_signal()) {
+        (Verdict::Pass, Some(signal)) => Err(CommandError::StoppedBy(signal)),
+        (verdict, _) => Ok(verdict),
+    }
 }
 
 /// Prints the JSON report if `--json` is set, and returns the worst verdict.
@@ -86,7 +90,8 @@ pub(super) fn run_scenarios(options: &RunArgs) -> CommandResult<Vec<Report>> {
             keep(ran.inspect(|ran| show.end(&ran.report))?)
         })?;
     } else {
-        runs.iter().try_for_each(|planned| {
+        // The `kube` world catches stop signals in order to clean up, so they do not end the process.
+        runs.iter().take_while(|_| received_stop_signal().is_none()).try_for_each(|planned| {
             keep(execute_run(options, &world, adapter.as_ref(), planned, &mut *show)?)
         })?;
     }

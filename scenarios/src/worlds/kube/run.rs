@@ -44,6 +44,7 @@ use crate::{
         run::{EventSink, RunEvent, RunOutcomeWithTrace, RunRequest},
     },
     runner,
+    stop_signal::{StopSignal, record_stop_signal},
     worlds::world_setup_error,
 };
 
@@ -232,9 +233,9 @@ impl SignalListener {
     }
 
     async fn next(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-        }
+        record_stop_signal(tokio::select! {
+            _ = self.interrupt.recv() => StopSignal::Interrupt,
+            _ = self.terminate.recv() => StopSignal::Terminate,
+        });
     }
 }
