@@ -160,16 +160,23 @@ pub fn was_auth_enabled_by_operator(current: &AuthState) -> bool {
 
 impl AuthChanges {
     /// Drops the changes that revoke access or switch authentication.
+    ///
+    /// A revocation and the grant that replaces it are kept or dropped together. The grant alone would add a duplicate
+    /// permission, which hides the old access from the next reconcile.
     pub(super) fn keep_only_additions(&mut self) {
         use AccessChange::{Enable, Grant, Revoke};
-        // Without its revocation, a narrower grant would only hide the old access from the next reconcile.
-        self.changes.dedup_by(|next, previous| match (next, previous) {
-            (Grant(role, keys, access), Revoke(revoked_role, revoked_keys)) => {
-                role == revoked_role && keys == revoked_keys && *access != Access::ReadWrite
+        let changes = std::mem::take(&mut self.changes);
+        let groups = changes.chunk_by(|first, second| match (first, second) {
+            (Revoke(role, keys), Grant(next_role, next_keys, _)) => {
+                role == next_role && keys == next_keys
             }
             _ => false,
         });
-        self.changes.retain(|it| !it.removes_access() && *it != Enable);
+        let additions = groups.filter(|group| match group {
+            [Revoke(..), Grant(.., access)] => *access == Access::ReadWrite,
+            _ => group.iter().all(|it| !it.removes_access() && *it != Enable),
+        });
+        self.changes = additions.flatten().cloned().collect();
     }
 
     fn ensure_user(&mut self, user: &str, permissions: &Permissions, current: &AuthState) {
@@ -193,9 +200,8 @@ impl AuthChanges {
         for (keys, access) in permissions.iter().filter(differs) {
             // etcd updates only the first range with this start key (`RoleGrantPermission`). For a later one, it would
             // add a second entry and keep the old access.
-            if has.contains_key(keys)
-                && permissions.keys().any(|it| it != keys && it.first == keys.first)
-            {
+            let mut ranges = permissions.keys().chain(has.keys());
+            if has.contains_key(keys) && ranges.any(|it| it != keys && it.first == keys.first) {
                 self.changes.push(AccessChange::Revoke(role.clone(), keys.clone()));
             }
             self.changes.push(AccessChange::Grant(role.clone(), keys.clone(), *access));

@@ -200,3 +200,22 @@ fn access_is_revoked_before_it_changes_if_two_ranges_share_their_start() {
     let revoke = AccessChange::Revoke(role.clone(), prefix.clone());
     assert_eq!(changes, [revoke, AccessChange::Grant(role, prefix, Access::Read)]);
 }
+
+#[test]
+fn no_permission_is_duplicated_while_revocations_wait() {
+    let (prefix, role) = (KeyRange::from_prefix("/config"), role_name_for_user("a"));
+    let with_key = |access| {
+        let key = KeyRange { end: Vec::new(), ..prefix.clone() };
+        BTreeMap::from([("a".to_owned(), [(key, access), (prefix.clone(), access)].into())])
+    };
+    let remove_key_and_change_prefix = |from, to| {
+        let etcd = apply_all_changes(AuthState::default(), &with_key(from));
+        let mut next = plan_auth_changes(&permissions_by_user(&[("a", "/config", to)]), &etcd);
+        next.keep_only_additions();
+        next.changes
+    };
+    assert_eq!(remove_key_and_change_prefix(Access::ReadWrite, Access::Read), []);
+    let revoke = AccessChange::Revoke(role.clone(), prefix.clone());
+    let grant = AccessChange::Grant(role, prefix.clone(), Access::ReadWrite);
+    assert_eq!(remove_key_and_change_prefix(Access::Read, Access::ReadWrite), [revoke, grant]);
+}
