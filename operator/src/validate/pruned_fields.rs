@@ -103,12 +103,15 @@ pub(super) fn explain_conflict(error: &InvalidSpec, lost: &[String]) -> InvalidS
 }
 
 /// Explains that the tenant policy forbids restored fields, which the user can neither remove nor add back.
-pub(super) fn explain_policy_violation(errors: &[SpecError]) -> InvalidSpec {
-    let advice = "An older CRD dropped this setting from the spec, but the operator still uses a \
-                  saved copy. Install the current CRD, and set the field to an allowed value. Once \
-                  that spec is accepted, you can remove the field";
+pub(super) fn explain_policy_violation(errors: &[SpecError], lost: &[String]) -> InvalidSpec {
+    let advice = format!(
+        "You cannot remove the field yet: an older CRD dropped {} from the spec, and the operator \
+         uses a saved copy. Install the current CRD. Then, in one edit, add all dropped settings \
+         back and set the field to an allowed value",
+        join_field_paths(lost)
+    );
     InvalidSpec::Fields(SpecError::join_as_sentences(&[
-        SpecError::join_as_sentences(errors).as_str(),
+        SpecError::join_as_sentences(errors),
         advice,
     ]))
 }

@@ -279,7 +279,7 @@ fn recover_fields_pruned_by_old_crd<'a>(
             .map_err(|error| explain_conflict(&error, &lost))?;
         policy.enforce_on_cluster(cluster.to_mut());
         if !cluster.spec.refused.is_empty() {
-            return Err(explain_policy_violation(&cluster.spec.refused));
+            return Err(explain_policy_violation(&cluster.spec.refused, &lost));
         }
     }
     let note = StoredLastValidSpec { generation: cluster.metadata.generation, lost, spec };

@@ -274,7 +274,9 @@ fn restricted_mode_also_applies_to_restored_fields() {
     let policy = TenantPolicy { restricted: true, ..TenantPolicy::default() };
     let used = super::resolve_valid_spec(&edited, Some(&pruned), &policy).expect("a spec");
     assert_eq!(used.cluster.spec, privileged.spec);
-    assert!(used.why.is_some_and(|it| it.contains("set the field to an allowed value")));
+    let why = used.why.expect("a rejection");
+    assert!(why.contains("dropped spec.podTemplate.spec from"), "{why}");
+    assert!(why.contains("add all dropped settings back and set the field to an allowed"), "{why}");
     let allowed = cluster(3, json!({"podTemplate": {"spec": {"hostNetwork": false}}}));
     assert_eq!(
         super::resolve_valid_spec(&allowed, Some(&pruned), &policy).expect("a spec").why,
