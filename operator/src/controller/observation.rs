@@ -51,7 +51,8 @@ impl ReconcileRound<'_> {
         mut objects: ClusterObjects,
     ) -> Result<ControlFlow<NextReconcileTiming, ReconcileObservation>, ReconcileFailed> {
         let began = Instant::now();
-        let has_live_pods = self.copy_remembered_state_into(&mut objects.observed);
+        self.copy_remembered_state_into(&mut objects.observed);
+        let has_live_pods = self.replace_stale_cached_pods(&mut objects.observed).await;
         if !self.desired.deleting {
             self.apply_pvc_retention_policy(&mut objects).await?;
             let can_create_pods = self.read_uncached_kubernetes_state(&mut objects).await?;
@@ -71,10 +72,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Copies what the operator already knows into `observed`: the status, certificates and corruption check result.
-    ///
-    /// Also copies the pods, if the previous round read them directly from the API server. Returns whether it copied
-    /// pods.
-    fn copy_remembered_state_into(&mut self, observed: &mut Observed) -> bool {
+    fn copy_remembered_state_into(&self, observed: &mut Observed) {
         observed.status = self.progress.written.clone();
         if !observed.status.join.users.is_empty() {
             // An EtcdUser takes over the joined cluster's user of its name, so deleting it later revokes the access.
@@ -86,7 +84,25 @@ impl ReconcileRound<'_> {
         }
         observed.certificates = self.certificates.state.clone();
         observed.corruption = self.context.memory.cached_corruption_verdict(self.cluster);
-        let Some(pods) = self.progress.pods.take() else { return false };
+    }
+
+    /// Replaces the cached pods in `observed` with those on the API server if the cache is known to be stale. Returns
+    /// whether it did.
+    ///
+    /// The cache is bypassed until it has caught up. Otherwise rounds would alternate between current and older pods,
+    /// and undo each other's writes. A failed request also ends the bypass, so an API server outage delays one round only.
+    async fn replace_stale_cached_pods(&mut self, observed: &mut Observed) -> bool {
+        let context = self.context;
+        let mut live = self.progress.pods.take();
+        if live.is_none() && context.memory.is_pod_cache_stale(self.cluster) {
+            live = list_live_pods(&context.backend.kube, &self.desired.identity).await.ok();
+        }
+        let is_stale = live.as_ref().is_some_and(|live| {
+            let cached = observed.pods.values().map(|pod| &pod.revision);
+            live.values().map(|pod| &pod.revision).ne(cached)
+        });
+        context.memory.set_pod_cache_stale(self.cluster, is_stale);
+        let Some(pods) = live else { return false };
         observed.pods = pods;
         true
     }

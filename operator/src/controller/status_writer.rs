@@ -28,6 +28,7 @@ impl ReconcileRound<'_> {
         let Some(live) = live.filter(|live| *live != self.progress.written) else {
             return Ok(false);
         };
+        context.memory.record_reloaded_status(self.cluster, live.clone());
         self.progress.written = live;
         // The pod cache is probably stale too.
         let pods = list_live_pods(&context.backend.kube, &self.desired.identity).await;

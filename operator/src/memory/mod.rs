@@ -13,6 +13,7 @@
 //! | [`corruption`] | which members' data differs, after a CORRUPT alarm |
 //! | [`drain`] | when a member left the client Service |
 //! | [`kubelet_retry`] | pods whose annotation the API server rejected |
+//! | [`pod_cache`] | whether the cached pods are behind the API server |
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
@@ -26,6 +27,7 @@ mod corruption;
 mod drain;
 mod fleet_rollout;
 mod kubelet_retry;
+mod pod_cache;
 mod rejected_write;
 mod status;
 mod users;
@@ -66,6 +68,7 @@ struct ClusterReconcileMemory {
     wait: Option<backoff::BackoffState>,
     bootstrap: Option<Box<bootstrap::RememberedBootstrapSpec>>,
     is_rollout_edited: bool,
+    is_pod_cache_stale: bool,
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUserSync>,
     compaction: compaction::CompactionTracker,

@@ -71,6 +71,17 @@ impl ReconcileMemory {
         });
     }
 
+    /// Remembers a `status` that was read from the API server because the cached one is stale, so that later reconciles
+    /// do not return to the cached one. Keeps a status that a background task has just written, which may be newer.
+    pub(crate) fn record_reloaded_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
+        let seen = cluster.resource_version();
+        self.with_cluster_memory(cluster, |state| {
+            if !state.status.is_concurrent {
+                state.status.written = Some(LastWrittenStatus { seen, status });
+            }
+        });
+    }
+
     /// Remembers `status` as the source of the PVCs' annotations, or forgets it if `None`. The PVCs are annotated
     /// before the status is written. If that write fails, the next reconcile would otherwise revert them to the older
     /// status.
@@ -209,5 +220,18 @@ mod tests {
         assert!(!memory.is_cached_spec_current(&another));
         tokio::time::advance(LIVE_STATUS_REUSE_PERIOD).await;
         assert!(!memory.is_cached_spec_current(&demo));
+    }
+
+    #[test]
+    fn a_reloaded_status_outlasts_the_reconcile_unless_a_background_task_wrote_one() {
+        let (memory, mut demo) = (demo_memory(), test_cluster("demo", "1"));
+        let status = |recoveries| EtcdClusterStatus { recoveries, ..EtcdClusterStatus::default() };
+        memory.record_reloaded_status(&demo, status(1));
+        assert_eq!(memory.status_at_reconcile_start(&demo), status(1));
+        memory.record_status_from_background_task(&demo, status(3));
+        memory.record_reloaded_status(&demo, status(2));
+        assert_eq!(memory.status_at_reconcile_start(&demo), status(3));
+        demo.metadata.resource_version = Some("2".to_owned());
+        assert_eq!(memory.status_at_reconcile_start(&demo), status(0), "the cache has caught up");
     }
 }
