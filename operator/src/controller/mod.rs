@@ -26,6 +26,7 @@ mod reconcile_state;
 mod requeue;
 mod round;
 mod shard;
+mod stale_pods;
 mod status_patch;
 mod status_writer;
 mod stopped_members;

@@ -52,7 +52,7 @@ impl ReconcileRound<'_> {
     ) -> Result<ControlFlow<NextReconcileTiming, ReconcileObservation>, ReconcileFailed> {
         let began = Instant::now();
         self.copy_remembered_state_into(&mut objects.observed);
-        let has_live_pods = self.replace_stale_cached_pods(&mut objects.observed).await;
+        let has_live_pods = self.progress.pods.take().is_some();
         if !self.desired.deleting {
             self.apply_pvc_retention_policy(&mut objects).await?;
             let can_create_pods = self.read_uncached_kubernetes_state(&mut objects).await?;
@@ -84,27 +84,6 @@ impl ReconcileRound<'_> {
         }
         observed.certificates = self.certificates.state.clone();
         observed.corruption = self.context.memory.cached_corruption_verdict(self.cluster);
-    }
-
-    /// Replaces the cached pods in `observed` with those on the API server if the cache is known to be stale. Returns
-    /// whether it did.
-    ///
-    /// The cache is bypassed until it has caught up. Otherwise rounds would alternate between current and older pods,
-    /// and undo each other's writes. A failed request also ends the bypass, so an API server outage delays one round only.
-    async fn replace_stale_cached_pods(&mut self, observed: &mut Observed) -> bool {
-        let context = self.context;
-        let mut live = self.progress.pods.take();
-        if live.is_none() && context.memory.is_pod_cache_stale(self.cluster) {
-            live = list_live_pods(&context.backend.kube, &self.desired.identity).await.ok();
-        }
-        let is_stale = live.as_ref().is_some_and(|live| {
-            let cached = observed.pods.values().map(|pod| &pod.revision);
-            live.values().map(|pod| &pod.revision).ne(cached)
-        });
-        context.memory.set_pod_cache_stale(self.cluster, is_stale);
-        let Some(pods) = live else { return false };
-        observed.pods = pods;
-        true
     }
 
     /// Treats a pod as annotated if the API server rejected its annotation. Otherwise the planner would choose that

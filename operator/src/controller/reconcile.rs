@@ -92,9 +92,11 @@ async fn prepare_and_run_reconcile_round(
 ) -> Result<NextReconcileTiming, ReconcileFailed> {
     let (cluster, certificates) = (&*valid_spec.cluster, progress.certificates.clone());
     let (kube, stores, indexes) = (&context.backend.kube, &context.stores, &context.indexes);
+    progress.list_pods_if_cache_is_stale(cluster, context).await;
+    let refresh_pods = |cached: &mut _| progress.replace_cached_pods(cluster, context, cached);
     let (setup, known) = (&progress.setup, certificates.as_deref());
     let (desired, objects) =
-        load_desired_state(kube, stores, indexes, valid_spec, setup, known).await?;
+        load_desired_state(kube, stores, indexes, valid_spec, setup, known, refresh_pods).await?;
     let Some(certificates) = certificates else {
         let peers = progress.setup.peers;
         let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;

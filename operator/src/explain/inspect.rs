@@ -119,7 +119,8 @@ impl ClusterObserver<'_> {
         let (backend, certificates) = (self.backend, self.certificates.as_ref());
         let indexes = ClusterIndexes::from_current_objects(stores);
         let (desired, mut objects) =
-            load_desired_state(&backend.kube, stores, &indexes, valid, setup, certificates).await?;
+            load_desired_state(&backend.kube, stores, &indexes, valid, setup, certificates, |_| ())
+                .await?;
         let kubernetes = KubernetesObserver {
             backend,
             stores,

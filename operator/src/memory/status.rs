@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_reloaded_status_outlasts_the_reconcile_unless_a_background_task_wrote_one() {
-        let (memory, mut demo) = (demo_memory(), test_cluster("demo", "1"));
+        let (memory, mut demo) = demo_memory();
         let status = |recoveries| EtcdClusterStatus { recoveries, ..EtcdClusterStatus::default() };
         memory.record_reloaded_status(&demo, status(1));
         assert_eq!(memory.status_at_reconcile_start(&demo), status(1));
