@@ -211,7 +211,7 @@ impl ReconcileRound<'_> {
             next.changes.push(AccessChange::Disable);
         }
         if !observed.others.urls.is_empty() {
-            // External members may belong to another EtcdCluster with its own EtcdUsers, so never revoke access or
+            // External members may belong to another EtcdCluster with its own EtcdUsers, so never reduce access or
             // enable auth.
             next.keep_only_additions();
         }

@@ -159,7 +159,7 @@ pub fn was_auth_enabled_by_operator(current: &AuthState) -> bool {
 }
 
 impl AuthChanges {
-    /// Drops the changes that revoke access or switch authentication.
+    /// Drops the changes that reduce access or switch authentication.
     ///
     /// A revocation and the grant that replaces it are kept or dropped together. The grant alone would add a duplicate
     /// permission, which hides the old access from the next reconcile.
