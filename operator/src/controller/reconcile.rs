@@ -101,6 +101,8 @@ async fn prepare_and_run_reconcile_round(
         let peers = progress.setup.peers;
         let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;
         progress.certificates = Some(Arc::new(found));
+        // Issuing certificates can take long enough to outdate the listed pods.
+        progress.pods = None;
         return Ok(NextReconcileTiming::Now);
     };
     let identity = &desired.identity;
