@@ -2,7 +2,8 @@
 //!
 //! The check first reverts a broken pod template and refreshes the operator's caches. It then runs the model until
 //! nothing changes, or until it reaches a state that is known to converge. Each state is checked twice: once with etcd
-//! and Kubernetes acting first, and once with the operator acting first.
+//! and Kubernetes acting first, and once with the operator acting first. Both schedules are weakly fair: a step of etcd
+//! or Kubernetes that stays possible is eventually taken.
 
 use crate::{
     decision::PlannerDecisionCache,
@@ -70,8 +71,10 @@ impl ConvergenceChecker {
                 if converging.contains(fingerprint) || world.is_quorum_permanently_lost() {
                     break;
                 }
+                let cycle_start = path.iter().rposition(|it| *it == fingerprint);
+                let starved = cycle_start.and_then(|it| find_starved_step(&world, &taken[it..]));
                 path.push(fingerprint);
-                let end = match next_step(&world, *schedule, decisions) {
+                let end = match starved.or_else(|| next_step(&world, *schedule, decisions)) {
                     Some((step, Err(broken))) => (Some(step), broken),
                     Some((step, Ok(next))) if path.len() < MAX_STEPS_TO_CONVERGE => {
                         taken.push((step, world));
@@ -139,6 +142,23 @@ fn next_environment_step(world: &World) -> Option<(Step, ModelStepResult)> {
             first.get_or_insert((step, next));
         });
         first
+    })
+}
+
+/// Returns a step of etcd or Kubernetes that was possible in every state of `cycle`, but was never taken. The cycle
+/// starts and ends at `world`.
+fn find_starved_step(world: &World, cycle: &[(Step, World)]) -> Option<(Step, ModelStepResult)> {
+    let possible_steps = |world: &World| {
+        let mut steps = Vec::new();
+        for slot in all_pod_ordinals() {
+            visit_environment_steps(world, slot, &mut |step, next| steps.push((step, next)));
+        }
+        steps
+    };
+    possible_steps(world).into_iter().find(|(step, _)| {
+        cycle.iter().all(|(taken, before)| {
+            taken != step && possible_steps(before).iter().any(|(it, _)| it == step)
+        })
     })
 }
 

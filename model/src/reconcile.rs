@@ -217,6 +217,11 @@ fn execute_action(world: &mut World, action: ModelAction, learner_limit: usize) 
 /// An entry can be outdated by the time it is written. If its member was removed, it is marked
 /// [`RecordedMember::Earlier`]. If its PVC was replaced, it is marked [`Volume::Other`].
 fn write_status(before: &World, after: &mut World, decision: &PlannerDecision) {
+    // The real write has a `resourceVersion` precondition, so a status from before the bootstrap cannot replace the
+    // initial members. The model allows other stale writes, which only makes the check stricter.
+    if before.kube.has_id && !before.cached_kube_state().has_id {
+        return;
+    }
     for slot in all_pod_ordinals() {
         let mut record = decision.records[slot];
         let ordinal = ordinal_to_u8(slot);
