@@ -14,6 +14,7 @@
 //! - Networks, the Kubernetes API and the code that executes a plan. The simulator covers those.
 //! - User-approved quorum recovery, alarms, volume expansion and version upgrades.
 //! - The individual steps that create the initial members' data directories.
+//! - With five members, the deletion of a mounted PVC, after which the operator adds a sixth member.
 //! - Lagging learners, and configuration files that reach a pod late.
 //! - Changes between an observation and the resulting action.
 //! - Objects of different ages. The planner never sees an old pod beside a new one.

@@ -20,7 +20,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Check the operator's decisions in every reachable state of a model etcd cluster, within the given bounds.
 #[derive(Parser)]
 struct Arguments {
-    /// Largest cluster size, at most 5. Every initial size up to this one is checked.
+    /// Largest cluster size, at most 5. Every initial size up to this one is checked. With 5, no mounted PVC is deleted,
+    /// because replacing it needs a sixth member.
     #[arg(long, default_value_t = 3)]
     sizes: u8,
     /// Maximum number of spec edits per run. An edit resizes the cluster, changes the pod template, or breaks the

@@ -10,7 +10,7 @@ use crate::{
     operator_view::{OperatorView, TimeSinceClusterChange},
     reconcile::{ReconcileOutcome, ReconcilePass, run_reconcile_pass},
     safety::OperatorRuleViolation,
-    world::{MembershipChange, RemainingEditsAndFaults, World, all_pod_ordinals},
+    world::{MAX_MEMBERS, MembershipChange, Pod, RemainingEditsAndFaults, World, all_pod_ordinals},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ pub fn for_each_step(
         visit_spec_edit_steps(world, max_cluster_size, visit);
     }
     if world.left.faults > 0 {
-        for_each_fault_step(world, visit);
+        for_each_fault_step(world, max_cluster_size, visit);
         for_each_faulty_reconcile_pass(world, decisions, visit);
     }
 }
@@ -116,7 +116,7 @@ fn budget_minus_one_fault(world: &World) -> RemainingEditsAndFaults {
     RemainingEditsAndFaults { faults: world.left.faults - 1, ..world.left }
 }
 
-fn for_each_fault_step(world: &World, visit: StepVisitor<'_>) {
+fn for_each_fault_step(world: &World, max_cluster_size: u8, visit: StepVisitor<'_>) {
     let left = budget_minus_one_fault(world);
     let mut fault = |step, next: Option<World>| {
         if let Some(next) = next {
@@ -127,7 +127,11 @@ fn for_each_fault_step(world: &World, visit: StepVisitor<'_>) {
         fault(Step::Crash(slot), world.crash_container(slot));
         fault(Step::DeletePod(slot), world.delete_pod(slot));
         fault(Step::LoseData(slot), world.lose_data(slot));
-        fault(Step::DeleteClaim(slot), world.delete_claim(slot));
+        // The operator replaces a mounted PVC by first adding an extra member, which needs a spare ordinal.
+        let is_mounted = !matches!(world.kube.slots[slot].pod, Pod::None | Pod::Pending);
+        if !is_mounted || usize::from(max_cluster_size) < MAX_MEMBERS {
+            fault(Step::DeleteClaim(slot), world.delete_claim(slot));
+        }
     }
     fault(Step::Freeze, world.with_operator_caches_frozen());
 }
