@@ -157,7 +157,9 @@ fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> RuleC
     let voters = world.voters().count();
     let live = world.running_voter_count() - usize::from(world.is_pod_running(at));
     check_quorum_kept(world, live, voters - 1)?;
-    let is_spare = voters > usize::from(world.kube.size) && runs_on_deleted_pvc(world, at);
+    // A scale-up that the operator has not seen yet could as well have come just after the removal.
+    let size = world.kube.size.min(world.cached_kube_state().size);
+    let is_spare = voters > usize::from(size) && runs_on_deleted_pvc(world, at);
     let is_kept = world.kube.slots[at].claim == Claim::Bound || runs_on_deleted_pvc(world, at);
     let has_data = world.members[at].data == Data::Here && is_kept && !is_spare;
     match reason {
@@ -308,5 +310,19 @@ mod tests {
             world.members[2].lose_data();
         });
         assert_eq!(forgetful.start_container(2), Some(Err(Forgotten(2))));
+    }
+
+    #[test]
+    fn an_unseen_scale_up_does_not_forbid_removing_a_spare_member() {
+        let remove =
+            |world: &World| check_action(world, ModelAction::Remove(1, data_loss_removal()), 1);
+        let with_spare = modified(running_cluster(2), |world| {
+            world.kube.size = 1;
+            world.kube.slots[1].claim = Claim::Going;
+        });
+        let scale_up = |world: World| modified(world, |world| world.kube.size = 2);
+        let stale = with_spare.with_operator_caches_frozen().expect("current caches");
+        assert_eq!(remove(&scale_up(stale)), Ok(()));
+        assert_eq!(remove(&scale_up(with_spare)), Err(RemovedWithData(1)));
     }
 }
