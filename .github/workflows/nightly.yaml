@@ -71,6 +71,25 @@ jobs:
         uses: actions/upload-artifact@v4
         with: {name: histories, path: target/release/porcupine-histories.jsonl}
 
+  # The searches of model/README.md, which are too slow for the tests.
+  model:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo build --locked --release --bin model
+      - run: |
+          target/release/model --sizes 2 --edits 2 --faults 1
+          target/release/model --sizes 2 --edits 1 --faults 2
+          target/release/model --sizes 3 --edits 0 --faults 2
+          target/release/model --sizes 3 --edits 1 --faults 1
+          target/release/model --sizes 3 --edits 2 --faults 1 --version 3.6.16
+          target/release/model --sizes 4 --edits 0 --faults 1
+          target/release/model --sizes 4 --edits 1 --faults 0 --version 3.6.16
+          target/release/model --sizes 5 --edits 0 --faults 1
+
   advisories:
     runs-on: ubuntu-24.04
     steps:
