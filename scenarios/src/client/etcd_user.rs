@@ -47,6 +47,7 @@ impl User {
     pub(crate) async fn create_etcd_user(&self, cluster: &Cluster) -> WorldResult {
         // With authentication enabled, a certificate from a joined cluster's CA would name an unknown user.
         self.endpoint.set_client_certificate(None);
+        *self.has_created_etcd_user.lock() = true;
         let user = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdUser", "metadata": {"name": ETCD_USER_NAME},
             "spec": {

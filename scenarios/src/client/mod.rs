@@ -85,6 +85,8 @@ pub struct User {
     requested_restore: Mutex<Option<backups::RequestedRestore>>,
     restore_target: Mutex<Option<restore_target::RecordedKeysAtRevision>>,
     etcd_user_secret: Mutex<Option<String>>,
+    /// The first EtcdUser enables etcd authentication, which stays on after that user is deleted.
+    pub(crate) has_created_etcd_user: Mutex<bool>,
     /// The `spec.bootstrap` that the cluster was created with. Kept so that the original manifest can be reapplied.
     original_bootstrap: Mutex<Option<serde_json::Value>>,
     /// Whether the simulated user has created its own Service, which is meant to select only etcd members by label.
@@ -122,6 +124,7 @@ impl User {
             requested_restore: Mutex::default(),
             restore_target: Mutex::default(),
             etcd_user_secret: Mutex::default(),
+            has_created_etcd_user: Mutex::default(),
             original_bootstrap: Mutex::default(),
             has_label_service: Mutex::default(),
             writes_much: Mutex::default(),

@@ -210,6 +210,19 @@ impl ScenarioRun<'_> {
             || oracles.has_lost_backup
             || is_upgrade_skipping_minor_version(object)
             || parse_major_minor(&resource.version) < oracles.newest_release
+            || self.needs_client_certificates_to_restore(resource)
+    }
+
+    /// Whether the backup may have authentication enabled, the spec does not require client certificates, and the status
+    /// tells the user to require them.
+    fn needs_client_certificates_to_restore(&self, resource: &ObservedCluster) -> bool {
+        let tls = &self.oracles.object["spec"]["tls"];
+        let are_required = tls.is_object()
+            && tls["mode"].as_str().is_none_or(|mode| mode == "Required")
+            && tls["clientCertificates"] != false;
+        *self.user.has_created_etcd_user.lock()
+            && !are_required
+            && advice::mentions_manual_step(resource, "spec.tls.clientCertificates")
     }
 
     fn find_unrecoverable_state(
