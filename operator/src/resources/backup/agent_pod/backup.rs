@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use serde_json::{Value, json};
 
-use super::common::{
+use super::base_spec::{
     agent_container, agent_labels, base_agent_pod_spec, literal_env_vars, to_strings,
 };
 use crate::{

@@ -4,7 +4,7 @@
 //! pod's environment; the operator never reads them. No Service routes clients to these pods.
 
 mod backup;
-mod common;
+mod base_spec;
 mod restore;
 
 pub use super::agent_template::{AGENT_CONTAINER, resources_with_room_for_snapshot};
@@ -13,8 +13,8 @@ pub use backup::{
     BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
 };
 pub(crate) use backup::{BACKUP_SOURCE_CLUSTER_LABEL, source_cluster_of_backup_pod};
-pub use common::{DATA_DIR_COPY_CONTAINER, with_pull_policy};
-pub(super) use common::{
+pub use base_spec::{DATA_DIR_COPY_CONTAINER, with_pull_policy};
+pub(super) use base_spec::{
     agent_container, agent_labels, base_agent_pod_spec, literal_env_vars, to_strings,
 };
 #[cfg(test)]

@@ -7,7 +7,7 @@ use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::api::resource::Quantity
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::common::{
+use super::base_spec::{
     DATA_DIR_COPY_CONTAINER, agent_container, agent_labels, base_agent_pod_spec, literal_env_vars,
     to_strings,
 };
