@@ -2,16 +2,19 @@
 //!
 //! Invariants: an unreachable member is assumed to still use its old certificates, since it may return with them.
 
+use std::collections::BTreeMap;
+
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use super::CertificateReconciler;
+use super::{CertificateError, CertificateReconciler};
 use crate::{
     backend::CONNECT_TIMEOUT,
     cluster::{
         desired::PeerListenerTlsMode,
         identity::{CLIENT_PORT, SECURE_PEER_PORT},
     },
+    observe::{PodView, list_live_pods},
     tls::{
         ActiveCertificates, DesiredCertificates, ExternalCaClientCertPolicy, TlsClient, TlsError,
     },
@@ -24,22 +27,31 @@ impl CertificateReconciler<'_> {
         before: &ActiveCertificates,
         target: &DesiredCertificates<'_>,
         policy: ExternalCaClientCertPolicy,
-    ) -> Result<ActiveCertificates, TlsError> {
-        let target = &self.join.postpone_unsafe_ca_rotation(before, target);
-        let next = before.next_rotation_step_with_ca_policy(target, policy)?;
+    ) -> Result<ActiveCertificates, CertificateError> {
+        let mut target = self.join.postpone_unsafe_ca_rotation(before, target);
+        if before.next_rotation_step_with_ca_policy(&target, policy)? == *before {
+            return Ok(before.clone());
+        }
+        // A step could lock out a member whose pod is missing from a stale cache.
+        let pods = list_live_pods(&self.context.backend.kube, &self.desired.identity).await?;
+        let bundle = self.trust_bundle_name(before);
+        let mut mounted_bundles = pods.values().filter_map(|pod| pod.accepted.as_ref());
+        target.members_know &= mounted_bundles.all(|name| *name == bundle);
+        let next = before.next_rotation_step_with_ca_policy(&target, policy)?;
         if !before.has_trusted_ca_missing_from(&next)
-            || self.trusts_all_member_certificates(&next).await?
+            || self.trusts_all_member_certificates(&next, &pods).await?
         {
             return Ok(next);
         }
-        let target = DesiredCertificates { members_show: false, ..*target };
-        before.next_rotation_step_with_ca_policy(&target, policy)
+        target.members_show = false;
+        Ok(before.next_rotation_step_with_ca_policy(&target, policy)?)
     }
 
     /// Connects to every member's client and peer port, and returns whether the CAs in `next` verify all certificates.
     async fn trusts_all_member_certificates(
         &self,
         next: &ActiveCertificates,
+        pods: &BTreeMap<u32, PodView>,
     ) -> Result<bool, TlsError> {
         let (server, names) = (&next.server.certificate, self.client_facing_dns_names());
         let (cas, operator) = (&next.authorities, Some(&next.operator));
@@ -48,7 +60,6 @@ impl CertificateReconciler<'_> {
         let peers = &next.peers_accepted;
         let peer =
             TlsClient::from_server_certificate(peers, Some(&next.peer_client), shown, &own_host)?;
-        let pods = self.context.stores.member_pods(&self.desired.identity);
         let listeners = pods.values().flat_map(|pod| {
             let clients = pod.tls.map(|_| (pod, CLIENT_PORT, &client));
             let peers =
