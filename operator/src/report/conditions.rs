@@ -29,6 +29,8 @@ use crate::{
     validate::Desired,
 };
 
+pub(super) const REASON_CERTIFICATES_MISSING: &str = "CertificatesMissing";
+
 /// The maximum length of a condition's message, which may quote text from users, webhooks and external etcd members.
 const MAX_MESSAGE_CHARS: usize = 4096;
 
@@ -48,6 +50,7 @@ pub(super) fn compute_conditions(
     let is_running = phase == Phase::Running && available.status == "True";
     let refusal = change_rejection_reason_and_message(desired, observed, plan, outcome, now);
     let problem = refusal.or_else(|| deleted_pvc_reason_and_message(desired, observed));
+    let problem = problem.or_else(|| missing_certificate_reason_and_message(observed));
     let ready = match problem.filter(|_| is_running) {
         Some((reason, message)) => new_condition(READY, false, reason, message),
         None if is_running && plan::are_volumes_expanding(desired, observed) => {
@@ -153,14 +156,22 @@ fn deleted_pvc_reason_and_message(
     Some((waiting.reason(), waiting.to_string()))
 }
 
+/// Returns the condition reason and message if TLS cannot be enabled. The operator then keeps the members running as if
+/// the spec had no TLS, so the plan shows no pending change.
+fn missing_certificate_reason_and_message(observed: &Observed) -> Option<(&'static str, String)> {
+    let state = observed.certificates.as_ref().filter(|it| it.not_after.is_none())?;
+    Some((REASON_CERTIFICATES_MISSING, missing_certificate_message(state.trouble.as_ref()?)))
+}
+
+fn missing_certificate_message(why: &str) -> String {
+    format!("clients are served without TLS because there is no certificate. Reason: {why}")
+}
+
 fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Condition {
     let valid =
         |holds, reason, message: String| new_condition(CERTIFICATES_VALID, holds, reason, message);
     match (&state.trouble, state.not_after) {
-        (Some(why), None) => {
-            let message = "clients are served without TLS because there is no certificate";
-            valid(false, "Refused", format!("{message}. Reason: {why}"))
-        }
+        (Some(why), None) => valid(false, "Refused", missing_certificate_message(why)),
         (_, Some(end)) if end <= now => {
             let message =
                 format!("the members' certificate expired at {}", truncate_to_seconds(end));

@@ -344,7 +344,9 @@ pub fn status_for_invalid_spec(
 ) -> EtcdClusterStatus {
     let (reason, needs_attention) = match invalid {
         InvalidSpec::CertificateAwaited(_) => ("CertificateAwaited", false),
-        InvalidSpec::PausedWithoutCertificates(_) => ("CertificatesMissing", true),
+        InvalidSpec::PausedWithoutCertificates(_) => {
+            (conditions::REASON_CERTIFICATES_MISSING, true)
+        }
         InvalidSpec::BootstrapPruned => (BOOTSTRAP_FIELD_PRUNED_REASON, true),
         _ => ("InvalidSpec", true),
     };
