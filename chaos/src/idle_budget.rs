@@ -39,9 +39,8 @@ pub fn check_idle_requests(
     if requests > limit {
         let seconds = period.as_secs();
         return Err(format!(
-            "this check also limits the operator's API requests while the cluster is stable. The \
-             operator made {requests} in the last {seconds} s, and the limit for that time is \
-             {limit}"
+            "the operator should be idle, but sent {requests} API requests in {seconds} s. An \
+             idle operator may send at most {limit} requests in that time"
         ));
     }
     Ok(())

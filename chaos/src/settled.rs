@@ -31,7 +31,9 @@ impl Observation {
         }
         let ready = resource.ready;
         if ready != voter_count {
-            return Err(format!("the status says {ready} ready members, not {voter_count}"));
+            return Err(format!(
+                "the status has a ready count of {ready} instead of {voter_count}"
+            ));
         }
         Ok(())
     }
@@ -77,7 +79,7 @@ impl Observation {
     /// Describes the first unmet requirement.
     pub fn check_voters_healthy_and_agreeing(&self, voter_count: u32) -> Result<(), String> {
         if self.pods.len() != voter_count as usize {
-            return Err(format!("there are {} pods instead of {voter_count}", self.pods.len()));
+            return Err(format!("the pod count is {} instead of {voter_count}", self.pods.len()));
         }
         let mut leaders = BTreeSet::new();
         let mut clusters = BTreeSet::new();
@@ -149,7 +151,7 @@ mod tests {
             observed.check_converged(3).expect_err("not settled")
         };
         assert_eq!(error_after(|it| it.resource = None), "there is no EtcdCluster");
-        assert_eq!(error_after(|it| it.pods.truncate(2)), "there are 2 pods instead of 3");
+        assert_eq!(error_after(|it| it.pods.truncate(2)), "the pod count is 2 instead of 3");
         assert_eq!(error_after(|it| it.pods[1].member = None), "demo-1 does not answer");
         assert_eq!(error_after(|it| it.pods[1].ready = false), "pod demo-1 is not ready");
         assert!(error_after(|it| member(it).leader = 2).contains("do not agree on a leader"));
@@ -160,7 +162,7 @@ mod tests {
         assert!(error_after(|it| member_list(it).members.truncate(2)).contains("differs from"));
         let outdated = error_after(|it| member(it).version = "3.5.20".to_owned());
         assert!(outdated.contains("version 3.5.20"));
-        assert!(error_after(|it| cluster(it).ready = 2).contains("the status says 2 ready"));
+        assert!(error_after(|it| cluster(it).ready = 2).contains("a ready count of 2"));
         assert!(error_after(|it| cluster(it).generation = 2).contains("earlier spec"));
     }
 

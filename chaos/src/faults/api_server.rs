@@ -139,9 +139,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // live API server.
     FaultDefinition {
         words: "restart the operator on a stale API server for <duration>",
-        cause: "restarts the operator halfway through DURATION. For the second half, the operator \
-                reads objects as they were when the fault began. The technique comes from the \
-                Sieve paper (OSDI 2022)",
+        cause: "creates an API server replica that stops receiving updates. After half of \
+                DURATION, the operator restarts and reads stale objects from that replica until \
+                the fault ends. Based on the Sieve paper (OSDI 2022)",
         meets: |_| Some(STALE_READ_COUNTER_NAME.to_owned()),
         begin: |it| Box::pin(restart_operator_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS

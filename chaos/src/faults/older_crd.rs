@@ -90,7 +90,7 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
     fault.kubernetes()?;
     if fault.world.adapter().is_some() {
         return Err(unsupported_error(
-            ". This fault does not work with --adapter. Remove it from the scenario",
+            " because the run uses --adapter. Remove this fault from the scenario",
         ));
     }
     let (kube, namespace) = (fault.world.kube(), fault.namespace.clone());

@@ -43,10 +43,15 @@ pub fn check(history: &History) -> Vec<Violation> {
         let back = operation.revision < before.revision
             || (operation.writes && operation.revision == before.revision);
         if back {
+            let problem = if operation.revision < before.revision {
+                "went backwards"
+            } else {
+                "did not rise"
+            };
             let evidence = format!(
-                "{} got revision {} in its response header, which is too low. Before that request \
-                 was sent, {} had already shown that the whole store was at revision {}",
-                operation.what, operation.revision, before.what, before.revision
+                "etcd's store revision {problem}. First, {} completed at revision {}. Afterwards, \
+                 {} got revision {}",
+                before.what, before.revision, operation.what, operation.revision
             );
             violations.push(Violation { invariant: RULE_NAME, at: operation.ended, evidence });
         }

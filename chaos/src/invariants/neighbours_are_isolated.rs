@@ -38,9 +38,9 @@ impl Invariant for NamespacesAreIsolated {
         }
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
-                "an EtcdCluster in another namespace made the operator send {call} to the \
-                 scenario's cluster. The scenario's cluster has no allow-join annotation for that \
-                 namespace"
+                "the operator sent {call} to the cluster under test on behalf of an EtcdCluster \
+                 in another namespace. That namespace has no permission to join: the allow-join \
+                 annotation does not list it"
             )),
             _ => None,
         })

@@ -45,8 +45,8 @@ impl Invariant for ReadyCountIsAccurate {
         };
         let lasted = self.claim.report_if_overdue(READY_COUNT_GRACE_PERIOD, observed.at)?;
         Some(format!(
-            "the number of running pods was {running}, but the status reported {ready} ready members \
-             {lasted}"
+            "the status overstated the number of ready members (reported: {ready}, running pods: \
+             {running}) {lasted}"
         ))
     }
 }
@@ -68,8 +68,8 @@ mod tests {
         assert_eq!(rule.judge(&reported_ready(1, 3)), None);
         assert_eq!(rule.judge(&reported_ready(4, 3)), None);
         let evidence = rule.judge(&reported_ready(5, 3)).expect("a violation");
-        let expected = "the number of running pods was 1, but the status reported 3 ready members \
-                        for 4.0 s. The limit is 3 s";
+        let expected = "the status overstated the number of ready members (reported: 3, running \
+                        pods: 1) for 4.0 s. The limit is 3 s";
         assert_eq!(evidence, expected);
     }
 

@@ -151,8 +151,9 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "passes-over-gaps",
-        story: "drops the first file of the continuous backup. File names state a revision range, \
-                and the bug hides the gap by widening the range in the second file's name",
+        story: "drops the first file of the continuous backup, so its writes are lost. To hide \
+                the loss, the bug renames the second file so that it appears to cover the missing \
+                revisions",
         calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::dropped_log_file_bug),
     },

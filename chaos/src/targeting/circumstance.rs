@@ -3,7 +3,7 @@
 //! If several classes match a state, only the most specific one is used.
 
 use super::{AwaitedClusterState, name_of_variant};
-use crate::Observation;
+use crate::{Observation, faults::all_fault_definitions, world::STALE_READ_COUNTER_NAME};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClusterStateAtFault {
@@ -63,12 +63,46 @@ impl ClusterStateAtFault {
     pub fn label(self) -> &'static str {
         name_of_variant(&Self::ALL, &self)
     }
+
+    fn description(self) -> &'static str {
+        match self {
+            Self::NoCluster => "while no cluster exists",
+            Self::NobodyAnswers => "while no member responds",
+            Self::NoLeader => "while there is no leader",
+            Self::Unstarted => "while a new member has not started",
+            Self::Learner => "while there is a learner",
+            Self::PodGoing => "while a pod is terminating",
+            Self::Calm => "while the cluster is stable",
+            Self::UnderWay => "while the cluster is converging",
+        }
+    }
+}
+
+/// Returns the display text for a fuzzing coverage key. The keys themselves are fixed, because JSON reports use them.
+#[must_use]
+pub fn describe_coverage_key(key: &str) -> String {
+    if key == STALE_READ_COUNTER_NAME {
+        return "the operator read stale objects from an API server".to_owned();
+    }
+    let described = ClusterStateAtFault::ALL.into_iter().find_map(|(label, state)| {
+        let name = key.strip_suffix(label)?.trim_end();
+        let fault = all_fault_definitions().find(|fault| fault.name() == name)?;
+        Some(format!("fault `{}` {}", fault.words, state.description()))
+    });
+    described.unwrap_or_else(|| key.to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::{ClusterStateAtFault::*, *};
     use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
+
+    #[test]
+    fn coverage_keys_are_displayed_with_the_current_fault_syntax() {
+        let text = "fault `partition <member> for <duration>` while the cluster is stable";
+        assert_eq!(describe_coverage_key("cut off in calm"), text);
+        assert_eq!(describe_coverage_key("another key"), "another key");
+    }
 
     #[test]
     fn observation_gets_the_most_specific_circumstance() {

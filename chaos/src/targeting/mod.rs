@@ -15,7 +15,7 @@ pub mod victim;
 
 pub use self::{
     call::{NthOperatorCall, OperatorCall, OperatorKillTiming},
-    circumstance::ClusterStateAtFault,
+    circumstance::{ClusterStateAtFault, describe_coverage_key},
     damage::FaultDamageKind,
     trigger::{AwaitedClusterState, FaultTrigger},
     victim::{FaultTarget, FaultVictim, TargetRole},

@@ -170,7 +170,8 @@ impl OutgoingCallInterceptor for OperatorInterceptor {
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         if is_deletion(call) && !has_uid_precondition(body) {
-            let act = format!("the operator deleted {} without a UID precondition", call.path);
+            let path = call.path.trim_end_matches('?');
+            let act = format!("the operator deleted {path} without a UID precondition");
             self.state.lock().forbidden_acts.push(ForbiddenBehavior::BlindDeletion(act));
         }
         self.state.lock().forbidden_acts.extend(detect_cross_tenant_write(call, body));

@@ -49,7 +49,8 @@ impl FaultTargetValidator {
         if let Some((one, other)) = fault.target().zip(fault.peer()) {
             let is_the_same =
                 one == other && matches!(one, FaultTarget::Leader | FaultTarget::Ordinal(_));
-            let why = "this fault needs two different members, such as `the leader and a follower`";
+            let why = "this fault needs exactly two different members, as in `partition the \
+                       leader from a follower for 30s`";
             let has_group = one.selects_multiple_members() || other.selects_multiple_members();
             require_condition(!is_the_same && !has_group, why)?;
         }

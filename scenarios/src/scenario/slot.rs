@@ -200,7 +200,12 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
         }
         ["member", ordinal] => FaultTarget::Ordinal(parse_in_range(ordinal, 0, MAX_CLUSTER_SIZE)?),
         _ => {
-            let (found, expected) = (texts.join(" "), describe_expected_value("member"));
+            let found = match texts[..] {
+                // The second word belongs to the rest of the sentence.
+                [first, "for" | "from" | "after" | "and" | "permanently"] => first.to_owned(),
+                _ => texts.join(" "),
+            };
+            let expected = describe_expected_value("member");
             return Err(format!("`{found}` is not a valid fault target. Use {expected}"));
         }
     };
@@ -245,7 +250,7 @@ fn parse_title(text: &str) -> Result<SlotValue, String> {
 pub(super) fn describe_expected_value(slot: &str) -> &'static str {
     match slot {
         "size" => "a number of members",
-        "ordinal" => "the number at the end of the pod's name",
+        "ordinal" => "a pod ordinal such as `0`",
         "seed" => "a seed",
         "rate" => "a number of requests per second",
         "count" => "a number of requests",

@@ -314,12 +314,12 @@ impl ScenarioState {
         let why = match self.cluster.volumes {
             VolumeRetention::Kept => {
                 "this line expects the volumes to be gone, but this cluster's volumes are kept \
-                 after deletion. Either use `expect only volumes are left`, or append \
+                 after deletion. Either use `expect only volumes are left within 2m`, or append \
                  `, volumes deleted with it` to the `cluster` line"
             }
             VolumeRetention::Deleted => {
                 "this line expects the volumes to remain, but deleting this cluster also deletes \
-                 its volumes: use `expect nothing is left`"
+                 its volumes: use `expect nothing is left within 2m`"
             }
         };
         require_condition(volumes == self.cluster.volumes, why)

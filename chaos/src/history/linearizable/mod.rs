@@ -63,7 +63,8 @@ pub fn check_operations_with_budget(
     let mut findings = HistoryCheckFindings::default();
     for (key, operations) in keys {
         let reads = operations.iter().filter(|it| it.request == Request::Get).count();
-        let all = format!("the {} writes and {reads} reads of key {key}", operations.len() - reads);
+        let writes = operations.len() - reads;
+        let all = format!("the operations on key {key} (writes: {writes}, reads: {reads})");
         let steps = budget.max_steps(operations.len());
         let problem = prepare::build_linearizability_problem(&operations);
         match search::find_linearization(&problem, steps) {

@@ -117,7 +117,7 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
 
 pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     words: "restore the cluster to the restore target",
-    meaning: "the user restores the cluster to the revision saved by the step `record a restore \
+    meaning: "the user restores the cluster to the revision saved by the line `record a restore \
               target`. To prove that the data comes from the backup, the user first deletes all \
               keys and compacts etcd",
     tell: |state, _| {
@@ -172,7 +172,7 @@ static SAVE_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
 
 static RUN_SAVED_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
     words: "run the saved approval command",
-    meaning: "the user runs the `kubectl annotate` command that the step `save the approval \
+    meaning: "the user runs the `kubectl annotate` command that the line `save the approval \
               command` copied from the status, such as the approval of a quorum recovery. The \
               command runs even if the status no longer asks for it",
     tell: |state, _| {

@@ -1,7 +1,10 @@
 //! User actions on things other than the EtcdCluster: EtcdUsers, issuers, other objects, clusters and etcd members.
 
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
-use crate::{client::second_cluster_name, scenario::state::require_condition};
+use crate::{
+    client::second_cluster_name,
+    scenario::state::{ScenarioState, require_condition},
+};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_UNMANAGED_OBJECT,
@@ -160,7 +163,16 @@ pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-const EXTERNAL_MEMBERS_EXIST_ERROR: &str = "external members already exist at this point";
+const EXTERNAL_MEMBERS_EXIST_ERROR: &str =
+    "an earlier line already started external members, and a scenario can do that only once";
+
+pub(super) fn require_external_members(state: &ScenarioState) -> Result<(), String> {
+    let start = if state.size.is_some() { &ADD_EXTERNAL_MEMBERS } else { &START_EXTERNAL_CLUSTER };
+    let first = start.words.replace("<size>", "3");
+    let why = format!("there are no external members at this point: add `{first}` first");
+    let count = state.elsewhere.ok_or(why)?;
+    require_condition(count > 0, "no external members are left at this point: remove this line")
+}
 
 pub static START_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     words: "start an external etcd cluster of size <size>",
@@ -195,12 +207,14 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
 
 pub static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition {
     words: "remove the external members",
-    meaning: "the user lets the operator remove the external members from etcd. Their pods are \
-        first detached from their StatefulSet, so that they are not recreated",
+    meaning: "the user approves the removal of the external members (those of the etcd cluster \
+              that the EtcdCluster joined). The user first makes sure that their pods will not be \
+              recreated",
     tell: |state, _| {
         state.require_cluster()?;
-        let why = "there are no external members to remove at this point, because the cluster \
-            has not joined an external etcd cluster";
+        let why = "this line is valid only once after `create the cluster by joining the external \
+                   cluster`. For external members that were added in another way, use `delete the \
+                   external members`";
         require_condition(state.guest, why)?;
         (state.guest, state.elsewhere) = (false, Some(0));
         // The members restart once the external cluster's peer CA has been rotated out.
@@ -229,9 +243,7 @@ pub(crate) static DELETE_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     words: "delete the external members",
     meaning: "the external members are permanently deleted, but may remain in etcd's membership",
     tell: |state, _| {
-        let first = START_EXTERNAL_CLUSTER.words.replace("<size>", "3");
-        let why = format!("there are no external members at this point: add `{first}` first");
-        require_condition(state.elsewhere > Some(0), &why)?;
+        require_external_members(state)?;
         state.elsewhere = Some(0);
         Ok(())
     },

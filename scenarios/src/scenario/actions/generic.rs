@@ -154,9 +154,9 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
-    meaning: "from now on, the user runs each command that a status condition recommends, after \
-              this delay. The exception is the command that lets members restart without waiting \
-              for the maintenance window",
+    meaning: "from now on, the user runs the commands that status conditions recommend, after \
+              this delay. Unlike with `follow all advice`, the user never approves routine \
+              restarts, which can wait for the maintenance window",
     act: |user, _, it| Box::pin(follow_advice(user, it, false)),
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };

@@ -17,7 +17,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 fn require_external_cluster_with_tls(state: &ScenarioState) -> Result<(), String> {
     let first = RUN_EXTERNAL_TLS_CLUSTER.words.replace("<size>", "3");
-    let why = format!("there is no external cluster with TLS at this point: add `{first}` first");
+    let why = format!(
+        "this line needs an external cluster with TLS: begin the first step with `{first}`"
+    );
     require_condition(state.has_external_tls, &why)
 }
 
@@ -42,9 +44,7 @@ pub(crate) static ENABLE_PASSWORD_ON_EXTERNAL_CLUSTER: ActionDefinition = Action
         cluster later",
     tell: |state, _| {
         state.require_no_cluster()?;
-        let first = START_EXTERNAL_CLUSTER.words.replace("<size>", "3");
-        let why = format!("there is no external cluster at this point: add `{first}` first");
-        require_condition(state.elsewhere > Some(0), &why)
+        super::external::require_external_members(state)
     },
     act: |user, _, _| Box::pin(user.enable_external_etcd_password_auth()),
     ..ACTION_DEFAULTS

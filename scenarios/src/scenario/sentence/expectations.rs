@@ -73,9 +73,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     with_args(
         "expect the restore target is archived within <duration>",
-        "the continuous backup is running, and covers the point in time that an earlier `record a \
-         restore target` line saved. To allow for the upload, that point must be at least 45 s in \
-         the past",
+        "the continuous backup is running, and covers the point in time that the line `record a \
+         restore target` saved. The check itself waits until 45 s after that line, to allow for \
+         the upload",
         |values| sole_duration(values).map(|within| Expectation::MomentStored { within }),
     ),
     with_args(
@@ -167,8 +167,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     without_args(
         "expect the restore target is readable",
-        "clients can read every key that existed at the step `record a restore target`. Each key \
-         has the value it had then, unless a client has overwritten it since",
+        "clients can read every key that existed when the line `record a restore target` ran. \
+         Each key has the value it had then, unless a client has overwritten it since",
         Expectation::MomentReadable,
     ),
     without_args(

@@ -44,10 +44,9 @@ pub(super) static HEADER_SENTENCES: &[Sentence] = &[
     ),
     without_args(
         "unscripted",
-        "marks a scenario whose actions may be random, as in fuzzing. An action that cannot run \
-         is skipped instead of failing the run. Extra invariants apply: for example, the operator \
-         must accept every valid spec, and may lose writes only in a restore or recovery that the \
-         user requested",
+        "runs the scenario under the rules for fuzzer-generated scenarios. The harness skips any \
+         action that cannot run. It also checks extra invariants, for example that the operator \
+         accepts every valid spec and loses writes only in a requested restore or recovery",
         Statement::Unscripted,
     ),
     without_args(
