@@ -119,8 +119,8 @@ pub async fn approve_with_confirmation(
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let prompt = format!(
-        "{details}\nYou are about to approve {action}, so EtcdCluster {name} in namespace \
-         {namespace} can lose writes. If you confirm, this plugin sets the annotation for you"
+        "{details}\nYou are about to approve {action} for EtcdCluster {name} in namespace \
+         {namespace}. This action can lose writes"
     );
     if !APPROVALS_WITHOUT_DATA_LOSS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
         let why = format!("{action} was not approved. Confirm at the prompt, or pass --yes");

@@ -47,7 +47,10 @@ pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> Plug
     let status = wait_for_backup(backups, &created, &mut print).await?;
     if status.phase == BackupPhase::Failed {
         let why = status.message.unwrap_or_default();
-        return fail_with_message(format!("EtcdBackup {created} failed: {why}"));
+        return fail_with_message(format!(
+            "EtcdBackup {created} failed and will not be retried. Fix the cause, then run this \
+             command again. Cause: {why}"
+        ));
     }
     let revision = status.revision.unwrap_or_default();
     let location = status.location.unwrap_or_default();

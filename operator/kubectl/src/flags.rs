@@ -133,8 +133,8 @@ pub(crate) enum Command {
         #[arg(value_parser = parse_cluster_name)]
         name: String,
     },
-    /// Approve an action that the operator does not take automatically because it may lose data. Without WORD, list the
-    /// pending approvals.
+    /// Approve an action that the operator does not take automatically, such as a quorum recovery. Without WORD, list
+    /// the pending approvals.
     Approve {
         /// Name of the EtcdCluster.
         #[arg(value_parser = parse_cluster_name)]

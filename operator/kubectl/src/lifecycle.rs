@@ -65,8 +65,8 @@ pub async fn fence(
         let unfence = session.format_plugin_command("unfence", &format!("{name} {member}"));
         return Ok(match should_fence {
             true => format!(
-                "member {member} will stop as soon as that is safe{later}. Its pod and volume \
-                 are kept. To start the member again, run {unfence}\n"
+                "member {member} will stop as soon as that is safe{later}. The member's pod and \
+                 volume are kept. To start the member again, run {unfence}\n"
             ),
             false => format!("member {member} will start again{later}\n"),
         });

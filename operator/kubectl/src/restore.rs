@@ -125,9 +125,9 @@ fn prompt_for_point_in_time(cluster: &EtcdCluster, revision_or_time: &str) -> Pl
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = if cluster.spec.backup.as_ref().is_some_and(|it| it.continuous.is_some()) {
-            "point-in-time recovery is not available yet, because the operator has not reported \
-             that continuous backup has started. Try again later, name an EtcdBackup, or use \
-             @latest to restore the newest data in the backup store"
+            "restoring to a revision or time needs continuous backup, which the cluster's status \
+             does not show yet. Try again later. To restore now, name an EtcdBackup or use \
+             @latest: both work without continuous backup"
         } else if cluster.spec.backup.is_some() {
             "point-in-time recovery needs spec.backup.continuous, which is not set. Name an \
              EtcdBackup instead, or use @latest to restore the newest data in the backup store"

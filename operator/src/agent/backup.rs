@@ -341,6 +341,6 @@ mod tests {
         assert_eq!(lookup_outcome(later, true, &[("old", 5)]).await, "shop/demo/old");
         assert_eq!(lookup_outcome(later, true, &[("u", 8)]).await, "shop/demo/u");
         let refused = lookup_outcome(later, true, &[]).await;
-        assert!(refused.contains("No new backup is taken"), "{refused}");
+        assert!(refused.contains("takes no new snapshot"), "{refused}");
     }
 }

@@ -35,10 +35,10 @@ pub enum BackupError {
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup was copied from an earlier cluster, but the backup that it describes is not in the store.
     #[error(
-        "this EtcdBackup seems to be copied from an earlier cluster, for example by Velero, but \
-         its data is not in the store of cluster {0}. No new backup is taken. For a new backup, \
-         create another EtcdBackup. To restore the old one, give its location in \
-         spec.bootstrap.restore of a new cluster"
+        "this EtcdBackup seems to be a copy, for example from Velero, so it takes no new snapshot. \
+         Its original snapshot is not in the store of EtcdCluster {0}. For a new backup, create \
+         another EtcdBackup. If another store has the original, you can restore it with \
+         spec.bootstrap.restore in a new EtcdCluster"
     )]
     NotFound(String),
     #[error(transparent)]

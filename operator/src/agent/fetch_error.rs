@@ -117,9 +117,10 @@ pub enum BackupFetchError {
     /// The data directory to restore has etcd authentication enabled. The restore starts a temporary etcd on that
     /// directory to take a snapshot, and that etcd denies the request.
     #[error(
-        "the restore pod cannot read data directory {0}, because its etcd data requires a login. \
-         In spec.bootstrap.restore, remove `dataDir` and set `file` to the path of \
-         `member/snap/db` in that directory. That file may lack the last writes"
+        "the restore pod cannot read data directory {0}, because etcd authentication is enabled in \
+         that data. Restore the database file instead, which may lack the last writes. In \
+         spec.bootstrap.restore, remove `dataDir` and set `file` to the path of `member/snap/db` \
+         in that directory"
     )]
     Locked(String),
     /// The snapshot download from the sidecar etcd failed.
@@ -178,17 +179,18 @@ fn describe_rewrite_error(name: &str, why: &DatabaseRewriteError) -> String {
         DatabaseRewriteError::Unreadable(why) => {
             describe_unreadable_database(&format!("backup {name}"), why)
         }
-        DatabaseRewriteError::NotThere { .. } => format!(
-            "backup {name} cannot be restored as requested, because {why}. Choose a revision in \
-             that range"
-        ),
+        DatabaseRewriteError::NotThere { .. } => {
+            format!("{why}. To restore backup {name}, choose a revision in that range")
+        }
         DatabaseRewriteError::Leases(_) => format!(
             "backup {name} cannot be restored, because {why}. Restore a backup or revision that \
              has fewer leases"
         ),
-        DatabaseRewriteError::Later(_) => format!(
-            "the restore pod {why} named {name}. If the change log is damaged, restore a revision \
-             from before the damage, which loses all later writes. The error was"
+        DatabaseRewriteError::Later(cause) => format!(
+            "the restore pod {why} named {name}. Cause: {}. If this persists, that continuous \
+             backup file is probably damaged. Restore a revision from before the damage, which \
+             loses all later writes",
+            error_chain_to_string(&**cause)
         ),
         DatabaseRewriteError::Write(_) => format!(
             "the restore pod {why} of backup {name} to its emptyDir volume. Check the free disk \
@@ -211,11 +213,11 @@ fn describe_other_targets(
     match recommended {
         Some(BackupManifest { name, revision, .. }) => format!(
             "{nearest}. Restore backup \"{name}\" by name to get revision {revision}. That backup \
-             only approximates the requested time, so it may lack earlier writes or include later \
-             ones"
+             was not taken at exactly the requested time, so its data may be older or newer than \
+             you asked for"
         ),
         None => format!(
-            "{nearest}. Choose another restore target. Available backups: {}",
+            "{nearest}. Choose another restore target. The most recent full backups: {}",
             describe_backup_revisions(backups)
         ),
     }
@@ -290,26 +292,22 @@ pub struct LatestStateNotRestorableError {
 
 impl fmt::Display for LatestStateNotRestorableError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the latest state, revision {}, cannot be restored, because ", self.gap.known)?;
+        write!(f, "the latest revision, {}, needs ", self.gap.known)?;
         match (&self.backup, self.gap.restorable) {
-            (Some(name), _) => write!(f, "the snapshot of backup {name} is not in the store")?,
-            (None, Some(last)) => {
-                write!(f, "the change log file after revision {last} is not in the store")?
-            }
-            (None, None) => {
-                f.write_str("the full backup that the change log starts from is not in the store")?
-            }
+            (Some(name), _) => write!(f, "the snapshot of backup {name}")?,
+            (None, Some(last)) => write!(f, "the continuous backup file after revision {last}")?,
+            (None, None) => f.write_str("a full backup to start from")?,
         }
+        f.write_str(". That file is missing. If the store is still being replicated, wait. ")?;
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". Wait if the store is still being replicated. Otherwise, accept the loss of all \
-                 writes after revision {last}: set `to: {last}` in spec.bootstrap.restore, or \
-                 request `@{last}` instead of `@latest`"
+                "Otherwise, accept the loss of all writes after revision {last}. For a new \
+                 cluster, set `to: {last}` in spec.bootstrap.restore. For an in-place restore, \
+                 repeat your command with `@{last}` instead of `@latest`"
             ),
             None => f.write_str(
-                ". Wait if the store is still being replicated. Otherwise, restore an older \
-                 backup by name, which loses all later writes",
+                "Otherwise, restore an older backup by name, which loses all later writes",
             ),
         }
     }

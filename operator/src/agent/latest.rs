@@ -217,10 +217,10 @@ mod tests {
         let log_gap = vec![Backup(1, 10), Log(2, 11, 12), Log(4, 20, 25)];
         let orphaned_log = vec![Backup(1, 10), Recovery, Log(4, 21, 25)];
         for (objects, cause, advice) in [
-            (log_gap, "log file after revision 12", "`to: 12`"),
+            (log_gap, "file after revision 12", "`to: 12`"),
             (vec![Backup(1, 10), Manifest(3, 20)], "snapshot of backup b3", "`to: 10`"),
             (vec![Manifest(3, 20), Log(4, 21, 25)], "snapshot of backup b3", "older backup"),
-            (orphaned_log, "full backup that the change log starts from", "older backup"),
+            (orphaned_log, "a full backup to start from", "older backup"),
         ] {
             let error = latest_state(&objects).await.expect_err(cause);
             assert!(error.contains(cause) && error.contains(advice), "{error}");

@@ -51,8 +51,7 @@ pub(super) fn continuous_backup_status_reason_message(
                 .to_owned(),
         };
         let message = format!(
-            "the continuous backup stalled at {since}, and new writes are not being archived. \
-             {why}{}",
+            "the continuous backup stalled at {since}, so new writes are not protected. {why}{}",
             latest.unwrap_or_default()
         );
         return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));
@@ -62,7 +61,7 @@ pub(super) fn continuous_backup_status_reason_message(
     let since = continuous_backup_status(backups)?.since?.0;
     let message = format!(
         "new writes are archived every {interval}. Point-in-time recovery can restore the cluster \
-         to any time since {since}. The retention period is {keep}"
+         to any time in the last {keep} that is after {since}"
     );
     Some((true, "Continuous", message))
 }

@@ -260,9 +260,9 @@ impl Executor<'_> {
             }
             _ => true,
         };
-        let mut last = "no suitable voter is responding".to_owned();
+        let mut last = "no member that can handle the request is responding".to_owned();
         let voters = observed.responding_voter_endpoints().into_iter();
-        for (endpoint, _) in voters.filter(|(_, report)| is_eligible(report.member_id)) {
+        for (endpoint, report) in voters.filter(|(_, report)| is_eligible(report.member_id)) {
             match self.connections.connect(self.backend.etcd.as_ref(), endpoint).await {
                 Ok(client)
                     if matches!(endpoint, MemberEndpoint::Pod(_))
@@ -271,13 +271,14 @@ impl Executor<'_> {
                     return Ok(client);
                 }
                 Ok(_) => {
-                    last = "no suitable voter is available. An external voter did not return the \
-                        expected member list, so check that its client URL leads to this cluster"
-                        .to_owned();
+                    last = format!(
+                        "the request would go to external member {:x}, which did not return this \
+                         cluster's member list. Check that the member's client URL points to this \
+                         etcd cluster",
+                        report.member_id
+                    );
                 }
-                Err(why) => {
-                    last = format!("the operator cannot connect to a suitable voter: {why}")
-                }
+                Err(why) => last = format!("the operator cannot send the request to etcd: {why}"),
             }
         }
         Err(ActionDeferralReason::NobodyToAsk(last))

@@ -43,9 +43,9 @@ pub enum ActionDeferralReason {
     VolumeNotGrown(String),
     /// No node can mount the member's volume now, but the operator has no proof that the volume is permanently lost.
     #[error(
-        "the volume may become usable again if its node or zone comes back. If you know that the \
-         volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod \
-         {pod}` to replace the member"
+        "the operator is waiting, because a new or returning node may still be able to mount the \
+         volume. If you know that the volume is permanently lost, run `kubectl delete pvc {claim}` \
+         and `kubectl delete pod {pod}` to replace the member"
     )]
     Unproven { claim: String, pod: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.

@@ -301,7 +301,8 @@ fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String
         if live != Some(replicas) {
             let from = live.map_or("none".to_owned(), |live| live.to_string());
             let name = &desired.identity.name;
-            next.push(format!("scale StatefulSet {name} from {from} to {replicas} pods"));
+            let pods = if replicas == 1 { "pod" } else { "pods" };
+            next.push(format!("scale StatefulSet {name} from {from} to {replicas} {pods}"));
         }
     }
     next.extend(plan.action.as_ref().map(|it| it.describe(&desired.identity)));
@@ -335,8 +336,8 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
     if let Some(action) = plan.action.as_ref().filter(|_| !checks.is_empty()) {
         let step = action.describe(&desired.identity);
         notes.push(format!(
-            "the next step is to {step}. The operator takes it only if these conditions hold, \
-             which this command does not check: {}",
+            "the next step is to {step}. The operator will first confirm the following (not \
+             checked by this command): {}",
             checks.join("; ")
         ));
     }
@@ -350,7 +351,9 @@ fn describe_precondition(desired: &Desired, precondition: &Precondition) -> Stri
         Precondition::KeepsVolume(it) => {
             format!("the PVC with {}'s data is not being deleted", name(it))
         }
-        Precondition::LacksClaim(it) => format!("the PVC of {} is still unusable", name(it)),
+        Precondition::LacksClaim(it) => {
+            format!("{} has not gained a usable PVC in the meantime", name(it))
+        }
         other => other.to_string(),
     }
 }

@@ -77,13 +77,15 @@ fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSummary) -> fmt::Resu
 
 fn write_tls_summary(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Result {
     let shows = match (&tls.signer, tls.not_after) {
-        (Some(signer), Some(end)) => format!("a certificate issued by {signer}, valid until {end}"),
-        _ => "no certificate".to_owned(),
+        (Some(signer), Some(end)) => {
+            format!("presents a certificate issued by {signer}, valid until {end}")
+        }
+        _ => "is unreachable or serves no TLS".to_owned(),
     };
     match &tls.trusts {
         Some(list) => {
-            writeln!(f, "    tls     presents {shows}, and trusts the CAs in ConfigMap {list}")
+            writeln!(f, "    tls     {shows}, and trusts the CAs in ConfigMap {list}")
         }
-        None => writeln!(f, "    tls     presents {shows}, and requires no client certificate"),
+        None => writeln!(f, "    tls     {shows}, and requires no client certificate"),
     }
 }

@@ -147,20 +147,19 @@ impl CrdMonitor {
         let why = match done {
             Ok(CrdInstallOutcome::Already) => return None,
             Ok(CrdInstallOutcome::Now) => {
-                let details = match found {
-                    CrdState::Missing if self.has_checked => {
-                        format!("missing. {DELETED_CRD_WARNING}")
+                match found {
+                    CrdState::Missing if self.has_checked => info!(
+                        "installed the missing CustomResourceDefinition {name}. \
+                         {DELETED_CRD_WARNING}"
+                    ),
+                    CrdState::Missing => {
+                        info!("installed the missing CustomResourceDefinition {name}");
                     }
-                    CrdState::Missing => "missing".to_owned(),
-                    _ => {
-                        "outdated. It may have dropped newer fields, so apply your manifests again"
-                            .to_owned()
-                    }
-                };
-                info!(
-                    "the operator installed this release's CustomResourceDefinition {name}, which \
-                     was {details}"
-                );
+                    _ => info!(
+                        "upgraded the CustomResourceDefinition {name}. The API server may have \
+                         dropped fields that the old CRD lacked, so apply your manifests again"
+                    ),
+                }
                 return None;
             }
             Ok(CrdInstallOutcome::NotAllowed) => format!(

@@ -231,7 +231,7 @@ const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
     }),
     (
         "cluster_writes_stored",
-        "1 if continuous backup is storing every write within seconds, otherwise 0",
+        "1 if continuous backup is keeping up with the cluster's writes, otherwise 0",
         |it| it.writes_stored.map(i64::from),
     ),
     ("cluster_last_backup_timestamp_seconds", "Unix time of the latest backup", |it| {

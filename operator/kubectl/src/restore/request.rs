@@ -47,8 +47,8 @@ enum RestoreRequestError {
     #[error("your restore request was not submitted. The error was")]
     NotSubmitted(#[source] ClusterAccessError),
     #[error(
-        "the operator reported: {0}\nThe restore did not start. This plugin has withdrawn your \
-         request by removing the annotation"
+        "the operator reported: {0}\nThe restore did not start, and your request was withdrawn. \
+         Fix the problem above, then run this command again"
     )]
     Rejected(String),
     #[error(

@@ -44,8 +44,11 @@ pub(super) async fn forward_local_ports_to_members(
     }
     if ports.is_empty() {
         let status = session.format_plugin_command("status", &name);
-        let why = format!("no member of EtcdCluster {name} is running; run {status} to see why");
-        return fail_with_message(why);
+        let problem = match member {
+            Some(member) => format!("member {member} of EtcdCluster {name} is not running"),
+            None => format!("no member of EtcdCluster {name} is running"),
+        };
+        return fail_with_message(format!("{problem}; run {status} to see why"));
     }
     Ok(ports)
 }

@@ -52,8 +52,9 @@ impl ChangeLogAwaitingFullBackup {
         }
         info!(
             from_revision = from,
-            "the change log has a gap, so the operator will take a full backup. Until that backup \
-             is complete, new writes are archived but cannot be restored"
+            "the continuous backup has a gap, so the operator will take a full backup. Writes \
+             after the gap are being uploaded, but you cannot restore them until the full backup \
+             completes"
         );
         Ok(Some(detached))
     }
@@ -83,7 +84,7 @@ impl ChangeLogAwaitingFullBackup {
         writer: &mut ChangeLogWriter,
     ) -> ArchiverError {
         let first = self.from + 1;
-        let why = format!("the change log has a gap before revision {first}");
+        let why = format!("the continuous backup has a gap before revision {first}");
         writer.upload_log_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
     }
 }

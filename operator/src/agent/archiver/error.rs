@@ -32,13 +32,13 @@ pub enum ArchiverError {
     #[error("{0}, {FULL_BACKUP_NEEDED_MESSAGE}")]
     NoBackup(String),
     #[error(
-        "the last change log file cannot be read, {FULL_BACKUP_NEEDED_MESSAGE}. Reading {} failed \
-         with: {}",
+        "the continuous backup's last file cannot be read, {FULL_BACKUP_NEEDED_MESSAGE}. Reading \
+         {} failed with: {}",
         .0, error_chain_to_string(.1)
     )]
     Damaged(String, #[source] ChangeLogReadError),
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
-    #[error("the cluster does not match the change log: {0}")]
+    #[error("the cluster does not match its continuous backup: {0}")]
     OtherHistory(String),
     /// The archiver lost its connection to the cluster, and gave up reconnecting.
     #[error(
@@ -68,7 +68,7 @@ pub enum ArchiverError {
     /// The HTTP server for `/readyz` and `/metrics` cannot bind its address.
     #[error("failed to listen on {0}")]
     Listen(SocketAddr, #[source] io::Error),
-    #[error("failed to compress or encrypt the change log")]
+    #[error("failed to compress or encrypt a continuous backup file")]
     Packing(#[from] io::Error),
 }
 

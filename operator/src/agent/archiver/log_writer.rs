@@ -25,10 +25,8 @@ use crate::{
     etcd::{EtcdCallError, MemberClient},
 };
 
-const POD_REPLACEMENT_NOTE: &str =
-    "If a restore or quorum recovery caused this, the operator fixes it automatically";
-const RECOVERIES_FLAG_HINT: &str =
-    "If you run the agent yourself, set --recoveries to the number of quorum recoveries";
+const POD_REPLACEMENT_NOTE: &str = "This is expected after a restore or quorum recovery, and the \
+    operator then restarts continuous backup. Otherwise, check whether the cluster has lost data";
 
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;
@@ -131,7 +129,7 @@ impl ChangeLogWriter {
         let (last, known) = (self.last_revision(), self.history);
         if cluster_history != known {
             let what = format!(
-                "the etcd cluster ID is now {:x}, but the log is from cluster {:x}. \
+                "the etcd cluster ID is now {:x}, but the backup is from cluster {:x}. \
                  {POD_REPLACEMENT_NOTE}",
                 cluster_history.cluster, known.cluster
             );
@@ -139,8 +137,8 @@ impl ChangeLogWriter {
         }
         if revision < last {
             return Err(ArchiverError::OtherHistory(format!(
-                "the log ends at revision {last}, but the cluster is only at revision {revision}. \
-                 {POD_REPLACEMENT_NOTE}. {RECOVERIES_FLAG_HINT}"
+                "the backup ends at revision {last}, but the cluster is only at revision \
+                 {revision}. {POD_REPLACEMENT_NOTE}"
             )));
         }
         Ok(())
@@ -177,8 +175,8 @@ impl ChangeLogWriter {
             let last = self.last_revision();
             if revision == last && !self.matches_last_archived_revision(&writes) {
                 let what = format!(
-                    "the cluster's writes at revision {last} differ from those in the log. \
-                     {POD_REPLACEMENT_NOTE}. {RECOVERIES_FLAG_HINT}"
+                    "the cluster's writes at revision {last} differ from those in the backup. \
+                     {POD_REPLACEMENT_NOTE}"
                 );
                 return Err(ArchiverError::OtherHistory(what));
             }

@@ -187,7 +187,7 @@ impl LogArchiver<'_> {
             // The next backup is likely to be outrun in the same way.
             self.start_change_log_at_current_revision(&member, history).await?;
         }
-        let why = format!("the change log stops at revision {last} because {obstacle}");
+        let why = format!("the continuous backup stops at revision {last} because {obstacle}");
         Err(ArchiverError::NoBackup(why).into())
     }
 
@@ -233,18 +233,20 @@ impl LogArchiver<'_> {
             |last| revision - last <= MAX_REVISIONS_BEHIND_TO_RESUME && !self.is_log_stuck;
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
-            return needed(format!(
-                "the store has no full backup that the change log can start from (etcd cluster ID \
-                 {:x}, quorum recovery count {})",
-                history.cluster, history.recoveries
-            ));
+            info!(
+                cluster_id = format!("{:x}", history.cluster),
+                recoveries = history.recoveries,
+                "no full backup matches this etcd cluster ID and number of quorum recoveries"
+            );
+            let why = "the store has no full backup that continuous backup can start from";
+            return needed(why.to_owned());
         };
         let (last, origin) = (position.last, position.origin);
         if revision - last > MAX_REVISIONS_BEHIND_TO_RESUME {
             self.start_change_log_at_current_revision(member, history).await?;
             return needed(format!(
-                "the change log, at revision {last}, is too far behind the cluster's revision \
-                 {revision}"
+                "the continuous backup, at revision {last}, is too far behind the cluster's \
+                 revision {revision}"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;

@@ -24,10 +24,8 @@ pub(super) fn select_member_and_store(
         resolve_cluster_and_store(seen).map_err(|why| (BackupWaitReason::NotStarted, why))?;
     let member = select_snapshot_member(seen.backup, cluster, attempt).ok_or_else(|| {
         let name = &seen.backup.spec.cluster_ref.name;
-        let why = format!(
-            "no member of EtcdCluster {name} is healthy. The backup will start when a member is \
-             healthy"
-        );
+        let why =
+            format!("no member of EtcdCluster {name} is healthy, so no snapshot can be taken");
         (BackupWaitReason::NoHealthyMember, why)
     })?;
     Ok((member.name.clone(), store.clone()))
@@ -45,8 +43,8 @@ fn resolve_cluster_and_store<'a>(
     if cluster.spec.encryption_unclear {
         return Err(format!(
             "EtcdCluster {name} requests encryption of backups, but has an invalid spec. The \
-             backup is on hold, because it might otherwise be stored unencrypted. Fix the errors \
-             listed in the EtcdCluster's Ready condition"
+             operator takes no backups with that spec, because they might be stored unencrypted. \
+             Fix the errors listed in the EtcdCluster's Ready condition"
         ));
     }
     let store = match &seen.backup.spec.store {

@@ -27,8 +27,8 @@ use crate::{
     validate::image_repository,
 };
 
-const NO_BACKUP_FOR_DRILL_MESSAGE: &str = "the drill could not start, because this cluster has no \
-    completed EtcdBackup object left. Files in the store are not enough, so create a new backup";
+const NO_BACKUP_FOR_DRILL_MESSAGE: &str = "this cluster has no completed EtcdBackup object left. A \
+    drill needs one, even if the backup files are still in the store. Create a new EtcdBackup";
 
 impl Executor<'_> {
     /// Starts a drill (restore test) of `backup`, and returns the new value of `status.backup.drill`: `started` on
