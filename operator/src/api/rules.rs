@@ -167,9 +167,10 @@ fn error_if_secret_name_is_private_key(
 ) -> Option<String> {
     secret.filter(|it| contains_age_secret_key(&it.name)).map(|_| {
         format!(
-            "{path}.identitySecretRef contains an age secret key instead of the name of a Secret. The \
-             key may have been exposed. Store the key in a Secret, and write the name of that \
-             Secret here"
+            "{path}.identitySecretRef contains an age secret key instead of the name of a Secret. \
+             Move the key into a Secret, and write that Secret's name here. The key may have been \
+             exposed, so keep it only to read existing backups. Encrypt new backups with a new \
+             key"
         )
     })
 }
@@ -264,12 +265,12 @@ impl Store {
         if kinds.into_iter().filter(|it| *it).count() != 1 {
             let named = ["s3", "gcs", "azure", "volume"].into_iter().zip(kinds);
             let named: Vec<&str> = named.filter(|(_, is)| *is).map(|(name, _)| name).collect();
-            let named = match named[..] {
-                [] => String::new(),
-                _ => format!(", but has {}: set the unwanted fields to null", named.join(" and ")),
-            };
-            errors
-                .push(format!("{path} must have exactly one of s3, gcs, azure and volume{named}"));
+            let rule = format!("{path} must have exactly one of s3, gcs, azure and volume");
+            if named.is_empty() {
+                return vec![format!("{rule}, but has none")];
+            }
+            let named = named.join(" and ");
+            errors.push(format!("{rule}, but has {named}: set the unwanted fields to null"));
         }
         errors.extend(self.find_credentials_problem().map(|what| format!("{path} {what}")));
         let s3 = self.s3.as_ref().and_then(|it| it.endpoint.as_ref());

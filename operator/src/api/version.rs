@@ -280,8 +280,8 @@ impl EtcdVersion {
     pub fn known_issue_warning(self) -> Option<&'static str> {
         let (first, last) = WATCH_MEMORY_BUG_VERSIONS;
         (first..=last).contains(&self).then_some(
-            "warning: the target version needs up to 2.6 times the memory with many watches, so \
-             prefer 3.6.9 or later",
+            "warning: a bug in the target version makes watches use more memory, so prefer 3.6.9 \
+             or later",
         )
     }
 

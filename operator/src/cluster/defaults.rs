@@ -70,8 +70,9 @@ impl EtcdDefaultsProfile {
                 "raise spec.options.quotaBackendBytes (if the volumes have enough free space)"
             }
             Self::Lasting | Self::Bounded => {
-                "raise spec.storage.size. The default quota grows with it, up to 8 GiB. For a \
-                 custom or larger quota, also raise spec.options.quotaBackendBytes"
+                "raise spec.storage.size to get a larger quota. If you have set \
+                 spec.options.quotaBackendBytes, or need a quota above 8 GiB, raise that field \
+                 too"
             }
         }
     }

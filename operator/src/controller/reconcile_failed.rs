@@ -15,7 +15,7 @@ pub enum ReconcileFailed {
     #[error(transparent)]
     Invalid(#[from] InvalidSpec),
     /// The caches are closed because the operator is shutting down.
-    #[error("the reconcile was interrupted, which is normal while the operator shuts down")]
+    #[error("failed to load the operator's cache")]
     Caches(#[from] CachesClosed),
     /// The plan failed the safety audit, which is a planner bug. The plan is not executed.
     #[error(

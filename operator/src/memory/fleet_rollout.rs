@@ -110,9 +110,10 @@ impl FleetRolloutLimiter {
                     namespace,
                     cluster,
                     ordinal = slot.restarted.as_ref().map(|it| it.ordinal),
-                    "an operator upgrade changed the pod template, and a member of this cluster \
-                     has not recovered from its restart. See the cluster's status for the cause. \
-                     This failure counts toward the limit that halts the rollout to other clusters"
+                    "a member of this cluster has not recovered from its restart for an operator \
+                     upgrade. See the cluster's status for the cause. Once rolloutMaxFailures \
+                     clusters (default 1) have failed in this way, the operator holds back the \
+                     restarts of other clusters"
                 );
             }
         }
@@ -122,8 +123,8 @@ impl FleetRolloutLimiter {
         let why = if slots.contains_key(cluster) {
             return None;
         } else if is_affected && failures >= self.limits.max_failures {
-            "the rollout is halted. Another cluster is not healthy yet after its restart, and the \
-             operator's log names that cluster"
+            "these restarts are halted, because another cluster is not healthy yet after its \
+             restart. The operator's log names that cluster"
         } else if slots.len() - failures >= self.limits.width {
             "only a limited number of clusters may restart at once"
         } else {

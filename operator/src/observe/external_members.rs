@@ -70,8 +70,7 @@ impl ExternalMembers {
     pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| {
-            let why = "the operator has not queried spec.bootstrap.join.endpoints yet. No action \
-                is needed";
+            let why = "the operator has not queried spec.bootstrap.join.endpoints yet";
             ExternalClusterToJoin { endpoints: join.endpoints.clone(), found: Err(why.to_owned()) }
         });
         let members = observed.status.members.iter();

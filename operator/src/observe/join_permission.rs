@@ -29,21 +29,21 @@ use crate::{
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum JoinDenied {
     #[error(
-        "the target cluster belongs to an EtcdCluster in another namespace, whose owner must \
+        "the existing cluster belongs to an EtcdCluster in another namespace, whose owner must \
          approve the join with `kubectl annotate etcdcluster {target} \
          {ALLOW_JOIN_ANNOTATION}={joiner}`. If that annotation already lists other clusters, \
          append `,{joiner}` to its value instead"
     )]
     NoConsent { target: String, joiner: String },
     #[error(
-        "the target cluster may belong to an EtcdCluster in another namespace. The operator has no \
-         permission to check whether its owner approves the join. To allow the join, ask the \
-         operator's administrator to add the hosts of the target's peer URLs to \
+        "the existing cluster may belong to an EtcdCluster in another namespace, which the \
+         operator has no permission to read. The operator's administrator must therefore approve \
+         the join. Ask them to add the hosts of the existing cluster's peer URLs to \
          --allowed-join-targets"
     )]
     Forbidden,
     #[error(
-        "the target cluster may belong to an EtcdCluster in another namespace, whose owner would \
+        "the existing cluster may belong to an EtcdCluster in another namespace, whose owner would \
          have to approve the join. The operator got an error while checking this, and retries the \
          check"
     )]

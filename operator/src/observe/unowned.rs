@@ -226,9 +226,8 @@ fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
-            "an earlier EtcdCluster {} with UID {uid}, whose members may still be running. To keep \
-             their data, create an EtcdCluster with another name and set its spec.bootstrap.join \
-             or spec.bootstrap.restore",
+            "an earlier EtcdCluster {} (UID {uid}). Its members may still be running, and their \
+             data carries over only through spec.bootstrap.join or spec.bootstrap.restore",
             identity.name
         ),
         (None, None) => "an unknown owner (it has no owner reference)".to_owned(),

@@ -104,7 +104,7 @@ pub(super) fn compute_conditions(
     all.extend(
         backed_up.map(|(holds, reason, message)| new_condition(BACKED_UP, holds, reason, message)),
     );
-    all.extend(observed.certificates.as_ref().map(|it| certificates_condition(it, now)));
+    all.extend(observed.certificates.as_ref().map(|it| certificates_condition(desired, it, now)));
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
 }
 
@@ -167,7 +167,11 @@ fn missing_certificate_message(why: &str) -> String {
     format!("clients are served without TLS because there is no certificate. Reason: {why}")
 }
 
-fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Condition {
+fn certificates_condition(
+    desired: &Desired,
+    state: &CertificatesState,
+    now: Timestamp,
+) -> Condition {
     let valid =
         |holds, reason, message: String| new_condition(CERTIFICATES_VALID, holds, reason, message);
     match (&state.trouble, state.not_after) {
@@ -176,6 +180,10 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
             let message =
                 format!("the members' certificate expired at {}", truncate_to_seconds(end));
             valid(false, "Expired", message)
+        }
+        // The operator has replaced the lost CAs, so the TLS setup was updated.
+        (Some(why), Some(_)) if desired.withholds_lost_ca_restarts => {
+            valid(false, "Refused", why.clone())
         }
         (Some(why), Some(_)) => valid(
             false,
@@ -200,10 +208,7 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
 pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     let message = match phase {
         Phase::Running if available => "the cluster matches its spec",
-        Phase::Running => {
-            "the cluster has been set up, but is not serving requests now: see the condition \
-             Available"
-        }
+        Phase::Running => "the cluster is not fully available: see the condition Available",
         Phase::Stopped => "the cluster is scaled to 0",
         Phase::Creating => "the cluster is being created",
         Phase::Scaling => "members are being added or removed",
@@ -235,8 +240,8 @@ fn paused_or_restoring_message(
         }
         (Phase::Creating, false) if is_restoring => "the cluster is being restored from a backup",
         (Phase::Creating, true) if is_reverting => {
-            "a restore from a backup was cancelled, but the cluster is paused, so the return to \
-             its previous data is on hold: see the condition Progressing"
+            "the cluster is paused, so the rollback of a cancelled restore is on hold: see the \
+             condition Progressing"
         }
         (Phase::Creating, true) if is_restoring => {
             "the cluster is paused, so restoring it from a backup is on hold: see the condition \
@@ -247,12 +252,12 @@ fn paused_or_restoring_message(
              Progressing"
         }
         (Phase::Scaling, true) => {
-            "the cluster is paused, so the operator adds and removes no members: see the \
-             condition Progressing"
+            "the cluster is paused, so adding or removing members is on hold: see the condition \
+             Progressing"
         }
         (Phase::Upgrading, true) => {
-            "the cluster is paused, so the operator restarts no members: see the condition \
-             Progressing"
+            "the cluster is paused, so the rolling update of its members is on hold: see the \
+             condition Progressing"
         }
         (Phase::Running, true) if plan.on_hold.is_some() => {
             "the cluster is paused, so a change is on hold: see the condition Progressing"
@@ -310,15 +315,7 @@ fn available_condition(
     let (voters, healthy) =
         external_members::count_all_and_healthy_managed_voters(desired, observed, gate);
     if external_members::has_external_voters(desired, observed) && healthy == 0 {
-        let why = if voters == 0 {
-            "none of this operator's members is a voter"
-        } else {
-            "none of this operator's voters is healthy"
-        };
-        let message = format!(
-            "only the external members (not run by this operator) serve requests, because {why}. \
-             For the next step, see the condition Progressing"
-        );
+        let message = no_healthy_managed_voter_message(observed, voters > 0);
         return new_condition(AVAILABLE, false, REASON_JOINING, message);
     }
     // The membership is known because a majority has just confirmed a read.
@@ -341,6 +338,18 @@ fn available_condition(
         None => "no member can confirm that the cluster has quorum".to_owned(),
     };
     new_condition(AVAILABLE, false, reason, message)
+}
+
+fn no_healthy_managed_voter_message(observed: &Observed, has_managed_voters: bool) -> String {
+    let problem = match has_managed_voters {
+        true => "none of this operator's voters is healthy",
+        false => "none of this operator's members is a voter",
+    };
+    let service = match observed.membership.is_quorum_confirmed() {
+        true => "Only the external members (not run by this operator) serve requests",
+        false => "The operator cannot confirm that the cluster has quorum",
+    };
+    format!("{problem}. {service}. For the next step, see the condition Progressing")
 }
 
 /// Whether the cluster is still bootstrapping: it has no cluster ID yet, or is waiting for its initial members. A

@@ -16,7 +16,8 @@ pub(super) fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> O
     let id = reports.find_map(|report| report.member_ids_with_nospace_alarm().next())?;
     let identity = &desired.identity;
     let quota = format!("its quota of {} MiB", enforced_quota_bytes(desired, observed) >> 20);
-    let advice = desired.defaults.advice_for_raising_quota();
+    let unpause = if desired.paused { "unpause the cluster and " } else { "" };
+    let advice = format!("{unpause}{}", desired.defaults.advice_for_raising_quota());
     let full = observed.membership.members().unwrap_or_default().iter().find(|it| it.id == id);
     let (member, quota, advice) = match full {
         None => ("a member".to_owned(), quota.as_str(), advice),
@@ -25,7 +26,7 @@ pub(super) fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> O
             None => (
                 format!("external member {}", identity.external_member_name(id, &full.name)),
                 "its quota",
-                "raise that member's --quota-backend-bytes",
+                "raise that member's --quota-backend-bytes".to_owned(),
             ),
         },
     };
@@ -36,14 +37,14 @@ pub(super) fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> O
     let upgrade = if is_safe {
         ""
     } else {
-        "you must defragment, which can lose data in this etcd version. First upgrade to the \
-         latest patch release. Then "
+        "first upgrade etcd to the latest patch release, because defragmenting can lose data in \
+         the current version. Then "
     };
     let rest = describe_steps_after_compaction(desired, observed);
     Some(format!(
-        "the database of {member} has reached {quota}, and etcd rejects writes. To allow more \
-         data, {advice}. To free space instead, {upgrade}delete keys and run this command as is: \
-         `{COMPACT_COMMAND}`. {rest}"
+        "the database of {member} has reached {quota}, and etcd rejects writes. Option 1 (allow \
+         more data): {advice}. Option 2 (free space): {upgrade}delete keys and run this command as \
+         is: `{COMPACT_COMMAND}`. {rest}"
     ))
 }
 
@@ -52,17 +53,19 @@ fn describe_steps_after_compaction(desired: &Desired, observed: &Observed) -> St
     let paused = desired.paused.then_some("the cluster is paused");
     if let Some(when) = why_database_space_is_unmanaged(desired, observed).or(paused) {
         return format!(
-            "The operator does not defragment or disarm alarms while {when}. Run etcdctl defrag on \
-             each member yourself. Once there is room, run etcdctl alarm disarm"
+            "Then run etcdctl defrag on each member. With either option, run etcdctl alarm disarm \
+             once there is room. The operator does not defragment or disarm for you, because \
+             {when}"
         );
     }
     let steps = match desired.defragmentation {
         Defragmentation::Automatic => {
-            "The operator then defragments the members and disarms the NOSPACE alarm"
+            "The operator then defragments the members. With either option, it disarms the NOSPACE \
+             alarm once there is room"
         }
         Defragmentation::Disabled => {
-            "Then run etcdctl defrag on each member. Once there is room, the operator disarms the \
-             NOSPACE alarm"
+            "Then run etcdctl defrag on each member. With either option, the operator disarms the \
+             NOSPACE alarm once there is room"
         }
     };
     steps.to_owned()

@@ -52,7 +52,9 @@ pub fn quorum_lost_status(
 ) -> EtcdClusterStatus {
     let (running, voters) = count_running_and_total_voters(cluster.as_ref(), previous, pods);
     let needed = quorum_size(voters);
-    let why = format!("{running} of {voters} voters are running, and quorum needs {needed}");
+    let noun = if voters == 1 { "voter" } else { "voters" };
+    let verb = if running == 1 || voters == 1 { "is" } else { "are" };
+    let why = format!("{running} of {voters} {noun} {verb} running, and quorum needs {needed}");
     let waiting = Waiting::MembershipUnknown { why, trouble: None, advice: None };
     let mut all = vec![
         conditions::new_condition(AVAILABLE, false, REASON_QUORUM_LOST, waiting.to_string()),

@@ -31,11 +31,12 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
         None if set.is_some_and(|set| !pod_template_requires_client_certs(set)) => return,
-        None => "the edited spec no longer requires client certificates, but EtcdUsers log in by \
-            certificate only. The operator cannot list EtcdUsers to check that there are none, so \
-            the edit waits. If this message persists, install the CRDs and the ClusterRole of this \
-            operator release"
-            .to_owned(),
+        None => {
+            "the operator cannot list EtcdUsers. It must check that none exist before it stops \
+            requiring client certificates. If this message persists, install the CRDs and the \
+            ClusterRole of this operator release"
+                .to_owned()
+        }
         Some(users) => {
             let name = desired.identity.name.as_str();
             let is_synced = |user: &&Arc<EtcdUser>| {
@@ -43,14 +44,13 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
             };
             let names: Vec<String> =
                 users.iter().filter(is_synced).map(|it| it.name_any()).collect();
-            if names.is_empty() {
-                return;
-            }
-            let (noun, verb) = match names.len() {
-                1 => ("EtcdUser", "authenticates"),
-                _ => ("EtcdUsers", "authenticate"),
+            let (noun, names, verb) = match names.as_slice() {
+                [] => return,
+                [only] => ("EtcdUser", only.clone(), "authenticates"),
+                [rest @ .., last] => {
+                    ("EtcdUsers", format!("{} and {last}", rest.join(", ")), "authenticate")
+                }
             };
-            let names = names.join(", ");
             format!(
                 "the edited spec no longer requires client certificates, but {noun} {names} {verb} \
                  by certificate only. To apply the edit, first delete the {noun}"

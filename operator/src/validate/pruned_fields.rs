@@ -93,40 +93,41 @@ fn join_field_paths(fields: &[String]) -> String {
 
 /// Explains a validation error that is caused by restored fields, which the user cannot see in the spec.
 pub(super) fn explain_conflict(error: &InvalidSpec, lost: &[String]) -> InvalidSpec {
-    let cause = format!(
-        "An older CRD dropped {} from the spec, but the operator still uses a saved copy. Install \
-         the current CRD, undo your edit, and add the dropped settings back. Once that spec is \
-         accepted, repeat the edit and remove only the setting that conflicts",
+    InvalidSpec::Fields(format!(
+        "your latest spec edit conflicts with a hidden setting. An older CRD dropped {} from the \
+         spec, but the operator still uses a saved copy. Step 1: install the current CRD. Step 2: \
+         apply your complete manifest from before the edit, and wait until this message clears. \
+         Step 3: redo the edit in a way that avoids this error: {error}",
         join_field_paths(lost)
-    );
-    InvalidSpec::Fields(SpecError::join_as_sentences(&[error.to_string(), cause]))
+    ))
 }
 
 /// Explains that the tenant policy forbids restored fields, which the user can neither remove nor add back.
 pub(super) fn explain_policy_violation(errors: &[SpecError], lost: &[String]) -> InvalidSpec {
-    let advice = format!(
-        "You cannot remove the field yet: an older CRD dropped {} from the spec, and the operator \
-         uses a saved copy. Install the current CRD. Then, in one edit, add all dropped settings \
-         back and set the field to an allowed value",
-        join_field_paths(lost)
-    );
-    InvalidSpec::Fields(SpecError::join_as_sentences(&[
-        SpecError::join_as_sentences(errors),
-        advice,
-    ]))
+    // The usual advice is often to remove the field, which is not in the spec.
+    let violations: Vec<&str> = errors
+        .iter()
+        .filter_map(|it| it.message.split(SpecError::POLICY_ADVICE_SEPARATOR).next())
+        .collect();
+    InvalidSpec::Fields(format!(
+        "an older CRD dropped {fields} from the spec, so the operator uses a saved copy. In that \
+         copy, {violations}. Install the current CRD. Then, in one edit, add {fields} back with \
+         allowed values (see docs/operator/multi-tenancy.md)",
+        fields = join_field_paths(lost),
+        violations = SpecError::join_as_sentences(&violations)
+    ))
 }
 
 pub(super) fn pruned_fields_message(lost: &[String]) -> String {
     let off = if lost.iter().any(|it| it == "tls") {
-        ". If you left out spec.tls on purpose to turn TLS off, write `tls: {mode: Disabled}` \
-         instead"
+        ". TLS stays as it was. To turn it off, write `tls: {mode: Disabled}`"
     } else {
         ""
     };
     format!(
-        "the API server dropped {} from the spec, because an older CRD was installed. For now, the \
-         operator uses its own copy of the previous settings. Install the current CRD, then add \
-         the dropped fields to the spec again{off}",
+        "the API server dropped {} from the spec, because an older CRD was installed. The operator \
+         still uses the dropped settings. Install the current CRD, then add those settings to the \
+         spec again{off}",
         join_field_paths(lost)
     )
 }

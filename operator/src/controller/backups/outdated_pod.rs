@@ -58,9 +58,9 @@ impl BackupPodSettings<'_> {
         } else if is_stuck
             && annotation(SETTINGS_HASH_ANNOTATION).is_some_and(|it| *it != self.hash())
         {
-            "the backup pod could not start. Its settings are now outdated, so the operator \
-             discarded it. If attempts remain, the next one uses the current EtcdCluster, \
-             EtcdBackup and operator image"
+            "the backup pod could not start. The EtcdCluster, EtcdBackup or operator image has \
+             changed since the pod was created, so the operator discarded the pod. Any further \
+             attempt uses the new settings"
         } else {
             return;
         };

@@ -22,9 +22,9 @@ pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secr
     spec.tls to be set. Add `tls: {}` to the spec, or `tls: {mode: Preferred}` if some clients \
     connect without TLS";
 
-const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits, because members that the operator \
-    does not manage may not trust the new CAs. Remove those external members soon, or the peer \
-    certificates may expire. Watch the expiry date in status.tls.notAfter";
+const ROTATION_POSTPONED_MESSAGE: &str = "the cluster has new CAs, but the CA rotation waits: \
+    external members (not run by this operator) may not trust them. The peer certificates may \
+    expire during this wait. Remove the external members before the date in status.tls.notAfter";
 
 /// The EtcdCluster settings that determine how the operator uses the Secret in `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Copy, Hash)]
@@ -205,9 +205,10 @@ impl CertificateReconciler<'_> {
         };
         if active.is_none() && !join.is_membership_unknown && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
-                "Secret {} is missing or damaged. It held the peer CA of the etcd cluster that \
-                 this cluster joined. Restore that Secret, or point spec.bootstrap.join.secretRef \
-                 at the credentials that you used for the join, including peer-ca.crt",
+                "Secret {} is missing or damaged. Option 1: restore that Secret. Option 2: let the \
+                 operator rebuild it from the credentials that you used to join the existing \
+                 cluster. For that, set spec.bootstrap.join.secretRef to a Secret with those \
+                 credentials, including peer-ca.crt",
                 self.desired.identity.tls_secret_name()
             )));
         }

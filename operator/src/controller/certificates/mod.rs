@@ -191,11 +191,17 @@ impl CertificateReconciler<'_> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_object_owned_by_cluster::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
-        let missing = || {
-            format!(
-                "Secret {name} is missing or damaged, and the operator does not \
-             recreate it while the cluster is paused. Restore the Secret, or unpause the cluster"
-            )
+        let had_tls = kept.is_some()
+            || !self.accepted.is_empty()
+            || self.cluster.status.as_ref().is_some_and(|it| it.tls.is_some());
+        let missing = || match had_tls {
+            true => format!(
+                "Secret {name} is missing or damaged. Restore it if you have a copy. Otherwise the \
+                 operator recreates it, but not while the cluster is paused"
+            ),
+            false => {
+                format!("the operator does not create Secret {name} while the cluster is paused")
+            }
         };
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
         let copy = kept.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
@@ -410,18 +416,15 @@ impl CertificateReconciler<'_> {
                  field to false"
             )
         } else {
-            let advice = if own.authorities.is_empty() {
-                "To accept them, add the issuer's CA as ca.crt to the server certificate's Secret, \
-                 and set spec.tls.trustIssuerForClients to true. To silence this note instead, set \
-                 the field to false"
-            } else {
-                "Rejecting them is the default for a new or recreated cluster. To accept them, set \
-                 spec.tls.trustIssuerForClients to true. To silence this note instead, set it to \
-                 false"
+            let add_ca = match own.authorities.is_empty() {
+                true => ", and add the issuer's CA as ca.crt to the server certificate's Secret",
+                false => "",
             };
             format!(
-                "the members reject client certificates signed by {signer}, the issuer of the \
-                 server certificate. {advice}"
+                "spec.tls.trustIssuerForClients is not set, so the members reject client \
+                 certificates signed by {signer}, the issuer of the server certificate. If you \
+                 intend that, set the field to false to silence this note. Otherwise set it to \
+                 true{add_ca}"
             )
         })
     }

@@ -88,9 +88,9 @@ async fn take_over_from_shard(lease: &str, context: &ReconcileContext) {
     let kube = held.leadership_guard().wrap_client(&context.backend.kube);
     tokio::select! {
         biased;
-        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "lost the \
-            Lease of a stopped shard (another operator instance) while taking over its clusters. \
-            Retrying the takeover later"),
+        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "the takeover \
+            of another shard's clusters was interrupted, and will be retried. This operator must \
+            hold that shard's Lease during the takeover, but lost it"),
         () = take_over_clusters_from_shard(shard, lease, &kube) => elector.release(held).await,
     }
 }
@@ -104,10 +104,10 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
                 namespace,
                 cluster,
                 lease,
-                "cannot take over the cluster yet, because another shard has not released it. If \
-                 that shard is running, make sure that its selectors no longer match the cluster. \
-                 If that shard is stopped, give this operator permission to update that shard's \
-                 Lease"
+                "cannot take over the cluster yet, because another shard (operator instance) still \
+                 owns it. If that shard is running, make sure that its selectors no longer match \
+                 the cluster. If it is stopped, this operator must acquire its Lease: grant this \
+                 operator permission to update that Lease"
             );
         }
         sleep(TAKEOVER_POLL_INTERVAL).await;

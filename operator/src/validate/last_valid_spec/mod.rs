@@ -93,10 +93,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let earlier = with_current_decryption_keys(&cluster.spec, &earlier).unwrap_or(earlier);
     let mut earlier = with_current_backup_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_backups_if_encryption_missing(&cluster.spec, &mut earlier.spec) {
-        true => {
-            ". Until then, backups are suspended, because your edit also asks for backup \
-             encryption, and the last valid spec would store backups unencrypted"
-        }
+        true => ". Meanwhile, backups are suspended, so that none is stored unencrypted",
         false => "",
     };
     let fallback = format!("The cluster keeps its last valid spec until you fix this{but}");

@@ -276,7 +276,7 @@ fn restricted_mode_also_applies_to_restored_fields() {
     assert_eq!(used.cluster.spec, privileged.spec);
     let why = used.why.expect("a rejection");
     assert!(why.contains("dropped spec.podTemplate.spec from"), "{why}");
-    assert!(why.contains("add all dropped settings back and set the field to an allowed"), "{why}");
+    assert!(why.contains("back with allowed values"), "{why}");
     let allowed = cluster(3, json!({"podTemplate": {"spec": {"hostNetwork": false}}}));
     assert_eq!(
         super::resolve_valid_spec(&allowed, Some(&pruned), &policy).expect("a spec").why,

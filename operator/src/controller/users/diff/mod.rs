@@ -97,9 +97,9 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
              to read. Set spec.version of the EtcdCluster to {better} or a later patch release"
         ));
     }
-    let json = "Note: any EtcdUser turns on etcd authentication for all clients. If you use JSON \
-        API clients such as Patroni, create a user with a password for them. Also give them the \
-        certificate json.crt from the cluster's client Secret";
+    let json = "Note: creating an EtcdUser turns on etcd authentication for the whole cluster. \
+        Clients of etcd's JSON API, such as Patroni, then fail until you set them up as described \
+        in docs/operator/users.md";
     all.push(json.to_owned());
     all
 }
