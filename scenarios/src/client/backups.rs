@@ -163,10 +163,13 @@ impl User {
         let backups = self.api_for(ETCD_BACKUPS);
         let found = backups.get(&backup.name).await.context("read the EtcdBackup")?;
         let status = &found.data["status"];
-        let phase = status["phase"].as_str().unwrap_or("none");
+        let state = match status["phase"].as_str() {
+            Some(phase) => format!("the EtcdBackup is in phase {phase}"),
+            None => "the operator has not set the EtcdBackup's status.phase".to_owned(),
+        };
         let why = match status["message"].as_str() {
-            Some(text) => format!("the EtcdBackup is in phase {phase} with the message: {text}"),
-            None => format!("the EtcdBackup is in phase {phase} and has no status message"),
+            Some(text) => format!("{state}. Its status says: {text}"),
+            None => state,
         };
         Ok((status["phase"] != "Completed").then_some(why))
     }
@@ -180,12 +183,13 @@ impl User {
         };
         let found = self.retry_etcd_request(read).await?;
         Ok((found != expected).then(|| {
-            let found =
-                found.as_ref().map_or("nothing".to_owned(), |it| format!("the value `{it}`"));
-            let expected = expected.as_deref().unwrap_or("nothing");
+            let Some(expected) = &expected else {
+                return "no backup was requested, so there is nothing to compare with".to_owned();
+            };
+            let found = found.as_ref().map_or("missing".to_owned(), |it| format!("`{it}`"));
             format!(
-                "the data does not match the backup. The test wrote {expected} to key \
-                 {KEY_WRITTEN_BEFORE_BACKUP} just before the backup, but now finds {found}"
+                "etcd does not have the backed-up data. Key {KEY_WRITTEN_BEFORE_BACKUP} was \
+                 `{expected}` just before the backup, but is now {found}"
             )
         }))
     }

@@ -75,10 +75,11 @@ impl User {
             *self.etcd_user_secret.lock() = Some(secret.to_owned());
         }
         let Some(secret) = self.etcd_user_secret.lock().clone() else {
-            let conditions = &status["conditions"];
-            return Ok(Some(format!(
-                "the EtcdUser has no certificate yet. Its status conditions are {conditions}"
-            )));
+            let detail = match status.get("conditions") {
+                Some(conditions) => format!("Its status conditions are {conditions}"),
+                None => "The operator has not reported any status conditions for it".to_owned(),
+            };
+            return Ok(Some(format!("the EtcdUser has no certificate yet. {detail}")));
         };
         let mut client = match self.endpoint.connect_with_secret(&secret).await {
             Ok(client) => client,

@@ -22,6 +22,9 @@ const LEASE_TTL_SECS: i64 = 36_000;
 /// status is refreshed only periodically, and says `following: true` even while the backup lags slightly.
 const ASSUMED_ARCHIVING_DELAY: Duration = Duration::from_secs(45);
 
+const NO_RESTORE_TARGET_MESSAGE: &str = "the scenario file has not chosen a point in time to \
+    restore to. Add the line `record a restore target` before this check";
+
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
 #[derive(Clone, Debug)]
 pub(super) struct RecordedKeysAtRevision {
@@ -112,14 +115,15 @@ impl User {
     ) -> UserResult<Option<String>> {
         let recorded = self.restore_target.lock().as_ref().map(|it| (it.at, it.then));
         let Some((at, then)) = recorded else {
-            return Ok(Some("the scenario must run `record a restore target` first".to_owned()));
+            return Ok(Some(NO_RESTORE_TARGET_MESSAGE.to_owned()));
         };
         let found =
             self.api_for(ETCD_CLUSTERS).get(cluster).await.context("read the EtcdCluster")?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
+            let status = if status.is_null() { "not set".to_owned() } else { status.to_string() };
             return Ok(Some(format!(
-                "continuous backup is not archiving the cluster's writes. The value of \
+                "continuous backup is not archiving the cluster's writes. The field \
                  status.backup.continuous is {status}"
             )));
         }
@@ -129,7 +133,7 @@ impl User {
                 "the scenario chose {then} as the time to restore to, but continuous backup does \
                  not cover that time. The start of its coverage, status.backup.continuous.since, \
                  is {}",
-                status["since"]
+                status["since"].as_str().unwrap_or("not set")
             )));
         }
         let age = self.elapsed().saturating_sub(at);
@@ -181,7 +185,7 @@ impl User {
     /// overwritten since. Returns the first problem found, or `None`.
     pub(crate) async fn find_restore_target_key_problem(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone() else {
-            return Ok(Some("the scenario must run `record a restore target` first".to_owned()));
+            return Ok(Some(NO_RESTORE_TARGET_MESSAGE.to_owned()));
         };
         self.describe_mismatch_with_restore_target(&target, false).await
     }

@@ -29,7 +29,7 @@ const MAX_MESSAGE_WORDS_COMPARED: usize = 24;
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FailureCause {
     pub verdict: String,
-    /// What went wrong: the violated invariant's name, what the planner is stuck on, or the normalized error message.
+    /// What went wrong: the violated invariant, what the planner is stuck on, or the normalized error message.
     pub what: String,
     /// The operator's planner rule (a unit of its decision logic) that is blamed for the failure, if known.
     pub rule: Option<String>,
@@ -43,7 +43,7 @@ impl FailureCause {
     pub(super) fn from_outcome(outcome: &RunOutcome, context: &OperatorActivityLog) -> Self {
         let verdict = outcome.verdict.to_string();
         if let Some(violation) = outcome.violations.first() {
-            let mut what = violation.invariant.to_owned();
+            let mut what = format!("the invariant `{}` was violated", violation.invariant);
             if INVARIANTS_GROUPED_BY_MESSAGE.contains(&violation.invariant) {
                 what = format!("{what}: {}", normalize_message(&violation.evidence));
             }
@@ -55,7 +55,7 @@ impl FailureCause {
         let stuck =
             context.activity_planner_is_stuck_on().filter(|_| outcome.verdict == Verdict::Liveness);
         if let Some((step, rule)) = stuck {
-            let what = format!("the operator is stuck at its step `{step}`");
+            let what = format!("the operator is stuck at `{step}`");
             return Self { verdict, what, rule, call: None };
         }
         Self::from_message(outcome.verdict, outcome.reason.as_deref().unwrap_or_default())
@@ -72,7 +72,7 @@ impl fmt::Display for FailureCause {
         f.write_str(&self.what)?;
         self.call
             .iter()
-            .try_for_each(|call| write!(f, "; the operator call at fault was {call}"))?;
+            .try_for_each(|call| write!(f, ". The operator call at fault was {call}"))?;
         self.rule
             .iter()
             .try_for_each(|rule| write!(f, ", chosen by the rule `{rule}` in its decision logic"))
@@ -230,7 +230,7 @@ mod tests {
         let first = cause(restart("a"), "DELETE pods demo-1");
         assert_eq!(
             first.to_string(),
-            "copies; the operator call at fault was RestartPod, \
+            "the invariant `copies` was violated. The operator call at fault was RestartPod, \
              chosen by the rule `a` in its decision logic"
         );
         assert_eq!(first, cause(restart("a"), "POST pods/eviction demo-4"));
@@ -238,8 +238,7 @@ mod tests {
         let unplanned = cause(restart("a"), "MemberRemove 8e9f");
         assert_eq!(
             unplanned.to_string(),
-            "copies; the operator call \
-            at fault was MemberRemove"
+            "the invariant `copies` was violated. The operator call at fault was MemberRemove"
         );
     }
 
@@ -248,7 +247,7 @@ mod tests {
         let plan = LoggedPlannerDecision::with_action("a", "RestartPod");
         let context = context_from(&[(9, plan, Some("DELETE pods demo-1"))]);
         let cause = violation_cause("no lost write", "key 7 is gone", &context);
-        assert_eq!(cause.to_string(), "no lost write");
+        assert_eq!(cause.to_string(), "the invariant `no lost write` was violated");
     }
 
     #[test]
@@ -268,8 +267,8 @@ mod tests {
             FailureCause::from_outcome(&outcome(Verdict::Liveness, message), &context_from(&seen))
                 .to_string()
         };
-        let stuck = "the operator is stuck at its step `LearnerBehind`, chosen by the rule \
-            `promote learners` in its decision logic";
+        let stuck = "the operator is stuck at `LearnerBehind`, chosen by the rule `promote \
+             learners` in its decision logic";
         assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 300), stuck);
         assert_eq!(cause("not ready", &waits("LearnerStarting"), 300), stuck);
         assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 5), "there are # pods");

@@ -12,23 +12,24 @@ use crate::report::log_capture::LoggedPlannerDecision;
 const UNTESTABLE_WAIT_REASONS: &[(&str, &str)] = &[
     (
         "ExternalClusterRecreated",
-        "external etcd members have lost their data and formed a new cluster. Fuzzing need not \
-         reach this state, because no scenario wipes external members",
+        "occurs when external etcd members lose their data and form a new cluster. No scenario \
+         wipes external members, so --require-coverage ignores this state",
     ),
     (
         "ForeignMember",
-        "a member has a peer URL that the operator did not assign. Fuzzing need not reach this \
-         state, because no scenario runs `etcdctl member update`",
+        "occurs when a member has a peer URL that the operator did not assign. No \
+         scenario runs `etcdctl member update`, so --require-coverage ignores this state",
     ),
     (
         "LearnerBehind",
-        "a learner lags by more than 1,000 Raft entries. Fuzzing need not reach this state, \
-         because the test clients write too slowly to cause it",
+        "occurs when a learner lags by more than 1,000 Raft entries. The test \
+         clients write too slowly to cause that, so --require-coverage ignores this state",
     ),
     (
         "LoginRequired",
-        "etcd requires a login, but the operator has no credentials. Fuzzing need not reach this \
-         state, because no scenario enables authentication directly in etcd",
+        "occurs when etcd requires a login and the operator has no credentials. No \
+         scenario enables authentication directly in etcd, so --require-coverage ignores this \
+         state",
     ),
 ];
 

@@ -121,8 +121,14 @@ impl ScenarioFairnessChecker {
             return Err("an `expect` line runs while a ResourceQuota or LimitRange blocks new \
                  pods or PVCs. Delete that object first");
         }
-        let late = "an `expect` line runs while faults may be active. Put `heal everything` \
-             before that line";
+        let late = if self.may_be_faulty {
+            "the scenario expects a result that an active fault could prevent, even with a \
+             correct operator. Add `heal everything` between each fault and the next `expect` \
+             line"
+        } else {
+            "the scenario checks the cluster before the operator can repair a member that lost \
+             its data. Add `expect N members within DURATION` after the fault"
+        };
         let is_unsettled = self.may_be_faulty || self.lost > 0;
         match expectation {
             Expectation::Members { .. } if self.may_be_faulty => Err(late),

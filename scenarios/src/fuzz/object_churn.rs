@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use simulator::kubernetes::api::CreateDeleteCounts;
 
+use crate::report::format_count;
+
 /// The resource kinds whose creations and deletions are compared with those of a fault-free run. Endpoints and Leases
 /// are excluded, because faults alone change their counts.
 const KINDS_CHECKED_FOR_CHURN: [&str; 6] = [
@@ -43,7 +45,10 @@ pub fn describe_object_churn_above_baseline(
         ];
         for (what, times, usual, in_all) in counts {
             if times > usual && in_all {
-                more.push(format!("{object} {what} {times} times instead of {usual}"));
+                let [times, usual] = [times, usual].map(|count| format_count(count, "time"));
+                more.push(format!(
+                    "{object} was {what} {times} with the fault, but {usual} without it"
+                ));
             }
         }
     }
@@ -105,8 +110,8 @@ mod tests {
         let baseline = counts_from(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 1, 1)]);
         let now = counts_from(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 1)]);
         let expected = [
-            "pods default/demo-1 created 2 times instead of 1",
-            "pods default/demo-1 deleted 1 times instead of 0",
+            "pods default/demo-1 was created 2 times with the fault, but 1 time without it",
+            "pods default/demo-1 was deleted 1 time with the fault, but 0 times without it",
         ];
         assert_eq!(describe_object_churn_above_baseline(&baseline, &now), expected);
         assert!(describe_object_churn_above_baseline(&baseline, &baseline).is_empty());

@@ -214,10 +214,20 @@ pub fn explain_failure(violations: &[Violation], status_lines: &[String]) -> Vec
             1 => String::new(),
             times => format!(". The rule was violated {times} times in all"),
         };
-        lines.push(format!("rule: {}{again}", violation.describe_violated_invariant()));
+        let is_logged_error = violation.invariant == log_capture::NO_ERROR_LOGGED_INVARIANT;
+        let why = if is_logged_error { ", because the operator logged an error" } else { "" };
+        lines.push(format!("rule: {}{why}{again}", violation.describe_violated_invariant()));
     }
     lines.extend(status_lines.iter().cloned());
     lines
+}
+
+/// Formats a count with a regular noun: `1 run`, `2 runs`.
+///
+/// Do not use this in the reason of a failed run. Fuzzing groups failures by their words, ignoring only numbers.
+pub(crate) fn format_count(count: impl fmt::Display + Copy, noun: &str) -> String {
+    let ending = if count.to_string() == "1" { "" } else { "s" };
+    format!("{count} {noun}{ending}")
 }
 
 /// How much work the simulator did for a run. Unlike CPU time, it is identical for the same build and seed.

@@ -12,7 +12,7 @@ use chaos::{
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_if_unsafe};
 use crate::{
     client::User,
-    report::{Verdict, run::RunEvent},
+    report::{Verdict, format_count, run::RunEvent},
     scenario::{self, Expectation, Span},
 };
 
@@ -345,14 +345,15 @@ impl ScenarioRun<'_> {
         let history = self.clone_history();
         let result = self.user.read_back_writes(&history).await?;
         self.add_timeline_note(format!(
-            "clients: {} acknowledged writes read back, {} lost{}",
-            result.found,
+            "clients: {} read back, {} lost{}",
+            format_count(result.found, "acknowledged write"),
             result.lost.len(),
             match result.compacted {
                 0 => String::new(),
                 count => format!(
-                    ". Another {count} writes cannot be read at their own revision, because etcd \
-                     has compacted it. Their keys hold the written value or a newer one"
+                    ". Because etcd compacted its history, {} passed only a weaker check: the key \
+                     now holds the written value or a newer one",
+                    format_count(count, "more write")
                 ),
             },
         ));

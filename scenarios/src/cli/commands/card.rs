@@ -34,7 +34,7 @@ use crate::{
             offered::remove_unsupported_scenario_lines,
             score::{ScoreCard, ScoreCardFailureCategory, ScoredRun},
         },
-        reproduce,
+        format_count, reproduce,
     },
     scenario::library::NamedScenario,
     stop_signal,
@@ -161,7 +161,7 @@ async fn execute_runs(
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_PER_CORE, usize::from));
     let total = left;
-    eprintln!("starting {left} runs in real time, {jobs} in parallel");
+    eprintln!("starting {} in real time, up to {jobs} in parallel", format_count(left, "run"));
     let one_by_one = stream::iter(runs).then(async |run| {
         sleep(DELAY_BETWEEN_RUN_STARTS).await;
         run

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{CommandError, CommandResult, failed_operation_error};
 use crate::{
     cli::{CheckDeterminism, output::progress::ProgressSpinner},
-    report::Verdict,
+    report::{Verdict, format_count},
     scenario::library,
 };
 
@@ -49,9 +49,10 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> CommandResult<Ver
         }
     }
     println!(
-        "PASS  {}: {} seeds were run twice. Each seed gave the same trace both times, and \
-         different seeds gave different traces",
-        options.scenario, options.seeds
+        "PASS  {}: ran {} twice. Each seed gave the same trace both times, and different seeds \
+         gave different traces",
+        options.scenario,
+        format_count(options.seeds, "seed")
     );
     Ok(Verdict::Pass)
 }

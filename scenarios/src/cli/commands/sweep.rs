@@ -22,7 +22,7 @@ use crate::{
         output::{format_seconds, progress::ProgressSpinner},
     },
     fuzz::{object_churn, run_fuzz_scenario},
-    report::{Verdict, reproduce},
+    report::{Verdict, format_count, reproduce},
     scenario::{
         Action, Instruction, Scenario, lexer, library, library::NamedScenario, matching, sentence,
     },
@@ -86,7 +86,7 @@ pub(super) fn run(options: &SweepArgs) -> CommandResult<Verdict> {
     }
     progress.clear();
     let seconds = (real_monotonic_time() - began).as_secs_f64();
-    println!("{} runs, {failed} failed, {seconds:.0} s", share.len());
+    println!("{}, {failed} failed, {seconds:.0} s", format_count(runs, "run"));
     Ok(worst)
 }
 
@@ -96,7 +96,8 @@ fn describe_failure(verdict: Verdict, reason: &str, extra_churn: &[String]) -> V
     let own = (verdict != Verdict::Pass).then(|| format!("{verdict}: {reason}"));
     let extra = extra_churn.iter().map(|what| {
         format!(
-            "{}: this run created or deleted more objects than the run without the fault: {what}",
+            "{}: {what}. The fault hit only the operator or the API server, so it must not cause \
+             extra creations or deletions",
             Verdict::Safety
         )
     });
@@ -198,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_run_that_only_has_extra_creations_is_not_described_as_a_pass() {
-        let extra = ["Pod demo-1 created 2 times instead of 1".to_owned()];
+        let extra = ["Pod demo-1 was created too often".to_owned()];
         let lines = describe_failure(Verdict::Pass, "", &extra);
         assert!(lines.len() == 1 && lines[0].starts_with("safety: "), "{lines:?}");
         let lines = describe_failure(Verdict::Liveness, "too slow", &extra);

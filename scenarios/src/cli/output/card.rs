@@ -4,25 +4,29 @@
 use std::collections::BTreeSet;
 
 use super::markup::escape_markup;
-use crate::report::card::score::{ScoreCard, ScoreCardFailureCategory, ScoredRun};
+use crate::report::card::{
+    offered::describe_unsupported_line,
+    score::{ScoreCard, ScoreCardFailureCategory, ScoredRun},
+};
 
 #[must_use]
 pub fn summarize_run(run: &ScoredRun) -> String {
-    let is_stuck = run.wrong.contains_key(&ScoreCardFailureCategory::GetsThere);
-    let end = match (&run.not_judged, is_stuck) {
-        (Some(_), _) => "inconclusive".to_owned(),
-        (None, true) => "fails the convergence checks".to_owned(),
-        (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
-        (None, false) => {
-            format!(
-                "passes the convergence checks in {} s and is scored, although at least one fault \
-                 was never triggered",
-                run.took_ms / 1000
-            )
+    let mut parts = Vec::new();
+    if run.not_judged.is_some() {
+        parts.push("inconclusive".to_owned());
+    }
+    let failed: Vec<&str> = run.wrong.keys().map(|category| category.name()).collect();
+    if !failed.is_empty() {
+        parts.push(format!("failed the {} checks", failed.join(" and ")));
+    }
+    if run.not_judged.is_none() && !run.wrong.contains_key(&ScoreCardFailureCategory::GetsThere) {
+        let outcome = if failed.is_empty() { "passed in" } else { "the run took" };
+        parts.push(format!("{outcome} {} s", run.took_ms / 1000));
+        if !run.never_came.is_empty() {
+            parts.push("at least one scheduled fault was never injected".to_owned());
         }
-    };
-    let failed = run.wrong.keys().filter(|it| **it != ScoreCardFailureCategory::GetsThere);
-    failed.fold(end, |text, aspect| format!("{text}, fails the {} checks", aspect.name()))
+    }
+    parts.join("; ")
 }
 
 fn problems_with_category_labels(run: &ScoredRun) -> Vec<(&str, &String)> {
@@ -46,9 +50,10 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
         }
         for (scenario, sentence) in &card.not_offered {
             text += &format!(
-                "{}: skipped scenario {scenario}, because this operator does not \
-                support `{sentence}`\n",
-                card.operator
+                "{}: skipped the scenario `{scenario}`, because this operator does not support \
+                 {}\n",
+                card.operator,
+                describe_unsupported_line(sentence)
             );
         }
     }

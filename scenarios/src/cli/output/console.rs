@@ -5,7 +5,7 @@ use super::{
     progress::ProgressSpinner, table::format_step_table,
 };
 use crate::{
-    report::{Report, RunParameters, Verdict, run::RunEvent},
+    report::{Report, RunParameters, Verdict, format_count, run::RunEvent},
     scenario::Scenario,
 };
 
@@ -141,7 +141,8 @@ impl RunReporter for ConsoleReporter {
             0 => String::new(),
             known => format!(" unexpectedly, {known} failed as expected (marked `known to fail`)"),
         };
-        self.print_line(&format!("{verdict}  {} runs, {count} failed{known}", reports.len()));
+        let runs = format_count(reports.len(), "run");
+        self.print_line(&format!("{verdict}  {runs}, {count} failed{known}"));
     }
 }
 
@@ -174,14 +175,14 @@ impl ConsoleReporter {
 fn traffic_summary(report: &Report) -> Option<String> {
     let traffic = report.traffic?;
     Some(format!(
-        "clients: {} writes acknowledged, {} with unknown outcome. {} reads answered, {} \
-         unanswered. {} operations on keys shared between clients, {} with unknown outcome. \
-         Longest time without an acknowledged write: {}",
-        traffic.acknowledged,
+        "clients: {} acknowledged, {} with unknown outcome. {} answered, {} unanswered. {} on \
+         keys shared between clients, {} with unknown outcome. Longest time without an \
+         acknowledged write: {}",
+        format_count(traffic.acknowledged, "write"),
         traffic.unknown,
-        traffic.reads,
+        format_count(traffic.reads, "read"),
         traffic.failed_reads,
-        traffic.shared,
+        format_count(traffic.shared, "operation"),
         traffic.shared_unknown,
         format_short_duration(std::time::Duration::from_millis(traffic.longest_stall_ms)),
     ))

@@ -121,13 +121,13 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
             return Err("the scenario checks the cluster while a fault, a quota or an annotation \
              still blocks the operator");
         }
-        if INPUT_TABLE.validity_of_spec(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0
-        {
-            return Err(
-                "the scenario expects a running cluster, but its spec does not guarantee one. Set \
-                 spec.size above 0, and use only values that scenarios/src/inputs/table.yaml \
-                 lists as valid",
-            );
+        if self.spec["size"] == 0 {
+            return Err("the scenario expects a running cluster, but spec.size is 0. Increase it");
+        }
+        if INPUT_TABLE.validity_of_spec(&self.spec) != SpecValidity::Valid {
+            return Err("the scenario expects a running cluster, but the operator may reject the \
+                 EtcdCluster spec. Use only values that scenarios/src/inputs/table.yaml lists as \
+                 valid");
         }
         match oracle {
             Oracle::EditHasEffect(patch) => {

@@ -49,7 +49,7 @@ pub(crate) const NO_AVOIDABLE_WRITE_LOSS_INVARIANT: &str =
     "a recovery or restore keeps the writes that it can reach";
 
 impl DataRecoveryRequestKind {
-    /// Completes the sentence "writes were lost ...".
+    /// Completes the sentence "data was lost ...".
     fn name(self) -> &'static str {
         match self {
             Self::QuorumRecovery => "in a quorum recovery",
@@ -102,15 +102,17 @@ impl RecoveryRequest {
         }
     }
 
-    /// Names the annotation, scenario line or spec field with which the user made this request.
+    /// Returns a sentence that names the annotation, scenario line or spec field with which the user made this request.
     fn describe_source(&self) -> String {
-        let key = match self.kind {
-            QuorumRecovery => RECOVER_QUORUM_ANNOTATION,
-            ReuseVolumes => USE_VOLUMES_ANNOTATION,
+        let value = &self.value;
+        let (operation, key) = match self.kind {
+            QuorumRecovery => ("recovery", RECOVER_QUORUM_ANNOTATION),
+            ReuseVolumes => ("reuse", USE_VOLUMES_ANNOTATION),
             // The value of a restore request is either an annotation value or a scenario line.
-            Restore | NewCluster => return format!("`{}`", self.value),
+            Restore => return format!("The user had requested the restore with `{value}`"),
+            NewCluster => return format!("The user had configured the restore in `{value}`"),
         };
-        format!("the annotation `{key}={}`", self.value)
+        format!("The user had requested the {operation} with the annotation `{key}={value}`")
     }
 
     fn has_taken_effect(&self, current: &DataHistoryId) -> bool {
@@ -222,8 +224,9 @@ impl PendingRecoveryRequests {
         if accepted.clone().any(|it| it.allows_loss(loss)) {
             return None;
         }
+        // Fuzzing groups failures by their first words, so the wording must not depend on the count.
         let lost = format!(
-            "{} acknowledged writes (revisions {} to {}) were lost",
+            "Lost writes: {} (revisions {} to {})",
             loss.count, loss.oldest.revision, loss.newest.revision
         );
         let below_floor = accepted.next_back().and_then(|it| Some((it, it.floor?)));
@@ -231,8 +234,7 @@ impl PendingRecoveryRequests {
         let (invariant, evidence) = match (below_floor, rejected) {
             (Some((request, RevisionThatMustSurvive { revision, because })), _) => {
                 let evidence = format!(
-                    "{lost} {}, although {because} {revision}. This loss is not permitted by the \
-                     user's request, which was {}",
+                    "acknowledged data was lost {}, although {because} {revision}. {lost}. {}",
                     request.kind.name(),
                     request.describe_source()
                 );
@@ -241,8 +243,8 @@ impl PendingRecoveryRequests {
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,
                 format!(
-                    "{lost} {}. That should not have happened, because the user's request ({}) \
-                     had been rejected or withdrawn {} s earlier",
+                    "acknowledged data was lost {} that should not have run. {}. That request was \
+                     rejected or withdrawn {} s before the loss. {lost}",
                     request.kind.name(),
                     request.describe_source(),
                     loss.at.saturating_sub(since).as_secs()
@@ -250,7 +252,10 @@ impl PendingRecoveryRequests {
             ),
             (None, None) => (
                 NO_UNREQUESTED_LOSS_INVARIANT,
-                format!("{lost}, although the user had not requested a restore or recovery"),
+                format!(
+                    "acknowledged data was lost, although the user had not requested a \
+                     restore or recovery. {lost}"
+                ),
             ),
         };
         Some(Violation { invariant, at: loss.at, evidence })

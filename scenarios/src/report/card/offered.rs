@@ -67,6 +67,17 @@ pub struct ScenarioReducedToSupportedLines {
 #[error("not offered: `{0}`")]
 pub struct UnsupportedScenarioLine(pub String);
 
+/// Completes the sentence "this operator does not support ..." for a scenario line or a feature name.
+pub(crate) fn describe_unsupported_line(line: &str) -> String {
+    match line {
+        RETAIN_PVCS_FEATURE_NAME => "keeping the PVCs of a deleted cluster".to_owned(),
+        DELETE_PVCS_WITH_CLUSTER_FEATURE => {
+            "deleting the PVCs together with the cluster".to_owned()
+        }
+        _ => format!("`{line}`"),
+    }
+}
+
 /// Returns the first line of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
 pub fn first_line_needing_our_operator(scenario: &Scenario) -> Option<String> {

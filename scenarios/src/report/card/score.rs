@@ -108,8 +108,7 @@ impl ScoreCard {
             format!("for information only: the operator {practices}")
         };
         let skipped = self.not_offered.len();
-        let not_offered =
-            format!("{skipped} of the scenarios need features that the operator lacks");
+        let not_offered = format!("the operator lacks features for {skipped} of the scenarios");
         let inconclusive = self.runs.len() - self.conclusive_runs().count();
         vec![
             line(Data, "lost or put at risk", &unread),

@@ -50,8 +50,8 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         match oracle {
             _ if self.oracles.is_at_dead_end => {
-                let why = "an earlier check was impossible to meet, so the later checks are skipped \
-                     too. This is not a failure of the operator";
+                let why = "an earlier check was skipped, so this one cannot run either. For the \
+                     cause, see the earlier `skipped` lines";
                 self.record_skipped_line(expectation, why);
                 Ok(())
             }
@@ -85,7 +85,7 @@ impl ScenarioRun<'_> {
                 DeadEnd(why) => {
                     let since = *dead_end_since.get_or_insert(now);
                     if now >= since + UNMEETABLE_EXPECTATION_GRACE_PERIOD {
-                        let why = format!("{why}. This is not a failure of the operator");
+                        let why = format!("{why}. The check counts as untested, not as failed");
                         self.record_skipped_line(expectation, &why);
                         self.oracles.is_at_dead_end = true;
                         return Ok(());
@@ -137,11 +137,12 @@ impl ScenarioRun<'_> {
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
                 (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(format!(
-                    "the operator cannot finish joining the external cluster, because {}",
+                    "the operator cannot finish joining the external cluster until {}",
                     if join_waits {
-                        "a spec edit waits for the maintenance window"
+                        "it has rolled out a spec change. That rollout waits for the maintenance \
+                         window"
                     } else {
-                        "the spec was rejected"
+                        "the user corrects the rejected spec"
                     }
                 )),
                 (true, _) => waiting_on_stuck_operator(resource),
@@ -232,13 +233,15 @@ impl ScenarioRun<'_> {
     ) -> Option<ExpectationProgress> {
         let (oracles, reason) = (&self.oracles, fault_reason_besides_corruption(resource)?);
         let cause = match reason {
-            "Restoring" | "RestorePending" if self.has_restore_that_may_fail(resource) => {
-                Some("the requested restore is stuck and may be impossible in this scenario")
-            }
+            "Restoring" | "RestorePending" if self.has_restore_that_may_fail(resource) => Some(
+                "the scenario requested a restore from a backup that may be missing, \
+                 incomplete or incompatible with the spec. The restore has not finished",
+            ),
             "JoinRefused" => Some("the operator cannot join the existing etcd cluster"),
-            "EarlierClusterKept" => {
-                Some("PVCs of a deleted cluster with the same name still exist")
-            }
+            "EarlierClusterKept" => Some(
+                "a deleted cluster with the same name left PVCs behind. The operator waits \
+                 for the user to reuse or delete them",
+            ),
             _ => None,
         };
         if let Some(cause) = cause {
@@ -262,8 +265,9 @@ impl ScenarioRun<'_> {
             && copies().next().is_some()
             && copies().all(|pod| pod.volume_going)
         {
-            let why = "all PVCs that hold the data are terminating, and this test does not save \
-                       the manual snapshot that the status asks for";
+            let why = "all PVCs that hold the data are terminating, and there is no backup. Only \
+                 a manual `etcdctl snapshot save` can rescue the data, and this test does not run \
+                 it";
             return Some(DeadEnd(why.to_owned()));
         }
         let has_lost_quorum = NO_QUORUM_REASONS.contains(&reason);
@@ -315,9 +319,10 @@ impl ScenarioRun<'_> {
                 && resource.condition_status("Progressing") == Some(false);
             let rejection = spec::spec_rejection(&run.oracles.object);
             Ok(match (rejection, observed.check_converged(resource.wanted)) {
-                (Some((reason, _)), _) => {
-                    DeadEnd(format!("the operator rejects the spec with reason {reason}"))
-                }
+                (Some((reason, _)), _) => DeadEnd(format!(
+                    "the operator rejected the spec ({reason}), so the cluster cannot converge to \
+                     it"
+                )),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_version_change_blocked_by_store(&run.oracles.object) => {
                     DeadEnd(NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned())
@@ -466,7 +471,9 @@ fn is_version_change_blocked_by_store(cluster: &Value) -> bool {
 /// The message quotes only the `reason` of the `Degraded` or `Progressing` condition, so that failures with the same
 /// cause have the same text.
 fn waiting_on_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
-    let reason = degraded_reason(resource).or(progressing_reason(resource)).unwrap_or("none");
+    let Some(reason) = degraded_reason(resource).or(progressing_reason(resource)) else {
+        return Waiting("the operator is stuck, and the status gives no reason".to_owned());
+    };
     Waiting(format!("the operator is stuck (status condition reason: {reason})"))
 }
 

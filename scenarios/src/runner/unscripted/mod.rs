@@ -44,8 +44,8 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
         self.user.require_simulated_kubernetes(
-            "run a scenario with the header line `unscripted`. The checks for such scenarios need \
-             direct access to simulated volumes and backups. Run the scenario in the simulator",
+            "run this scenario. The keyword `unscripted` in its header turns on checks that work \
+             only with simulated volumes and backups. Run the scenario with `--world sim`",
         )?;
         if action.matches_definition(&ANNOTATE_CLUSTER) {
             let value = self.expand_placeholders(action.annotation_value()).await?;

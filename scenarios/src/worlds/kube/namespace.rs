@@ -93,22 +93,27 @@ impl ScenarioNamespace {
         pvc_owners: &[&str],
         adapter: Option<&Adapter>,
     ) -> Result<(), String> {
-        let by_hand = if self.is_temporary {
-            format!("kubectl delete namespace {}", self.name)
-        } else {
-            let kind = api_resource_for_cluster_kind(adapter);
-            format!("kubectl delete -n {} {}.{} {cluster}", self.name, kind.plural, kind.group)
-        };
         let deletion = self.delete_objects_created_by_run(cluster, pvc_owners, adapter);
         let why = match timeout(CLEANUP_TIMEOUT, deletion).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => format_error_chain(&error),
             Err(_) => format!("deletion did not finish within {} s", CLEANUP_TIMEOUT.as_secs()),
         };
-        Err(format!(
-            "failed to clean up after the scenario: {why}. To finish by hand, run \
-            `{by_hand}`"
-        ))
+        let advice = self.manual_cleanup_advice(cluster, adapter);
+        Err(format!("failed to clean up after the scenario: {why}. {advice}"))
+    }
+
+    /// Tells the user how to delete the run's objects. Never advises deleting a namespace that the user supplied.
+    pub(crate) fn manual_cleanup_advice(&self, cluster: &str, adapter: Option<&Adapter>) -> String {
+        let by_hand = if self.is_temporary {
+            format!("kubectl delete namespace {}", self.name)
+        } else {
+            let kind = api_resource_for_cluster_kind(adapter);
+            format!("kubectl delete -n {} {}.{} {cluster}", self.name, kind.plural, kind.group)
+        };
+        let pvcs =
+            if self.is_temporary { "" } else { ". Then delete the PVCs that the test created" };
+        format!("To finish by hand, run `{by_hand}`{pvcs}")
     }
 
     async fn delete_objects_created_by_run(

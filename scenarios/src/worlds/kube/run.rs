@@ -115,8 +115,10 @@ async fn run_with_cleanup(
     } else {
         let cleaned = tokio::select! {
             cleaned = namespace.delete_run_objects_with_timeout(&scenario.cluster.name, &NAME_FRAGMENTS_OF_EXTRA_PVCS, adapter) => cleaned,
-            () = signals.next() => Err(format!("cleanup was interrupted, so namespace {} was left behind. \
-                 Delete the test's remaining objects with kubectl", namespace.name)),
+            () = signals.next() => {
+                let advice = namespace.manual_cleanup_advice(&scenario.cluster.name, adapter);
+                Err(format!("cleanup was interrupted. {advice}"))
+            }
         };
         if let Err(why) = cleaned {
             eprintln!("{why}");
@@ -186,8 +188,9 @@ async fn run_scenario(
 fn describe_status_polling(world: &KubeWorld) -> String {
     let found = world.sampler.results();
     format!(
-        "checked status.readyReplicas (successful reads: {}, failed reads: {}). Longest time \
-         above the number of running pods: {} ms of the allowed {} ms",
+        "checked status.readyReplicas (successful reads: {}, failed reads: {}). The status \
+         reported more ready replicas than running pods for at most {} ms at a time (limit: {} \
+         ms)",
         found.samples,
         found.unanswered,
         found.max_overcount.as_millis(),

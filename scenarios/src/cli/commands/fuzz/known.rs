@@ -43,10 +43,13 @@ impl FuzzCampaign<'_> {
                 self.add_known_failure_cause(known);
                 continue;
             }
-            eprintln!(
-                "{file} is marked `known to fail`, but ended with the verdict `{verdict}` instead \
-                 of the expected failure. If the bug is fixed, remove the `known to fail` line"
-            );
+            let outcome = if result.attempt.passed() {
+                "it passed. If the bug is fixed, remove the `known to fail` line"
+            } else {
+                "the run was undecided: a check could not reach a decision. Keep the `known to \
+                 fail` line, because the bug may still exist"
+            };
+            eprintln!("{file} is marked `known to fail`, but {outcome}");
             // Every shard reruns every file, but only one shard reports each result.
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {

@@ -22,7 +22,7 @@ use crate::{
         output::{format_seconds, progress::ProgressSpinner},
     },
     report::{
-        RunParameters, Verdict,
+        RunParameters, Verdict, format_count,
         run::{
             DiagramMarker, DiagramMarkerKind, RunEvent, RunOutcomeWithTrace, SoakProgress,
             WorldKind,
@@ -211,17 +211,17 @@ impl<'a> SoakReporter<'a> {
         let mib =
             memory.map_or("? MiB".to_owned(), |kib| format!("{:.1} MiB", kib as f64 / 1024.0));
         let mut text = format!(
-            "{:>8} scenario time, {:>8.0} s wall-clock: {} episodes, {} faults, {} backups \
-             verified; {} writes acknowledged, {} writes with unknown outcome, {} reads; longest \
-             write stall {:.1} s, largest database {:.1} MiB, memory {mib}",
+            "{:>8} scenario time, {:>8.0} s wall-clock: {}, {}, {} verified; {} acknowledged, {} \
+             with unknown outcome, {}; longest write stall {:.1} s, largest database {:.1} MiB, \
+             memory {mib}",
             format_duration(reached.world),
             wall.as_secs_f64(),
-            reached.episodes,
-            reached.faults,
-            reached.drills,
-            clients.acknowledged,
-            clients.unknown,
-            clients.reads,
+            format_count(reached.episodes, "episode"),
+            format_count(reached.faults, "fault"),
+            format_count(reached.drills, "backup"),
+            format_count(clients.acknowledged, "write"),
+            format_count(clients.unknown, "write"),
+            format_count(clients.reads, "read"),
             stall.as_secs_f64(),
             database as f64 / f64::from(1 << 20),
         );

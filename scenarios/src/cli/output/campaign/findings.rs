@@ -1,11 +1,14 @@
 //! Describes a fuzzing campaign's failed runs, coverage and overall errors, in text that all report formats share.
 
 use super::{CampaignResult, NOTHING_TESTED_MESSAGE};
-use crate::fuzz::{
-    failure::FuzzFailure,
-    group::{FailureGroup, KnownFailureCause, group_by_cause},
-    shard::FailedScenario,
-    stats::CampaignStats,
+use crate::{
+    fuzz::{
+        failure::FuzzFailure,
+        group::{FailureGroup, KnownFailureCause, group_by_cause},
+        shard::FailedScenario,
+        stats::CampaignStats,
+    },
+    report::format_count,
 };
 
 /// The maximum number of seeds listed on one line. The JSON report has all of them.
@@ -100,7 +103,7 @@ fn format_seeds(seeds: &[u64]) -> String {
 fn format_failed_run_count(failed: u64, runs: u64) -> String {
     match (failed, runs) {
         (0, 0) => "no generated scenario finished".to_owned(),
-        _ => format!("{failed} of {runs} runs failed"),
+        _ => format!("{failed} of {} failed", format_count(runs, "run")),
     }
 }
 
@@ -108,13 +111,13 @@ pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> S
     let KnownFailureCause { cause, file, note, .. } = known;
     let verdict = &cause.verdict;
     let hits = if known.seeds.is_empty() {
-        "Fuzzing did not hit the same failure".to_owned()
+        "No generated scenario failed with this cause".to_owned()
     } else {
-        format!("Fuzzing hit the same failure with {}", format_seeds(&known.seeds))
+        format!("Fuzzing also hit this bug with {}", format_seeds(&known.seeds))
     };
     format!(
-        "ignored the {verdict} failure of {file}, because that file is marked `known to fail` \
-         with the note \"{note}\". Cause of the failure: {cause}. {hits}"
+        "known bug \"{note}\": the saved scenario {file} still fails ({verdict}), as \
+         expected. Cause: {cause}. {hits}"
     )
 }
 
@@ -136,12 +139,15 @@ pub(in crate::cli::output) fn format_coverage_section(tally: &CampaignStats) -> 
     let (landed, due) = (faults.landed, faults.landed + faults.missed);
     // Rounded down, so that the report never overstates the share.
     let share = (landed * 100).checked_div(due).map(|share| format!(" ({share} %)"));
-    let mut line =
-        format!("{landed} of {due} scheduled faults were injected{}", share.unwrap_or_default());
+    let mut line = format!(
+        "injected {landed} of {}{}",
+        format_count(due, "scheduled fault"),
+        share.unwrap_or_default()
+    );
     if faults.not_due > 0 {
         line.push_str(&format!(
-            ". This excludes {} faults that were not yet due when a failure ended their run",
-            faults.not_due
+            ". This excludes {} scheduled for after a run had already failed",
+            format_count(faults.not_due, "fault")
         ));
     }
     [COVERAGE_INTRODUCTION.to_owned()].into_iter().chain(sections).chain([line]).collect()
@@ -170,9 +176,10 @@ impl CampaignResult<'_> {
         let missing: usize = sections.iter().map(|section| section.never_reached.len()).sum();
         if self.options.require_coverage && missing > 0 {
             problems.push(format!(
-                "--require-coverage: {missing} parts of the operator's decision logic (rules, \
-                 actions or reasons to wait) were never reached. \
-                 Run more seeds, or extend the scenario generator"
+                "--require-coverage: fuzzing never reached {} of the operator's decision logic \
+                 (rules, actions or reasons to wait). Run more seeds, or extend the scenario \
+                 generator",
+                format_count(missing, "part")
             ));
         }
         problems
@@ -181,14 +188,13 @@ impl CampaignResult<'_> {
     pub(in crate::cli::output) fn headline(&self) -> String {
         let tally = self.tally;
         let counts = format_failed_run_count(tally.unexpected_failure_count(), tally.runs);
-        let mut parts = vec![if tally.known > 0 { counts + " unexpectedly" } else { counts }];
-        match group_by_cause(self.found).len() {
-            0 => {}
-            1 => parts.push("1 distinct cause".to_owned()),
-            causes => parts.push(format!("{causes} distinct causes")),
-        }
+        let counts = if tally.known > 0 { counts + " unexpectedly" } else { counts };
+        let mut parts = vec![match group_by_cause(self.found).len() {
+            0 => counts,
+            causes => format!("{counts} ({})", format_count(causes, "distinct cause")),
+        }];
         if tally.known > 0 {
-            parts.push(format!("{} failed because of a known bug", tally.known));
+            parts.push(format!("{} hit a known bug", format_count(tally.known, "other run")));
         }
         if let Some(merged) = self.merged {
             let (failed, runs) = (merged.suite.failed.len(), merged.suite.runs);

@@ -105,9 +105,9 @@ impl DeployedOperator {
     pub(super) fn describe(&self) -> String {
         if self.initial_pods.is_empty() {
             return format!(
-                "the deployed operator with the label {}. The test found no pod of that operator, \
-                 and so cannot detect operator crashes. Check that the operator is running and \
-                 has this label",
+                "the deployed operator, but found no operator pod. The test cannot detect \
+                 operator crashes until it finds one. Check that the operator is running and \
+                 matches the label selector `{}`",
                 self.label
             );
         }
