@@ -237,12 +237,16 @@ impl fmt::Display for RestartReason {
         f.write_str(match self {
             Self::Outdated => "its template is outdated",
             Self::Requested => "a restart was requested by annotation",
-            Self::Fenced => "the annotation etcd.etcd.io/fenced requires the member to stop",
+            Self::Fenced => {
+                "the annotation etcd.etcd.io/fenced lists the member. In the new pod, \
+                etcd stays stopped"
+            }
             Self::Released => {
-                "the annotation etcd.etcd.io/fenced no longer requires the member to stay stopped"
+                "the annotation etcd.etcd.io/fenced no longer applies to the member. In the new \
+                 pod, etcd runs again"
             }
             Self::EarlierMember => "the pod was created for an earlier member with the same name",
-            Self::VolumeGone => "the pod's PVC was deleted before the pod started",
+            Self::VolumeGone => "it is stuck waiting for a PVC that was deleted",
             Self::ForceNewCluster => {
                 "the approved quorum recovery starts this member with force-new-cluster"
             }
@@ -350,8 +354,8 @@ impl Action {
             }
             Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
                 f,
-                "remove learner {member}{before_reason} it started with its predecessor's member \
-                 ID. The operator will add the learner again"
+                "remove learner {member}{before_reason} it started with the ID of an earlier \
+                 member of the same name. The operator will add the learner again"
             ),
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
                 write!(f, "remove member {member} to replace it{before_reason} {loss}")
@@ -359,6 +363,10 @@ impl Action {
             Self::UpdatePeerUrl { secure, .. } => {
                 let how = if *secure { "TLS" } else { "plain HTTP" };
                 write!(f, "switch the peer URL of member {member} to {how}")
+            }
+            // The pod may belong to no member.
+            Self::RestartPod { why: why @ RestartReason::VolumeGone, .. } => {
+                write!(f, "restart pod {member}{before_reason} {why}")
             }
             Self::RestartPod { why, .. } => {
                 write!(f, "restart the pod of member {member}{before_reason} {why}")

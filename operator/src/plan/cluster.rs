@@ -151,7 +151,7 @@ impl<'a> ClusterWithKnownMembers<'a> {
             }
             (None, None) => match self.external_members.iter().find(|it| it.id == id) {
                 Some(other) => self.observed.why_external_member_is_unresponsive(other),
-                None => "etcd no longer lists it as a member".to_owned(),
+                None => "it does not answer".to_owned(),
             },
         }
     }

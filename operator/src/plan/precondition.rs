@@ -44,13 +44,12 @@ pub enum Precondition {
 impl fmt::Display for Precondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::IsTooMany(_) => f.write_str(
-                "spec.size has not changed in the meantime and no other member's PVC \
-                    is being deleted",
-            ),
+            Self::IsTooMany(_) => {
+                f.write_str("spec.size is unchanged; no other member's PVC is being deleted")
+            }
             Self::IsLost(..) => f.write_str("the member's data is still lost"),
             Self::IsDismissed(_) => {
-                f.write_str("the removal is still approved and the other members still answer")
+                f.write_str("the removal is still approved; the other members still answer")
             }
             Self::OthersAnswer(_) => f.write_str("the other members still answer"),
             Self::KeepsVolume(ordinal) => {

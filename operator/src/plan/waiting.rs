@@ -29,8 +29,8 @@ use crate::{
 const RESTORING_MESSAGE: &str = "the backup is being restored";
 /// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
 /// empty cluster at the old address.
-const DISABLE_RESTARTS_HINT: &str = "Disable automatic restarts of each external member, but do \
-    not stop it yet. A restart without data could create a second cluster";
+const DISABLE_RESTARTS_HINT: &str = "Keep each external member running until it is removed, but \
+    disable its automatic restarts, which could cause a split brain";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
@@ -355,10 +355,11 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "split brain: the external members probably lost their volumes and \
-                     bootstrapped again. They now form a second cluster with less data, so the \
-                     operator makes no changes. Keep clients away from that cluster: stop the \
-                     external members, or point the clients at this EtcdCluster"
+                    "split brain: the external members (those that this operator does not run) now \
+                     form a second cluster with less data. They probably lost their volumes and \
+                     bootstrapped again. The operator makes no changes. Keep clients away from the \
+                     second cluster: stop the external members, or point the clients at this \
+                     EtcdCluster"
                 ),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
@@ -375,13 +376,20 @@ impl Waiting {
                     message!("quorum will not return by itself. {loss}. {}", capitalize(advice));
                 ("QuorumLost", Fault, text)
             }
-            Self::Recovering { member, trouble } => (
+            Self::Recovering { member, trouble: Some(problem) } => (
+                "Recovering",
+                Fault,
+                message!(
+                    "you approved recover-quorum, but the recovery from {member} is held up: \
+                    {problem}"
+                ),
+            ),
+            Self::Recovering { member, trouble: None } => (
                 "Recovering",
                 Fault,
                 message!(
                     "the operator is recovering quorum from the surviving member {member}, as \
-                     requested by the recover-quorum annotation{}",
-                    format_or_empty(trouble, |trouble| format!(". Current problem: {trouble}"))
+                     requested by the recover-quorum annotation"
                 ),
             ),
             Self::LearnerStarting { member, trouble } => (
@@ -478,11 +486,11 @@ impl Waiting {
                 "RollingOut",
                 Step,
                 message!(
-                    "the rollout is blocked, because spec.version has a different minor version \
-                     from the etcd on the external members ({members}). Make the two versions \
-                     match{}",
+                    "the rollout is blocked, because spec.version differs from the etcd minor \
+                     version of {}. Make the two versions match{}",
+                    describe_external_members(members).0,
                     format_or_empty(command, |command| format!(
-                        ". Or remove those members: {}",
+                        ". Alternatively, remove every external member: {}",
                         describe_external_removal_steps(command)
                     ))
                 ),
@@ -519,20 +527,20 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "the spec asks for {wanted}, but the volumes have {has}. This difference may \
-                     be unintended, so the operator does not shrink them. Set spec.storage.size to \
-                     {has}, even if you want smaller volumes. In that case, lower the size again \
-                     once the cluster is Ready"
+                    "the spec asks for {wanted}, but the volumes have {has}. To prevent accidents, \
+                     the operator shrinks volumes only if they matched the spec before the edit. \
+                     Set spec.storage.size to {has}. If you do want smaller volumes, wait until \
+                     the cluster is Ready, then lower the size"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. Set \
-                     spec.storage.storageClassName to {has}, even if you want {wanted}. In that \
-                     case, set {wanted} again once the cluster is Ready, which starts the \
-                     migration",
+                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. To \
+                     prevent accidents, the operator migrates volumes only if they matched the \
+                     spec before the edit. Set spec.storage.storageClassName to {has}. If you do \
+                     want to migrate, wait until the cluster is Ready, then set {wanted}",
                     wanted = display_storage_class(wanted),
                     has = display_storage_class(has)
                 ),
@@ -606,11 +614,7 @@ impl Waiting {
                     "this EtcdCluster has joined {}{}. To finish the migration, remove every \
                      external member: {}",
                     describe_external_members(others).0,
-                    if *alone {
-                        ". So far, a failure of the new members cannot break quorum"
-                    } else {
-                        ""
-                    },
+                    if *alone { ". Quorum does not depend on the new members yet" } else { "" },
                     describe_external_removal_steps(word)
                 ),
             ),
@@ -618,8 +622,8 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "this EtcdCluster's first member remains a learner until you approve the \
-                     removal of {}, because quorum would depend on the new voter. (1) \
+                    "this EtcdCluster's first member has joined, and remains a learner until you \
+                     approve the removal of {}. To finish the migration: (1) \
                      {DISABLE_RESTARTS_HINT}. (2) Run this command as is: {word}. (3) Immediately \
                      point clients at this EtcdCluster, because a removed member stops serving",
                     describe_external_members(others).0
@@ -657,10 +661,11 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "scaling to 0 hands the cluster over to the external voters, but there are too \
-                     few ({others}) to replace the managed ones ({ours}). Add external voters \
-                     until there are {ours}. To stop etcd instead, set spec.size back to {ours}, \
-                     remove the external members, and scale to 0 again"
+                    "scaling to 0 is blocked, because the cluster has fewer external voters \
+                     ({others}) than operator-managed voters ({ours}). Option 1, to keep etcd \
+                     running without the operator: add external voters until there are {ours}. \
+                     Option 2, to stop etcd: set spec.size back to {ours}, remove the external \
+                     members, and scale to 0 again"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -691,8 +696,8 @@ impl Waiting {
                 "EarlierClusterKept",
                 Fault,
                 message!(
-                    "EtcdCluster {name} has not adopted the PVCs of the deleted cluster with the \
-                     same name. Reason: {why}"
+                    "EtcdCluster {name} cannot start until it has adopted the PVCs of the deleted \
+                     cluster with the same name. {why}"
                 ),
             ),
             Self::LoginRequired => (
@@ -744,24 +749,25 @@ fn leftover_pvcs_message(
             return String::new();
         }
         format!(
-            "first raise spec.size from {size} to {all}, the number of PVCs. With a smaller size, \
-             the operator will delete the extra PVCs. Then "
+            "first raise spec.size from {size} to {all}, or the operator will delete the extra \
+             PVCs. Then "
         )
     };
-    let others = others.iter().map(|DeletedClusterWithRetainedPvcs { uid, claims }| {
+    let others = others.iter().zip(3_u32..).map(|(cluster, number)| {
+        let DeletedClusterWithRetainedPvcs { uid, claims } = cluster;
         format!(
-            ". An even earlier cluster also left PVCs ({}). To start with those instead, {}set the \
-             annotation {USE_VOLUMES_ANNOTATION} to {uid}",
+            ". Option {number}: an even earlier cluster also left PVCs ({}). To start with those \
+             instead, {}set the annotation {USE_VOLUMES_ANNOTATION} to {uid}",
             claims.join(", "),
             resize_first(claims)
         )
     });
     format!(
         "an earlier cluster named {name} left PVCs behind ({}), so the new cluster waits for your \
-         choice. To start with the old data, {}run `kubectl annotate etcdcluster {name} -n \
-         {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`. To start without that data and \
-         keep the PVCs, run `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
-         {START_EMPTY_ANNOTATION}={uid}`{}",
+         choice. Option 1: to start with the old data, {}run `kubectl annotate etcdcluster {name} \
+         -n {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`. Option 2: to start without \
+         that data and keep the PVCs, run `kubectl annotate etcdcluster {name} -n {namespace} \
+         --overwrite {START_EMPTY_ANNOTATION}={uid}`{}",
         claims.join(", "),
         resize_first(claims),
         others.collect::<String>()
@@ -787,8 +793,8 @@ mod tests {
         let message = |newest, older| {
             leftover_pvcs_message("demo", "a", &cluster("new", newest), &[cluster("old", older)], 3)
         };
-        let warning = "first raise spec.size from 3 to 5, the number of PVCs. With a smaller size, the \
-             operator will delete the extra PVCs";
+        let warning = "first raise spec.size from 3 to 5, or the operator will delete the extra \
+            PVCs";
         assert!(message(3, 5).contains(&format!("with those instead, {warning}")));
         assert!(message(5, 3).contains(&format!("with the old data, {warning}")));
         assert!(!message(3, 3).contains("raise spec.size"));

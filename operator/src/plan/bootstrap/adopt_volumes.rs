@@ -22,7 +22,7 @@ pub(in crate::plan) fn plan_volume_adoption(
         return Some(wait(why));
     }
     let step = RestoreStep::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
-    let waiting = wait("the operator is still adopting the PVCs, one at a time".to_owned());
+    let waiting = wait("Adoption is in progress and needs no action".to_owned());
     Some(Plan { restoring: Some(step), ..waiting })
 }
 
@@ -47,15 +47,16 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             None if annotated * 2 >= observed.left.len() => {
                 return Some(format!(
                     "PVC {name} has no member ID annotation, probably because its member had just \
-                     joined. If no other PVC of that cluster is missing, delete this one. The \
-                     operator will then replace the member or offer a quorum recovery. Otherwise \
-                     keep the PVCs, and restore the data from the one with the highest revision \
-                     into an EtcdCluster with another name"
+                     joined. If all other PVCs of that cluster still exist, delete this PVC. The \
+                     operator will then replace the member or offer a quorum recovery. If any PVC \
+                     is missing, delete nothing: restore the PVC with the highest revision into an \
+                     EtcdCluster with another name"
                 ));
             }
             None => {
                 return Some(format!(
-                    "PVC {name} has no member ID annotation. {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} has no member ID annotation, which blocks the whole adoption. \
+                     {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
@@ -65,7 +66,7 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
-                let why = "that cluster's members used peer TLS, but this EtcdCluster has no \
+                let why = "That cluster's members used peer TLS, but this EtcdCluster has no \
                     spec.tls. Set spec.tls as in the deleted cluster's manifest";
                 return Some(why.to_owned());
             }
@@ -76,8 +77,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
 }
 
 const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
-    name. In its spec.bootstrap.restore, set store.volume.claimName to this PVC. Set file to \
-    DIRECTORY/member/snap/db, where DIRECTORY is the data directory on the volume";
+    name. Set spec.bootstrap.restore.store.volume.claimName to this PVC. Set \
+    spec.bootstrap.restore.file to the path on the volume that matches */member/snap/db";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.
@@ -90,6 +91,6 @@ fn why_version_is_incompatible(desired: &Desired, observed: &Observed) -> Option
     let is_refused =
         running.is_minor_downgrade(target) || running.check_version_change_to(target).is_err();
     is_refused.then(|| {
-        format!("that cluster's members ran etcd {latest}. Set spec.version to that version first")
+        format!("That cluster's members ran etcd {latest}. Set spec.version to that version first")
     })
 }

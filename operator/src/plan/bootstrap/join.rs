@@ -28,7 +28,8 @@ const MIN_ETCD_3_5_PATCH_FOR_JOIN: u16 = 19;
 /// Before it promotes a learner, the operator checks in the leader's metrics that the learner is connected. Any voter
 /// may become the leader, so all voters must serve metrics.
 pub(in crate::plan) const METRICS_UNREADABLE_MESSAGE: &str = "does not serve /metrics at its \
-    client URL. If that member runs with --listen-client-http-urls, remove the flag";
+    client URL. The operator needs those metrics to check that new members are reachable. If that \
+    member runs with --listen-client-http-urls, remove the flag";
 
 /// Returns a plan that accepts or rejects the request to join an external etcd cluster (`spec.bootstrap.join`). Returns
 /// `None` if there is no such request.

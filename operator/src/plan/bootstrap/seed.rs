@@ -79,12 +79,13 @@ impl EmptyClusterBootstrapStep {
                 cluster.members
             ),
             Self::Resync { ordinal } => format!(
-                "annotate {}, which initializes a volume, to make the kubelet retry mounting it",
+                "annotate {} to make the kubelet retry mounting the volume that the pod \
+                 initializes",
                 describe_pod(*ordinal)
             ),
             Self::Limit { members } => format!(
-                "start the cluster with only {members} members and add the rest later, because \
-                 preparing the volumes of the rest has timed out"
+                "start the cluster at size {members} and add the other members later, because \
+                 their volumes were not initialized in time"
             ),
             Self::Record { .. } => {
                 "record the cluster ID and the initial members in the status".to_owned()

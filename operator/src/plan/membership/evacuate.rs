@@ -204,7 +204,7 @@ pub(in crate::plan) fn advice_if_restart_would_lose_data(
     })?;
     let advice = advice::advice_for_saving_member_data(desired, observed, ordinal);
     let member = desired.identity.member_name(ordinal);
-    let why = format!("{why}. The operator cannot restart this member, because {advice}");
+    let why = format!("{why}. The member needs a new pod, but {advice}");
     Some(Waiting::VoterUnhealthy { member, why })
 }
 

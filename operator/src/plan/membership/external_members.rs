@@ -209,9 +209,9 @@ pub(in crate::plan) fn advice_on_possible_network_partition(
     let command = approval.kubectl_command(identity);
     let (members, those) = describe_external_members(&names);
     let message = format!(
-        "{members} may still be serving, with a network partition in between, so check the \
-         network. Only if you are certain that {those} will never start again, run this command as \
-         is to drop {those}: {command}"
+        "{members} may still be serving behind a network partition, so a recovery is unsafe. Check \
+         the network. Only if you are certain that {those} will never start again, run this \
+         command as is to get recovery options: {command}"
     );
     Some(RecoveryAdvice { message, approvals: vec![approval] })
 }

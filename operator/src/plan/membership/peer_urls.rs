@@ -52,13 +52,17 @@ pub(in crate::plan) fn wait_for_peer_url_updates(
         return PlannerRuleOutcome::Settled;
     };
     let total = cluster.members.len();
+    let updated = total - members_with_outdated_url(cluster).count();
     PlannerRuleOutcome::Wait(Waiting::Rollout {
         change: None,
-        done: total - members_with_outdated_url(cluster).count(),
+        done: 0,
         total,
         next: cluster.desired.identity.member_name(next),
         asked: false,
-        why: "all members are running and their peer URLs are updated".to_owned(),
+        why: format!(
+            "all members are running and their peer URLs are updated (URLs updated: {updated} of \
+             {total})"
+        ),
     })
 }
 

@@ -212,8 +212,8 @@ fn restart_healthy_member(
         }
         if let Some(ahead) = &observed.release_waits {
             return wait(format!(
-                "it is this cluster's turn in the rollout of an operator upgrade. Currently, \
-                 {ahead}"
+                "this cluster gets its turn. An operator upgrade is restarting the clusters in \
+                 turns, and {ahead}"
             ));
         }
     }
@@ -331,8 +331,7 @@ fn why_rejected_writes_block_upgrade(cluster: &ClusterWithKnownMembers<'_>) -> O
     let leaves = cluster.desired.version.is_later_minor_than(runs);
     leaves.then(|| {
         format!(
-            "Kubernetes accepts the operator's writes again, because the operator must be \
-            able to record the new etcd version on the PVCs. Kubernetes refused to {what}: {why}"
+            "Kubernetes accepts the operator's writes again. Kubernetes refused to {what}: {why}"
         )
     })
 }

@@ -35,6 +35,9 @@ pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted. The
     as long as the pod, so do not delete the pod yet. Save the data with `etcdctl snapshot save`. \
     If that fails or hangs, copy `member/snap/db` out of the pod";
 
+const IF_MAJORITY_STAYS_DOWN: &str = "if you cannot bring back a majority of the voters,";
+const UNLESS_VOLUME_RETURNS: &str = "Unless you can get a lost volume or node back,";
+
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
 pub(in crate::plan) struct RecoveryAdvice {
@@ -54,17 +57,11 @@ pub(in crate::plan) fn quorum_loss_advice(
     let learner = LearnerDataCopy::find_copy_with_highest_revision(desired, observed, now)
         .filter(|_| approval.is_some());
     if let Some((survivor, approval)) = loss.survivors.first().zip(approval) {
-        let start = match learner
+        let learner = learner
             .filter(|it| is_learner_ahead_of_survivor_and_backups(it, survivor, observed))
-        {
-            Some(learner) => format!(
-                "{}. A second option, which loses more data, is to",
-                capitalize(&advice_for_restore_from_learner(desired, observed, &learner))
-            ),
-            None => "if you cannot bring back a majority of the voters,".to_owned(),
-        };
+            .map(|it| advice_for_restore_from_learner(desired, observed, &it));
         let mut advice =
-            advice_for_recovery_from_survivor(desired, observed, survivor, approval, &start, now);
+            advice_for_recovery_from_survivor(desired, observed, survivor, approval, learner, now);
         for warning in recovery_warnings(desired, observed).iter().rev() {
             advice.message = format!("{warning}. {}", capitalize(&advice.message));
         }
@@ -80,9 +77,20 @@ pub(in crate::plan) fn quorum_loss_advice(
     // The cluster cannot be stopped until the user confirms the loss of the external members.
     if let Some(learner) = learner.filter(|_| advice.approvals.is_empty()) {
         let steps = advice_for_restore_from_learner(desired, observed, &learner);
-        advice.message = format!("{}. {}", advice.message, capitalize(&steps));
+        advice.message =
+            format!("{}. {} {steps}", advice.message, capitalize(IF_MAJORITY_STAYS_DOWN));
     }
     advice
+}
+
+/// Numbers `options` if there are several. They must be sorted by how recent their data is, newest first.
+fn describe_options(options: &[String]) -> String {
+    if let [only] = options {
+        return only.clone();
+    }
+    let numbered = options.iter().zip(1_u32..).map(|(it, number)| format!("Option {number}: {it}"));
+    let numbered = numbered.collect::<Vec<_>>().join(". ");
+    format!("choose one option (the first keeps the most data). {numbered}")
 }
 
 pub(in crate::plan) fn advice_for_deleted_pvc(
@@ -105,10 +113,11 @@ pub(in crate::plan) fn advice_for_deleted_pvc(
     };
     let RecoveryAdvice { message: steps, approvals } =
         restore_steps(&desired.identity, observed, restore);
+    let warning = external_members_warning(&desired.identity, observed);
     let message = format!(
-        "a quorum recovery would restart {member} and destroy its data, because its PVC was \
-         deleted. The backup store has all writes of {member}, so restore instead. To restore \
-         revision {stored}, {steps}"
+        "the data of {member} would not survive a restart, because its PVC was deleted. Restore \
+         the latest backup (revision {stored}), which has all writes of {member}. To do so, \
+         {warning}{steps}"
     );
     RecoveryAdvice { message, approvals }
 }
@@ -139,25 +148,26 @@ pub(in crate::plan) fn advice_for_saving_member_data(
     }
     let member = desired.identity.member_name(ordinal);
     format!(
-        "{SAVE_DATA_FIRST_HINT}. Then either {restore}, or run `kubectl delete pod {member} -n \
-         {namespace}`, which loses the writes that only {member} has"
+        "{SAVE_DATA_FIRST_HINT}. Then choose one option. Option 1: {restore}. Option 2: run \
+         `kubectl delete pod {member} -n {namespace}`, which loses the writes that only {member} \
+         has"
     )
 }
 
 /// Returns the steps that start `restore`. They first remove any external voters, because a restore does not start
-/// while those exist.
+/// while those exist. The caller must put [`external_members_warning`] before them.
 fn restore_steps(
     identity: &ClusterIdentity,
     observed: &Observed,
     restore: Approval,
 ) -> RecoveryAdvice {
-    let mut message = external_members_warning(identity, observed);
+    let mut message = String::new();
     let mut approvals = Vec::new();
-    if let Some((_, removal)) =
+    if let Some((names, removal)) =
         external_removal::unapproved_voter_names_and_approval(identity, observed)
     {
         let command = removal.kubectl_command(identity);
-        message = format!("{message}declare the external voters lost with {command}. Finally, ");
+        message = format!("declare {names} lost with {command}, and then ");
         approvals.push(removal);
     }
     let message = format!("{message}run this command as is: {}", restore.kubectl_command(identity));
@@ -173,9 +183,10 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Recov
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the operator cannot log in to the external member {name}, which may have the newest data. \
-         If you cannot bring back a majority of the voters, save the data directory of {name}. \
-         Then {STOP_EXTERNAL_MEMBERS_ADVICE}, and delete any Service that redirects their clients \
-         to this cluster. This message will then show the next step",
+         If you cannot bring back a majority of the voters: (1) Save the data directory of {name}. \
+         (2) To avoid a split brain, {STOP_EXTERNAL_MEMBERS_ADVICE}. (3) If you pointed their \
+         Service at this EtcdCluster, delete that Service. Recovery options appear here once their \
+         client URLs stop answering",
         name = voter.name
     );
     Some(RecoveryAdvice { message, ..RecoveryAdvice::default() })
@@ -198,9 +209,9 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
-            "if you cannot bring back a majority of the voters, {STOP_EXTERNAL_MEMBERS_ADVICE}, so \
-             that a recovery cannot cause a split brain. This message will then show how to \
-             recover from {member}"
+            "{IF_MAJORITY_STAYS_DOWN} you can recover from {member} alone. To avoid a split brain, \
+             first {STOP_EXTERNAL_MEMBERS_ADVICE} (those that this operator does not run). The \
+             next step then appears here"
         ));
     }
     let (url, _) = newest?;
@@ -211,10 +222,10 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
     let stored = stored.unwrap_or_default();
     Some(format!(
         "an external member has the newest data. If you cannot bring back a majority of the \
-         voters, run `etcdctl snapshot save --endpoints={url} etcd.db`. Restore that file into an \
-         EtcdCluster with another name (spec.bootstrap.restore.file). To use a backup{stored} or \
-         another copy instead, still save etcd.db, then {STOP_EXTERNAL_MEMBERS_ADVICE}. This \
-         message will then show how"
+         voters, first save that data: `etcdctl snapshot save --endpoints={url} etcd.db`. Then \
+         choose one option. Option 1: restore etcd.db into an EtcdCluster with another name \
+         (spec.bootstrap.restore.file). Option 2: {STOP_EXTERNAL_MEMBERS_ADVICE}. The steps to \
+         recover from a backup{stored} or another copy then appear here"
     ))
 }
 
@@ -238,7 +249,7 @@ fn unresponsive_voter_advice(
         let (members, those) = describe_external_members(&names);
         steps.push(format!(
             "Bring back {members}. If {those} will never start again, run this command as is to \
-             declare the loss: {command}"
+             give up on that data and get recovery options: {command}"
         ));
         approvals.push(removal);
     }
@@ -267,12 +278,12 @@ fn advice_for_restore_from_learner(
     let identity = &desired.identity;
     let revision = learner.revision.map_or("unknown".to_owned(), |it| it.to_string());
     let member = identity.member_name(learner.ordinal);
-    let copy = format!("the learner {member} has a copy of the data (revision {revision})");
+    let copy = format!("use the copy of the data on learner {member} (revision {revision})");
     if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
-        return format!("{copy}, but {SAVE_DATA_FIRST_HINT}");
+        return format!("{copy}. {}", capitalize(SAVE_DATA_FIRST_HINT));
     }
     let steps = describe_database_restore_steps(identity, learner.ordinal, learner.id);
-    format!("{copy}. If you cannot bring back a majority of the voters, use that copy: {steps}")
+    format!("{copy}. To do so, {steps}")
 }
 
 /// Returns instructions that tell the user how to restore a cluster from the database file of member `id`. The file is
@@ -306,15 +317,16 @@ fn hint_about_former_member_data(
             let steps = describe_database_restore_steps(identity, *ordinal, id);
             (
                 format!(
-                    "The PVC of the former member {member} {MAY_BE_NEWER}, so first decide whether \
-                     to use that PVC or a backup. "
+                    "The PVC of the former member {member} {MAY_BE_NEWER}, so read both options \
+                     before you act. {UNLESS_VOLUME_RETURNS} choose one. Option 1:"
                 ),
-                format!(". To use the PVC of {member} instead, {steps}"),
+                format!(". Option 2: use the PVC of {member}. To do so, {steps}"),
             )
         })
     });
     let retained = format!(
-        "The PersistentVolumes in status.keptVolumes {MAY_BE_NEWER}, so check them first. "
+        "The PersistentVolumes in status.keptVolumes {MAY_BE_NEWER}, so check them first. \
+         {UNLESS_VOLUME_RETURNS}"
     );
     let has_retained = !observed.status.kept_volumes.is_empty();
     on_claim.or_else(|| has_retained.then(|| (retained, String::new())))
@@ -332,13 +344,16 @@ fn advice_when_no_voter_survives(
     let any = restore_request_for_current_outage("BACKUP", observed, now);
     let revision = highest_revision_in_backup_store(observed)
         .filter(|_| is_newest_archived_revision_known(observed));
-    let what = match (&restore, revision) {
-        _ if repeated.is_some() => "repeat the last restore, as no later backup exists".to_owned(),
-        (Some(_), Some(revision)) => {
+    let what = match (repeated, &restore, revision) {
+        (Some(target), ..) => format!(
+            "restore {target} again. The cluster was last restored from it and has had no backup \
+             since"
+        ),
+        (None, Some(_), Some(revision)) => {
             format!("restore revision {revision}, the latest in the backup store")
         }
-        (Some(_), None) => "restore the latest state in the backup store".to_owned(),
-        (None, _) => "restore an EtcdBackup".to_owned(),
+        (None, Some(_), None) => "restore the latest state in the backup store".to_owned(),
+        (None, None, _) => "restore an EtcdBackup".to_owned(),
     };
     let command = restore.as_ref().unwrap_or(&any).kubectl_command(&desired.identity);
     let fence = external_members_warning(&desired.identity, observed);
@@ -350,28 +365,22 @@ fn advice_when_no_voter_survives(
     let message = match learner {
         None => {
             let (before, after) = match has_no_member_ever_responded(observed) {
-                true => (String::new(), RECREATE_UNUSED_CLUSTER_HINT.to_owned()),
-                false => {
-                    hint_about_former_member_data(&desired.identity, observed).unwrap_or_default()
-                }
+                true => (UNLESS_VOLUME_RETURNS.to_owned(), RECREATE_UNUSED_CLUSTER_HINT.to_owned()),
+                false => hint_about_former_member_data(&desired.identity, observed)
+                    .unwrap_or_else(|| (UNLESS_VOLUME_RETURNS.to_owned(), String::new())),
             };
-            format!(
-                "no reachable member has the data. {before}Unless you can get a lost volume or \
-                 node back, {what}. {run}{after}"
-            )
+            format!("no reachable member has the data. {before} {what}. {run}{after}")
         }
         Some((_, steps)) if restore.is_none() => {
-            format!("no reachable voter has the data. {}", capitalize(&steps))
+            format!("no reachable voter has the data. {UNLESS_VOLUME_RETURNS} {steps}")
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => format!(
-            "no reachable voter has the data. Unless you can get a lost volume or node back, \
-             {what}. {run}. If that restore fails, there is a fallback, though its data is no \
-             newer. {}",
-            capitalize(&steps)
+            "no reachable voter has the data. {UNLESS_VOLUME_RETURNS} {what}. {run}. If that \
+             restore fails, {steps}"
         ),
         Some((_, steps)) => format!(
-            "no reachable voter has the data. {}. A second option is to {what}. {run}",
-            capitalize(&steps)
+            "no reachable voter has the data. {UNLESS_VOLUME_RETURNS} choose one option. Option 1 \
+             (recommended): {steps}. Option 2: {what}. {run}"
         ),
     };
     RecoveryAdvice { message, approvals: restore.into_iter().collect() }
@@ -396,20 +405,20 @@ fn has_no_member_ever_responded(observed: &Observed) -> bool {
     observed.status.members.iter().all(|it| it.version.is_none() && it.last_seen.is_none())
 }
 
-/// Returns the advice if a voter still has its data. `start` opens the sentence that names the best option.
+/// Returns the advice if a voter still has its data. `learner_option` is set if a learner has newer data.
 fn advice_for_recovery_from_survivor(
     desired: &Desired,
     observed: &Observed,
     survivor: &Survivor,
     approval_value: String,
-    start: &str,
+    learner_option: Option<String>,
     now: Timestamp,
 ) -> RecoveryAdvice {
     let (identity, member) = (&desired.identity, &survivor.member);
     let recovery = Approval { annotation: RECOVER_QUORUM_ANNOTATION, value: approval_value };
     let warning = external_members_warning(identity, observed);
-    let recover =
-        format!("{warning}run this command as is: {}", recovery.kubectl_command(identity));
+    let recover = format!("run this command as is: {}", recovery.kubectl_command(identity));
+    let (mut options, mut approvals) = (Vec::from_iter(learner_option), Vec::new());
     let revision = observed.revision_from_metrics(survivor.ordinal);
     let restorable = RestorableRevisions::from_backups_and_volumes(RevisionsInBackupsAndVolumes {
         volumes: revision.into_iter().collect(),
@@ -420,24 +429,44 @@ fn advice_for_recovery_from_survivor(
         restorable.highest_revision_and_source(),
         restore_request_for_latest_backup(observed, now),
     ) {
-        let RecoveryAdvice { message: steps, mut approvals } =
-            restore_steps(identity, observed, restore);
-        let message = format!(
-            "{start} restore revision {stored} from the backup store. To do so, {steps}. If you \
-             recover from {member} instead, which has only revision {revision}, you lose all \
-             later writes. To accept that loss, {recover}"
-        );
-        approvals.push(recovery);
-        return RecoveryAdvice { message, approvals };
+        let steps = restore_steps(identity, observed, restore);
+        approvals.extend(steps.approvals);
+        options.push(format!(
+            "restore revision {stored} from the backup store. To do so, {}",
+            steps.message
+        ));
+        options.push(format!(
+            "recover from {member} alone, which loses all writes after revision {revision}. To \
+             accept that loss, {recover}"
+        ));
+    } else {
+        let stored = restorable.highest_revision_in_store();
+        let compared = compare_survivor_with_backup(observed, member, revision, stored);
+        options.push(format!(
+            "recover from {member} alone. Writes that only other members had will be \
+             lost{compared}. To recover, {recover}"
+        ));
     }
-    let compared = match (revision, restorable.highest_revision_in_store()) {
+    approvals.push(recovery);
+    let message = format!("{IF_MAJORITY_STAYS_DOWN} {warning}{}", describe_options(&options));
+    RecoveryAdvice { message, approvals }
+}
+
+/// Returns sentences that say whether the backup store has newer data than `member`. Empty if there is no backup.
+fn compare_survivor_with_backup(
+    observed: &Observed,
+    member: &str,
+    revision: Option<i64>,
+    stored: Option<i64>,
+) -> String {
+    match (revision, stored) {
         _ if !is_newest_archived_revision_known(observed) => {
             ". The continuous backup may have more recent data, but the backup pod does not \
              answer. Try to fix that pod before you recover"
                 .to_owned()
         }
         (Some(revision), Some(stored)) if revision == stored => {
-            format!(". The backup is also at revision {stored}")
+            format!(". The backup is no newer than {member} (both are at revision {stored})")
         }
         (Some(revision), Some(stored)) => {
             let age = if revision > stored { "older" } else { "newer" };
@@ -445,17 +474,12 @@ fn advice_for_recovery_from_survivor(
         }
         (None, Some(stored)) => {
             format!(
-                ". The revision of {member} is unknown, so first check whether the backup \
-                (revision {stored}) is newer"
+                ". First check the revision of {member} with `etcdctl endpoint status -w json`. If \
+                 it is below {stored}, the backup is newer, so restore the backup instead"
             )
         }
         (_, None) => String::new(),
-    };
-    let message = format!(
-        "{start} recover from {member} alone. Writes that only other members had will be \
-         lost{compared}. To recover, {recover}"
-    );
-    RecoveryAdvice { message, approvals: vec![recovery] }
+    }
 }
 
 fn highest_revision_in_backup_store(observed: &Observed) -> Option<i64> {
@@ -530,8 +554,8 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
     let stop = observed.second_cluster.map(|_| {
         let first = desired.identity.member_name(0);
         format!(
-            "stop the clients now, because {first} restarted as a separate, empty cluster whose \
-             writes will be lost"
+            "urgent: stop the clients now. After losing its data, {first} restarted as a separate, \
+             empty cluster, and all writes to that cluster will be lost"
         )
     });
     mismatch.into_iter().chain(stop).collect()

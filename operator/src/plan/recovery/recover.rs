@@ -256,8 +256,7 @@ pub(in crate::plan) fn finish_recovery(
     }
     // The survivor is the only member, unless one was added manually.
     if let Err(refusal) = cluster.gate.check_restart(id) {
-        let step =
-            format!("restart {member} to clear the force-new-cluster flag left by the recovery");
+        let step = format!("finish the quorum recovery by restarting {member}");
         return PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
     let pod = cluster.observed.pods.get(&ordinal).filter(|pod| !pod.terminating);

@@ -200,8 +200,8 @@ fn why_restore_is_blocked(
         None => observed.has_external_voters(&desired.identity),
     };
     if runs && fence::is_any_member_fenced(desired, observed) {
-        let why = "the restore would change the volume of a fenced (deliberately stopped) member. \
-            To continue, remove the annotation etcd.etcd.io/fenced first";
+        let why = "the restore would change the volume of a member that the annotation \
+            etcd.etcd.io/fenced keeps stopped. Unfence all members first";
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();
@@ -220,17 +220,17 @@ fn why_deleted_pvc_blocks_restore(desired: &Desired, observed: &Observed) -> Opt
     let member = deleted_claim::name_of_member_with_deleted_pvc(desired, observed)?;
     let mut deleted = observed.claims.values().filter(|it| it.terminating);
     let remedy = if !has_corrupt_alarm(observed) {
-        "Keep the pod running. The operator will first copy the data to a replacement member"
+        "Keep the pod running. The operator must copy the data to a replacement member before a \
+         restore can start"
     } else if deleted.any(|it| it.kept == Some(DroppedMemberDataRetention::Claim)) {
         "Save the data with `etcdctl snapshot save`. Only then delete the pod, which destroys the \
-         member's data"
+         member's data and unblocks the restore"
     } else {
         // The alarm blocks the replacement, so the restore retains the volume instead.
         return None;
     };
     Some(format!(
-        "the restore must stop {member}, which would destroy its data, because its PVC was \
-         deleted. {remedy}"
+        "the PVC of {member} was deleted, so its data lasts only as long as the pod. {remedy}"
     ))
 }
 
@@ -239,7 +239,7 @@ fn has_corrupt_alarm(observed: &Observed) -> bool {
 }
 
 const STOP_WRITES_MESSAGE_SUFFIX: &str = ". Stop all writes now, because the restore will erase \
-    any write that misses that backup";
+    any write that the safety backup misses";
 
 fn describe_pre_restore_backup(name: &str) -> String {
     format!("the safety backup {name}, which lets you undo the restore,")
@@ -270,19 +270,23 @@ pub(in crate::plan) fn pending_restore_wait_reason(
             let reason =
                 reason.or(message.as_deref().map(legacy_messages::infer_backup_wait_reason));
             if let (Some(RestoreSourceUnusable), Some(why)) = (reason, message) {
-                return Some(Waiting::RestorePending { why: why.clone(), fault: true });
+                let why = format!(
+                    "the safety backup {name} also checks the data to restore, and its status \
+                     says: {why}"
+                );
+                return Some(Waiting::RestorePending { why, fault: true });
             }
             let cannot = reason == Some(EtcdutlMissing);
             // Suggest `/anyway` only for unhealthy members. An image or store problem would also fail the restore, with
             // all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
                 true => {
-                    ". To skip that backup, append /anyway to the value of the annotation \
-                     etcd.etcd.io/restore"
+                    ". To restore without a safety backup, append /anyway to the value of the \
+                     annotation etcd.etcd.io/restore"
                 }
                 false => "",
             };
-            let why = message.as_ref().map(|message| format!(": {message}{advice}"));
+            let why = message.as_ref().map(|message| format!(". It reports \"{message}\"{advice}"));
             let why = why.unwrap_or_else(|| STOP_WRITES_MESSAGE_SUFFIX.to_owned());
             let backup = describe_pre_restore_backup(name);
             (format!("{backup} {state}{why}"), *failed || cannot)

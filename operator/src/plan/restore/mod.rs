@@ -148,8 +148,9 @@ pub(super) fn why_backup_is_too_large(
     (quantity::parse_as_whole_units(has)? < needed).then(|| {
         let mebibytes = (needed + (1 << 20) - 1) >> 20;
         format!(
-            "the backup needs {mebibytes}Mi but the first member's volume has only {}. To make room, set \
-             spec.storage.size to {mebibytes}Mi or more",
+            "the restore needs {mebibytes}Mi for the backup, the WAL and any existing data, but \
+             the first member's volume has only {}. To make room, set spec.storage.size to \
+             {mebibytes}Mi or more",
             has.0
         )
     })

@@ -70,8 +70,8 @@ pub(crate) fn why_restore_request_is_rejected(
         }
         // A recorded request has been checked, so one failed call must not reject it.
         _ if serves && recorded.is_none() && is_target_revision_unverifiable(observed) => {
-            "The operator could not check the revision, because only external members answered. \
-             First get a member of this EtcdCluster running"
+            "The operator needs an answer from one of this EtcdCluster's own pods to check that \
+             the requested revision exists, and got none. Get one of those pods running"
                 .to_owned()
         }
         _ if serves => why_restore_target_is_in_future(desired, observed, now)
@@ -80,7 +80,8 @@ pub(crate) fn why_restore_request_is_rejected(
     };
     Some(format!(
         "the restore request {value} is rejected. {why}. Remove the annotation \
-         {RESTORE_ANNOTATION}. Do not make a new request until this message is gone"
+         {RESTORE_ANNOTATION}, and wait for this rejection to clear before you request another \
+         restore"
     ))
 }
 
@@ -125,8 +126,8 @@ fn why_restore_target_is_in_future(
             if revision <= current {
                 current_restore_request_status(observed)?.revision_at_request?;
                 return Some(format!(
-                    "Revision {revision} did not exist until after your request, so it may be a \
-                     typo. Next time, specify a time or a backup name"
+                    "Revision {revision} was still in the future when you requested it, so it may \
+                     be a typo. A time or a backup name is a safer target"
                 ));
             }
             let reason = observed.restore_request.as_ref()?.backup_reason;
@@ -142,7 +143,8 @@ fn why_restore_target_is_in_future(
             let obstacle = why_restore_or_its_backup_is_delayed(desired, observed, now)?;
             Some(format!(
                 "Revision {revision} was ahead of the cluster (revision {current}) and may be a \
-                 typo. The operator could not look for it in the backup store, because {obstacle}"
+                 typo. It may also date from before a quorum recovery, but the operator could not \
+                 check that, because {obstacle}"
             ))
         }
     }
@@ -182,8 +184,8 @@ fn why_restore_or_its_backup_is_delayed(
         requested_at.is_some_and(|it| now.duration_since(it.0) > PRE_RESTORE_BACKUP_START_TIMEOUT);
     let reason = observed.restore_request.as_ref()?.backup_reason;
     if reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue) {
-        let why = "the safety backup of the current data is failing or has not started. See \
-            `kubectl get etcdbackups`";
+        let why = "the backup pod that runs the check is failing or has not started. See `kubectl \
+            get etcdbackups`";
         return Some(why.to_owned());
     }
     fault.then_some(why)
@@ -215,8 +217,8 @@ fn why_restore_request_expired(recorded: &RestoreStatus, now: Timestamp) -> Opti
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_RESTORE_REQUEST_TIMEOUT.as_mins();
         return Some(format!(
-            "The request expired after being blocked for {minutes} minutes with the message \
-             \"{why}\""
+            "The request expired after being blocked for {minutes} minutes. Fix the cause before \
+             you retry: \"{why}\""
         ));
     }
     exceeds(&recorded.requested_at, PENDING_RESTORE_REQUEST_TIMEOUT).then(|| {
