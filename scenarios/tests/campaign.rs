@@ -250,7 +250,7 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
     let (text, code) = run_scenarios(root, "merge shards --shrink-for 2s");
     assert_eq!((text.matches("reproduce:").count(), code), (1, Some(1)), "{text}");
     assert!(
-        text.ends_with("2 of 2 runs failed, 1 distinct cause, 2 of 2 shards merged\n"),
+        text.ends_with("2 of 2 runs failed (1 distinct cause), 2 of 2 shards merged\n"),
         "{text}"
     );
     let report = parse_json(&read_file(root, "merged/report.json"));
@@ -279,8 +279,7 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
     );
     let (text, code) = run_scenarios(root, "merge shards");
     assert!(
-        code == Some(0)
-            && text.contains("runs failed unexpectedly, 2 failed because of a known bug"),
+        code == Some(0) && text.contains("runs failed unexpectedly, 2 other runs hit a known bug"),
         "{text}"
     );
 }

@@ -307,7 +307,7 @@ fn a_cluster_that_never_gets_there_fails_liveness_with_what_is_missing() {
     fails(
         script,
         Verdict::Liveness,
-        "`expect 3 members within 10s` did not come true: there are 2",
+        "`expect 3 members within 10s` did not come true: the pod count is 2",
     );
 }
 

@@ -230,7 +230,7 @@ fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
              data carries over only through spec.bootstrap.join or spec.bootstrap.restore",
             identity.name
         ),
-        (None, None) => "an unknown owner (it has no owner reference)".to_owned(),
+        (None, None) => "no known owner (it has no owner reference)".to_owned(),
     };
     Some(UnownedObject { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })
 }

@@ -223,7 +223,7 @@ async fn assert_detects_diverged_history(more: &'static [&str]) {
         client.put("k", "there", None).await.expect("a put");
         let refused = LogArchiver::start_with_args(&folders, port, more).wait_for_exit().await;
         let refused = refused.expect_err("another state");
-        assert!(refused.contains("differ from those in the log"), "{refused}");
+        assert!(refused.contains("differ from those in the backup"), "{refused}");
     }
 }
 

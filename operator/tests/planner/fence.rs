@@ -36,7 +36,7 @@ fn stop_config_is_written_before_the_pod_restarts() {
     let (desired, mut observed) = read(ONE_FENCED);
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &first.action), (vec!["demo-1.yaml"], &None));
-    let expected = "3 pods, 3 configs, restart the pod of member 1: the annotation etcd.etcd.io/fenced requires the member to stop";
+    let expected = "3 pods, 3 configs, restart the pod of member 1: the annotation etcd.etcd.io/fenced lists the member. In the new pod, etcd stays stopped";
     assert_eq!(print(&second), expected);
 }
 
@@ -143,7 +143,7 @@ fn unfenced_member_restarts_even_without_quorum() {
         demo-2 voter";
     check(
         released,
-        "3 pods, 3 configs, restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer requires the member to stay stopped",
+        "3 pods, 3 configs, restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer applies to the member. In the new pod, etcd runs again",
     );
     let (desired, mut observed) = read(&format!("{released} down\n membership unknown"));
     let file = member_config::config_for_started_member(&desired, 1, 1);
@@ -157,6 +157,6 @@ fn unfenced_member_restarts_even_without_quorum() {
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &first.action), (vec![], &None));
     assert!(print(&second).contains(
-        "restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer requires the member to stay stopped"
+        "restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer applies to the member. In the new pod, etcd runs again"
     ));
 }

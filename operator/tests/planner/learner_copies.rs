@@ -51,7 +51,7 @@ fn learner_copy_is_advised_when_voters_are_lost_or_unreachable() {
     ] {
         let message =
             waiting_message(&cluster_in_outage(&format!("{voters}\n {ISOLATED_LEARNER}")));
-        assert!(message.contains("demo-2 has a copy of the data (revision 9)"), "{message}");
+        assert!(message.contains("the data on learner demo-2 (revision 9)"), "{message}");
         assert!(message.contains(RESTORE_FROM_LEARNER), "{message}");
         assert!(!message.contains("etcd0 still has its volume"), "{message}");
     }

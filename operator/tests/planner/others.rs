@@ -117,7 +117,7 @@ fn no_quorum_recovery_while_external_members_may_serve() {
          demo-1 voter"
     ));
     let told = cut.waiting.expect("a reason").to_string();
-    assert!(told.contains("may still be serving, with a network partition"), "{told}");
+    assert!(told.contains("may still be serving behind a network partition"), "{told}");
     assert!(told.contains("remove-members") && !told.contains("recover-quorum"), "{told}");
 }
 

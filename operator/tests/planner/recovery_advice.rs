@@ -63,7 +63,7 @@ fn a_restore_comes_first_when_the_store_is_ahead_of_the_survivor() {
     let (message, approvals) = message_and_approvals(&desired, &observed);
     assert_eq!(approvals, [RESTORE_APPROVAL, RECOVERY_APPROVAL]);
     assert!(
-        message.contains("restore revision 7") && message.contains("only revision 2"),
+        message.contains("restore revision 7") && message.contains("after revision 2"),
         "{message}"
     );
 
@@ -72,7 +72,7 @@ fn a_restore_comes_first_when_the_store_is_ahead_of_the_survivor() {
     assert_eq!(approvals, [RECOVERY_APPROVAL]);
     assert!(message.contains("The backup is older than demo-0 (revision 7 versus 9)"), "{message}");
     let (message, _) = message_and_approvals(&desired, &with_survivor(7).1);
-    assert!(message.contains("The backup is also at revision 7"), "{message}");
+    assert!(message.contains("both are at revision 7"), "{message}");
 
     enable_continuous_backup(&mut observed, Some(10));
     assert_eq!(message_and_approvals(&desired, &observed).1, [RESTORE_APPROVAL, RECOVERY_APPROVAL]);

@@ -303,7 +303,7 @@ fn a_first_member_whose_volume_went_before_it_ran_gets_another() {
     pod.created = Some(NOW - SignedDuration::from_secs(10));
     assert_eq!(
         plan_at(&observed),
-        "1 pods, 1 configs new, restart the pod of member 0: the pod's PVC was deleted before the pod started; waits: FirstMembersStarting"
+        "1 pods, 1 configs new, restart pod 0: it is stuck waiting for a PVC that was deleted; waits: FirstMembersStarting"
     );
 }
 
@@ -417,8 +417,8 @@ fn a_learner_that_took_itself_for_the_member_before_it_is_added_anew() {
         exit.message = "the member has been permanently removed from the cluster".into();
         print(&plan(&desired, &observed, NOW))
     };
-    let anew = "3 pods, 3 configs, remove learner 2: it started with its predecessor's member \
-        ID. The operator will add the learner again";
+    let anew = "3 pods, 3 configs, remove learner 2: it started with the ID of an earlier \
+        member of the same name. The operator will add the learner again";
     assert_eq!(planned("10s"), anew);
     assert_ne!(planned("0s"), anew, "the pod is that of the member before");
 }

@@ -35,7 +35,7 @@ fn a_pod_whose_volume_went_before_it_ran_is_restarted() {
     observed.claims.remove(&1);
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),
-        "3 pods, 3 configs, restart the pod of member 1: the pod's PVC was deleted before the pod started"
+        "3 pods, 3 configs, restart pod 1: it is stuck waiting for a PVC that was deleted"
     );
 }
 
@@ -53,7 +53,7 @@ fn a_pod_without_a_member_does_not_stand_in_the_way_of_a_members() {
     let learner = "4 pods, 3 configs, add member 1 as learner";
     assert_eq!(line(&observed), learner, "both have a pod");
     observed.pods.remove(&3);
-    let restart = "restart the pod of member 1: the pod's PVC was deleted before the pod started";
+    let restart = "restart pod 1: it is stuck waiting for a PVC that was deleted";
     assert_eq!(line(&observed), format!("4 pods, 3 configs, {restart}"));
 
     let (_, mut blind) = read(&format!("{sketch}\n membership unknown"));

@@ -29,7 +29,7 @@ async fn find_incomplete_backups(files: &dyn ObjectStore) -> Vec<ForbiddenBehavi
         if manifest.as_ref().ends_with(".json")
             && let Some(why) = describe_snapshot_mismatch(files, &manifest).await
         {
-            violations.push(ForbiddenBehavior::HalfABackup(format!("{manifest} {why}")));
+            violations.push(ForbiddenBehavior::HalfABackup(format!("{why}. Manifest: {manifest}")));
         }
     }
     violations
@@ -42,9 +42,9 @@ async fn describe_snapshot_mismatch(files: &dyn ObjectStore, manifest: &Path) ->
     // `size` is that of the snapshot before it is compressed or encrypted.
     let is_packed = fields["compressed"] == true || fields.get("recipients").is_some();
     match files.head(&Path::from(path)).await {
-        Err(_) => Some(format!("refers to {path}, which does not exist")),
+        Err(_) => Some(format!("a backup has a manifest but no snapshot. Missing file: {path}")),
         Ok(found) if found.size != size && !is_packed => {
-            Some(format!("records {size} bytes, but the snapshot has {} bytes", found.size))
+            Some(format!("a snapshot has {} bytes, but its manifest says {size}", found.size))
         }
         Ok(_) => None,
     }

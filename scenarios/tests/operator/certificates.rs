@@ -132,7 +132,7 @@ fn client_certificates_from_the_server_ca_are_accepted_only_if_trusted() {
         stage.edit(json!({"tls": {"secretRef": {"name": "own"}}})).await;
         let over_tls = json!(["https://demo-client.default.svc.cluster.local:2379"]);
         stage.until("demo", |status| status["endpoints"] == over_tls).await;
-        let told = "Rejecting them is the default for a new or recreated cluster";
+        let told = "trustIssuerForClients is not set, so the members reject";
         stage.wait_for_certificates_condition("True", told).await;
         stage.until_ready(1).await;
         assert!(!stage.accepts_client(&stranger).await);

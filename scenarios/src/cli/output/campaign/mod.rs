@@ -7,6 +7,7 @@ pub(super) mod findings;
 
 use std::time::Duration;
 
+use chaos::targeting::describe_coverage_key;
 use serde_json::{Value, json};
 
 use self::findings::FailureReportEntry;
@@ -69,12 +70,15 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
             tally.coverage.coverage_by_category().map(|section| (section.title, section.reached));
         for (title, reached) in planner.into_iter().chain([("situations", &tally.situations)]) {
             text += &format!("{title} reached:\n");
-            text.extend(reached.iter().map(|(name, count)| format!("  {count:>7} ×  {name}\n")));
+            for (key, count) in reached {
+                text += &format!("  {count:>7} ×  {}\n", describe_coverage_key(key));
+            }
         }
     }
     // With `--until-reached`, a situation that was not reached fails the campaign.
     if options.situations || options.until_reached.is_some() {
-        text.extend(missing.iter().map(|situation| format!("  not reached: {situation}\n")));
+        let described = missing.iter().copied().map(describe_coverage_key);
+        text.extend(described.map(|situation| format!("  not reached: {situation}\n")));
     }
     text.extend(campaign.all_failure_entries().iter().map(format_failure));
     let known = campaign.known.iter().map(findings::format_known_cause);
@@ -169,6 +173,7 @@ pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     }
     let missing = campaign.unreached_coverage_targets();
     if options.until_reached.is_some() && !missing.is_empty() {
+        let missing: Vec<String> = missing.into_iter().map(describe_coverage_key).collect();
         problems.push(format!("not reached:\n{}", missing.join("\n")));
     }
     let problems = (!problems.is_empty()).then(|| problems.join("\n"));
