@@ -39,15 +39,11 @@ impl BugDetectionResult {
         let seeds =
             self.seeds.map_or("misses it".to_owned(), |run| format!("detects it on run {run}"));
         let symptom: String = self.symptom.chars().take(70).collect();
-        let failure = match symptom.strip_prefix("safety: ") {
-            Some(check) => format!("a safety violation (`{check}`)"),
-            None => format!("`{symptom}`"),
-        };
         let count = |n: usize, noun: &str| format!("{n} {noun}{}", if n == 1 { "" } else { "s" });
         format!(
             "{name:<26} found in {seconds:.1} s. A fault-free scaling test {walk} this bug, and \
-             fuzzing {seeds}. The smallest failing scenario has {} and {}. It fails with \
-             {failure}",
+             fuzzing {seeds}. The smallest failing scenario has {} and {}. It fails the check \
+             `{symptom}`",
             count(self.lines, "line"),
             count(self.faults, "fault")
         )
@@ -152,7 +148,7 @@ mod tests {
         assert!(page.contains("| one | a \\| b | yes | 1 | 3 + 1 | 1.5 | safety: x |"), "{page}");
         assert!(page.contains("| three | a \\| b | no | **not found** |"), "{page}");
         assert!(page.contains("left out 2 of the 5 planted bugs"), "{page}");
-        let ending = "3 lines and 1 fault. It fails with a safety violation (`x`)";
+        let ending = "3 lines and 1 fault. It fails the check `safety: x`";
         assert!(scores[0].summary_line().ends_with(ending));
         assert!(scores[2].summary_line().contains("NOT FOUND"));
     }

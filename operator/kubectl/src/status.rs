@@ -173,7 +173,7 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
 fn first_error_if_all_queries_failed(explanation: &Explanation) -> Option<&str> {
     let mut running =
         explanation.members.iter().filter(|it| it.has_query_failed.is_some()).peekable();
-    let first = running.peek()?.says.trim_start_matches("unknown: ");
+    let first = running.peek()?.says.as_str();
     running.all(|it| it.has_query_failed == Some(true)).then_some(first)
 }
 

@@ -22,9 +22,6 @@ pub(crate) struct SpecError {
 }
 
 impl SpecError {
-    /// Separates a violation of the tenant policy from the advice on how to fix it.
-    pub(crate) const POLICY_ADVICE_SEPARATOR: &str = ". To fix this, ";
-
     /// Creates an error for the field or object at `path`, such as `spec.backup`. The path is used only to decide
     /// whether the error affects backups or the pod template.
     pub(crate) fn new(path: &str, message: &str) -> Self {

@@ -149,9 +149,8 @@ impl TenantPolicy {
 
 fn add_violation(errors: &mut Vec<SpecError>, path: &str, setting: &str, advice: &str) {
     let message = format!(
-        "{path} {setting}. This is not allowed while the operator runs in restricted \
-         mode{}{advice}",
-        SpecError::POLICY_ADVICE_SEPARATOR
+        "{path} {setting}. This is not allowed while the operator runs in restricted mode. To fix \
+         this, {advice}"
     );
     SpecError::new(path, &message).append_to_capped_list(errors);
 }

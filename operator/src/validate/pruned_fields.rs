@@ -104,17 +104,12 @@ pub(super) fn explain_conflict(error: &InvalidSpec, lost: &[String]) -> InvalidS
 
 /// Explains that the tenant policy forbids restored fields, which the user can neither remove nor add back.
 pub(super) fn explain_policy_violation(errors: &[SpecError], lost: &[String]) -> InvalidSpec {
-    // The usual advice is often to remove the field, which is not in the spec.
-    let violations: Vec<&str> = errors
-        .iter()
-        .filter_map(|it| it.message.split(SpecError::POLICY_ADVICE_SEPARATOR).next())
-        .collect();
     InvalidSpec::Fields(format!(
-        "an older CRD dropped {fields} from the spec, so the operator uses a saved copy. In that \
-         copy, {violations}. Install the current CRD. Then, in one edit, add {fields} back with \
-         allowed values (see docs/operator/multi-tenancy.md)",
-        fields = join_field_paths(lost),
-        violations = SpecError::join_as_sentences(&violations)
+        "the operator still uses a forbidden setting that an older CRD dropped from the spec. \
+         Install the current CRD. Then, in one edit, add {} back with allowed values. Only after \
+         that can you remove a field. The error is: {}",
+        join_field_paths(lost),
+        SpecError::join_as_sentences(errors)
     ))
 }
 
