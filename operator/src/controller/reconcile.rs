@@ -98,8 +98,9 @@ async fn prepare_and_run_reconcile_round(
     let (desired, objects) =
         load_desired_state(kube, stores, indexes, valid_spec, setup, known, refresh_pods).await?;
     let Some(certificates) = certificates else {
-        let peers = progress.setup.peers;
-        let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;
+        let (peers, pods) = (progress.setup.peers, &objects.observed.pods);
+        let found =
+            certificates::reconcile_certificates(cluster, context, &desired, peers, pods).await?;
         progress.certificates = Some(Arc::new(found));
         // Issuing certificates can take long enough to outdate the listed pods.
         progress.pods = None;

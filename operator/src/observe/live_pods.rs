@@ -1,4 +1,4 @@
-//! Lists the member pods from the API server, bypassing the caches, before the status reports a member as down.
+//! Lists the member pods from the API server, for decisions that must not rely on a stale cache.
 //!
 //! After an API server outage, the caches can be stale for 8 s. A pod that was replaced meanwhile has a new IP address,
 //! so probing the cached address would report a healthy member as down.

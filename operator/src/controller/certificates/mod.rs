@@ -29,6 +29,7 @@ use crate::{
         identity::ClusterIdentity,
     },
     error::error_chain_to_string,
+    observe::PodView,
     resources::{join_secret, tls as render},
     tls::{
         ActiveCertificates, Certificates, CertificatesState, ClusterCas, DesiredCertificates,
@@ -61,8 +62,10 @@ pub(super) async fn reconcile_certificates(
     context: &ReconcileContext,
     desired: &Desired,
     peers: Option<PeerConnections>,
+    pods: &BTreeMap<u32, PodView>,
 ) -> Result<Certificates, ReconcileFailed> {
-    let mut certificates = reconcile_certs_unless_cached(cluster, context, desired, peers).await?;
+    let mut certificates =
+        reconcile_certs_unless_cached(cluster, context, desired, peers, pods).await?;
     if let Some(state) = &mut certificates.state {
         let kept = desired.tls.as_ref().and_then(|tls| tls.kept.clone());
         state.trouble = state.trouble.take().or(kept);
@@ -78,6 +81,7 @@ async fn reconcile_certs_unless_cached(
     context: &ReconcileContext,
     desired: &Desired,
     peers: Option<PeerConnections>,
+    pods: &BTreeMap<u32, PodView>,
 ) -> Result<Certificates, ReconcileFailed> {
     let users = context.indexes.etcd_users_within_cluster_limit(&desired.identity);
     let users = users.as_deref().unwrap_or_default();
@@ -87,7 +91,6 @@ async fn reconcile_certs_unless_cached(
     if desired.deleting || desired.tls.is_none() && !had_tls {
         return Ok(Certificates::default());
     }
-    let pods = context.stores.member_pods(&desired.identity);
     let accepted = pods.values().filter_map(|pod| pod.accepted.clone());
     let accepted: BTreeSet<String> = accepted.collect();
     if desired.tls.is_none() && accepted.is_empty() && are_plain {
