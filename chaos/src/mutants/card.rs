@@ -42,7 +42,7 @@ impl BugDetectionResult {
         let count = |n: usize, noun: &str| format!("{n} {noun}{}", if n == 1 { "" } else { "s" });
         format!(
             "{name:<26} found in {seconds:.1} s. A fault-free scaling test {walk} this bug, and \
-             fuzzing {seeds}. The smallest failing scenario has {} and {}. It fails the check \
+             fuzzing {seeds}. The smallest failing scenario has {} and {}. It fails with \
              `{symptom}`",
             count(self.lines, "line"),
             count(self.faults, "fault")
@@ -148,7 +148,7 @@ mod tests {
         assert!(page.contains("| one | a \\| b | yes | 1 | 3 + 1 | 1.5 | safety: x |"), "{page}");
         assert!(page.contains("| three | a \\| b | no | **not found** |"), "{page}");
         assert!(page.contains("left out 2 of the 5 planted bugs"), "{page}");
-        let ending = "3 lines and 1 fault. It fails the check `safety: x`";
+        let ending = "3 lines and 1 fault. It fails with `safety: x`";
         assert!(scores[0].summary_line().ends_with(ending));
         assert!(scores[2].summary_line().contains("NOT FOUND"));
     }

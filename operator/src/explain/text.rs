@@ -80,7 +80,7 @@ fn write_tls_summary(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Resul
         (Some(signer), Some(end)) => {
             format!("presents a certificate issued by {signer}, valid until {end}")
         }
-        _ => "is unreachable or serves no TLS".to_owned(),
+        _ => "presented no certificate to this command".to_owned(),
     };
     match &tls.trusts {
         Some(list) => {

@@ -30,7 +30,7 @@ const RESTORING_MESSAGE: &str = "the backup is being restored";
 /// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
 /// empty cluster at the old address.
 const DISABLE_RESTARTS_HINT: &str = "Keep each external member running until it is removed, but \
-    disable its automatic restarts, which could cause a split brain";
+    disable its automatic restarts. A restart without data could cause a split brain";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
@@ -486,8 +486,8 @@ impl Waiting {
                 "RollingOut",
                 Step,
                 message!(
-                    "the rollout is blocked, because spec.version differs from the etcd minor \
-                     version of {}. Make the two versions match{}",
+                    "the rollout is blocked until spec.version and {} have the same etcd minor \
+                     version. Make the versions match{}",
                     describe_external_members(members).0,
                     format_or_empty(command, |command| format!(
                         ". Alternatively, remove every external member: {}",
@@ -527,20 +527,20 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "the spec asks for {wanted}, but the volumes have {has}. To prevent accidents, \
-                     the operator shrinks volumes only if they matched the spec before the edit. \
-                     Set spec.storage.size to {has}. If you do want smaller volumes, wait until \
-                     the cluster is Ready, then lower the size"
+                    "the spec asks for {wanted}, but the volumes have {has}. The operator does not \
+                     shrink them, because the difference may be unintended. Set spec.storage.size \
+                     to {has}. If you do want smaller volumes, wait until the cluster is Ready, \
+                     then lower the size again to confirm"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. To \
-                     prevent accidents, the operator migrates volumes only if they matched the \
-                     spec before the edit. Set spec.storage.storageClassName to {has}. If you do \
-                     want to migrate, wait until the cluster is Ready, then set {wanted}",
+                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. The \
+                     operator does not migrate them, because the difference may be unintended. Set \
+                     spec.storage.storageClassName to {has}. If you do want to migrate, wait until \
+                     the cluster is Ready, then set {wanted} again to confirm",
                     wanted = display_storage_class(wanted),
                     has = display_storage_class(has)
                 ),
@@ -661,11 +661,12 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "scaling to 0 is blocked, because the cluster has fewer external voters \
-                     ({others}) than operator-managed voters ({ours}). Option 1, to keep etcd \
-                     running without the operator: add external voters until there are {ours}. \
-                     Option 2, to stop etcd: set spec.size back to {ours}, remove the external \
-                     members, and scale to 0 again"
+                    "scaling to 0 would hand the cluster over to the external members. This is \
+                     blocked, because there are fewer external voters ({others}) than \
+                     operator-managed voters ({ours}). Option 1, to keep etcd running without the \
+                     operator: add external voters until there are {ours}. Option 2, to stop etcd: \
+                     set spec.size back to {ours}, remove the external members, and scale to 0 \
+                     again"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -682,9 +683,9 @@ impl Waiting {
                 Refused,
                 message!(
                     "a {kind} named {name} already exists and belongs to {owner}. This EtcdCluster \
-                     needs the name for its own {kind}. If the EtcdCluster has no data yet, \
-                     recreate it under another name. If it has data, recreate the existing {kind} \
-                     under another name"
+                     needs the name for its own {kind}. Option 1, only if this EtcdCluster has no \
+                     data yet: recreate it under another name. Option 2: free the name by \
+                     recreating the existing {kind} under another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -696,8 +697,8 @@ impl Waiting {
                 "EarlierClusterKept",
                 Fault,
                 message!(
-                    "EtcdCluster {name} cannot start until it has adopted the PVCs of the deleted \
-                     cluster with the same name. {why}"
+                    "EtcdCluster {name} has not finished adopting the PVCs of the deleted cluster \
+                     with the same name. {why}"
                 ),
             ),
             Self::LoginRequired => (

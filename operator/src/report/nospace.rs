@@ -53,9 +53,8 @@ fn describe_steps_after_compaction(desired: &Desired, observed: &Observed) -> St
     let paused = desired.paused.then_some("the cluster is paused");
     if let Some(when) = why_database_space_is_unmanaged(desired, observed).or(paused) {
         return format!(
-            "Then run etcdctl defrag on each member. With either option, run etcdctl alarm disarm \
-             once there is room. The operator does not defragment or disarm for you, because \
-             {when}"
+            "Then run etcdctl defrag on each member. The operator does not defragment or disarm \
+             alarms while {when}, so run etcdctl alarm disarm once there is room"
         );
     }
     let steps = match desired.defragmentation {

@@ -94,10 +94,10 @@ fn join_field_paths(fields: &[String]) -> String {
 /// Explains a validation error that is caused by restored fields, which the user cannot see in the spec.
 pub(super) fn explain_conflict(error: &InvalidSpec, lost: &[String]) -> InvalidSpec {
     InvalidSpec::Fields(format!(
-        "your latest spec edit conflicts with a hidden setting. An older CRD dropped {} from the \
-         spec, but the operator still uses a saved copy. Step 1: install the current CRD. Step 2: \
-         apply your complete manifest from before the edit, and wait until this message clears. \
-         Step 3: redo the edit in a way that avoids this error: {error}",
+        "your latest spec edit conflicts with {}, which an older CRD dropped from the spec but the \
+         operator still uses. Step 1: install the current CRD. Step 2: apply your complete \
+         manifest from before the edit, and wait until this message clears. Step 3: redo the edit \
+         in a way that avoids this error: {error}",
         join_field_paths(lost)
     ))
 }

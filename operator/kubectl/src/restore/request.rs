@@ -48,7 +48,8 @@ enum RestoreRequestError {
     NotSubmitted(#[source] ClusterAccessError),
     #[error(
         "the operator reported: {0}\nThe restore did not start, and your request was withdrawn. \
-         Fix the problem above, then run this command again"
+         Before you request another restore, check that you still need it and that the target is \
+         right"
     )]
     Rejected(String),
     #[error(

@@ -22,7 +22,7 @@ pub(in crate::plan) fn plan_volume_adoption(
         return Some(wait(why));
     }
     let step = RestoreStep::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
-    let waiting = wait("Adoption is in progress and needs no action".to_owned());
+    let waiting = wait("The operator is working through them, and you need not act".to_owned());
     Some(Plan { restoring: Some(step), ..waiting })
 }
 
@@ -55,14 +55,15 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             }
             None => {
                 return Some(format!(
-                    "PVC {name} has no member ID annotation, which blocks the whole adoption. \
+                    "PVC {name} has no member ID annotation, so the adoption is impossible. \
                      {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
                     "PVC {name} is a copy of the member's original PVC, so its data may not match \
-                     the other PVCs. {RESTORE_FROM_PVC_ADVICE}"
+                     the other PVCs. The adoption is therefore impossible. \
+                     {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
@@ -78,7 +79,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
 
 const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
     name. Set spec.bootstrap.restore.store.volume.claimName to this PVC. Set \
-    spec.bootstrap.restore.file to the path on the volume that matches */member/snap/db";
+    spec.bootstrap.restore.file to DIRECTORY/member/snap/db, where DIRECTORY is the data directory \
+    that the member last used";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

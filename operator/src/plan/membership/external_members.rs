@@ -211,7 +211,7 @@ pub(in crate::plan) fn advice_on_possible_network_partition(
     let message = format!(
         "{members} may still be serving behind a network partition, so a recovery is unsafe. Check \
          the network. Only if you are certain that {those} will never start again, run this \
-         command as is to get recovery options: {command}"
+         command as is to approve the removal of {those}: {command}"
     );
     Some(RecoveryAdvice { message, approvals: vec![approval] })
 }

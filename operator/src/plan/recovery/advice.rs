@@ -90,7 +90,7 @@ fn describe_options(options: &[String]) -> String {
     }
     let numbered = options.iter().zip(1_u32..).map(|(it, number)| format!("Option {number}: {it}"));
     let numbered = numbered.collect::<Vec<_>>().join(". ");
-    format!("choose one option (the first keeps the most data). {numbered}")
+    format!("read all options, and choose the one with the newest data. {numbered}")
 }
 
 pub(in crate::plan) fn advice_for_deleted_pvc(
@@ -379,8 +379,8 @@ fn advice_when_no_voter_survives(
              restore fails, {steps}"
         ),
         Some((_, steps)) => format!(
-            "no reachable voter has the data. {UNLESS_VOLUME_RETURNS} choose one option. Option 1 \
-             (recommended): {steps}. Option 2: {what}. {run}"
+            "no reachable voter has the data. {UNLESS_VOLUME_RETURNS} choose the option with the \
+             newer data. Option 1: {steps}. Option 2: {what}. {run}"
         ),
     };
     RecoveryAdvice { message, approvals: restore.into_iter().collect() }
@@ -474,8 +474,9 @@ fn compare_survivor_with_backup(
         }
         (None, Some(stored)) => {
             format!(
-                ". First check the revision of {member} with `etcdctl endpoint status -w json`. If \
-                 it is below {stored}, the backup is newer, so restore the backup instead"
+                ". The revision of {member} is unknown, so first read its metric \
+                 etcd_debugging_mvcc_current_revision. If that is below {stored}, restore the \
+                 backup instead (see docs/runbooks/quorum-loss.md)"
             )
         }
         (_, None) => String::new(),

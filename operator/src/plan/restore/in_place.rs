@@ -270,11 +270,7 @@ pub(in crate::plan) fn pending_restore_wait_reason(
             let reason =
                 reason.or(message.as_deref().map(legacy_messages::infer_backup_wait_reason));
             if let (Some(RestoreSourceUnusable), Some(why)) = (reason, message) {
-                let why = format!(
-                    "the safety backup {name} also checks the data to restore, and its status \
-                     says: {why}"
-                );
-                return Some(Waiting::RestorePending { why, fault: true });
+                return Some(Waiting::RestorePending { why: why.clone(), fault: true });
             }
             let cannot = reason == Some(EtcdutlMissing);
             // Suggest `/anyway` only for unhealthy members. An image or store problem would also fail the restore, with

@@ -212,9 +212,9 @@ pub static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition 
               recreated",
     tell: |state, _| {
         state.require_cluster()?;
-        let why = "this line is valid only once after `create the cluster by joining the external \
-                   cluster`. For external members that were added in another way, use `delete the \
-                   external members`";
+        let why = "this line finishes a migration, but none is in progress. Start one with `create \
+            the cluster by joining the external cluster`. For external members that were added in \
+            another way, use `delete the external members`";
         require_condition(state.guest, why)?;
         (state.guest, state.elsewhere) = (false, Some(0));
         // The members restart once the external cluster's peer CA has been rotated out.

@@ -74,8 +74,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     with_args(
         "expect the restore target is archived within <duration>",
         "the continuous backup is running, and covers the point in time that the line `record a \
-         restore target` saved. The check itself waits until 45 s after that line, to allow for \
-         the upload",
+         restore target` saved. To allow for the upload, this check passes no sooner than 45 s \
+         after that line",
         |values| sole_duration(values).map(|within| Expectation::MomentStored { within }),
     ),
     with_args(
