@@ -201,8 +201,9 @@ impl EtcdClusterObjects {
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
             let copies =
                 disk.data_dir_summaries().into_iter().filter(|contents| !contents.is_rolled_back);
-            // A seed or a restored backup has no writes of its own until its member has started.
-            let copies = copies.filter(DataDirSummary::has_had_leader);
+            // A seed or a restored backup has no writes of its own until its member has started. The seed of a single
+            // member can elect itself if it runs for long enough.
+            let copies = copies.filter(|it| it.has_had_leader() && !it.was_always_isolated);
             let data = copies.map(|contents| MemberDataDirState {
                 member: contents.member,
                 committed: contents.committed.index,

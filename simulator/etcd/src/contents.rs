@@ -18,6 +18,8 @@ pub struct DataDirSummary {
     /// Whether the Raft log has lost committed entries because the volume was restored from an older snapshot. Becomes
     /// `false` once the member has caught up to its former commit index.
     pub is_rolled_back: bool,
+    /// Whether no client could ever connect to an etcd process that used this directory.
+    pub was_always_isolated: bool,
 }
 
 /// Identifies one Raft log entry. By Raft's log matching property, it also identifies all the entries before it.
@@ -65,6 +67,7 @@ fn summarize_data_dir(dir: &DataDir) -> Option<DataDirSummary> {
         member: identity.member,
         cluster: identity.cluster,
         is_rolled_back: index < dir.commit_before_rollback,
+        was_always_isolated: dir.was_always_isolated,
         committed: LogEntryId { index, term, data: entry_data(&dir.log, index) },
     })
 }

@@ -57,6 +57,8 @@ pub(super) struct DataDir {
     pub(super) damaged: bool,
     /// The commit index that this directory had before [`Disk::roll_back_to`], or 0 if it was never rolled back.
     pub(super) commit_before_rollback: u64,
+    /// Whether every etcd process that used this directory listened on ports that no client knows.
+    pub(super) was_always_isolated: bool,
 }
 
 impl DataDir {

@@ -205,7 +205,10 @@ async fn open_or_create_data_dir(
     if data.corrupt {
         return Err("walpb: crc mismatch".to_owned().into());
     }
+    let is_isolated = config.listen_client.iter().all(|url| url.port() == 0);
     if data.identity.is_some() {
+        data.was_always_isolated &= is_isolated;
+        dir.update(|dir| dir.was_always_isolated = data.was_always_isolated);
         if config.force_new_cluster {
             let state = replay(&data, version.quirks(), config.max_learners);
             force_new_cluster(&mut data, &state.members);
@@ -214,7 +217,8 @@ async fn open_or_create_data_dir(
         }
         return Ok((data, false));
     }
-    let data = create_initial_data_dir(process, config, version).await?;
+    let mut data = create_initial_data_dir(process, config, version).await?;
+    data.was_always_isolated = is_isolated;
     dir.create(data.clone());
     Ok((data, true))
 }
