@@ -440,7 +440,8 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "ignores-volume-shrink",
-        story: "keeps 2Gi volumes when the spec asks for 1Gi, and reports that the cluster is ready",
+        story: "ignores a request to move from 2Gi to 1Gi volumes, but still reports that the \
+            cluster is ready",
         calls: NO_INTERCEPTED_CALLS,
         how: Misreads(r#""size":"1Gi""#, r#""size":"2Gi""#),
     },

@@ -123,8 +123,8 @@ impl FleetRolloutLimiter {
         let why = if slots.contains_key(cluster) {
             return None;
         } else if is_affected && failures >= self.limits.max_failures {
-            "these restarts are halted, because another cluster is not healthy yet after its \
-             restart. The operator's log names that cluster"
+            "that rollout is halted, because another cluster is not healthy yet after its restart. \
+             The operator's log names that cluster"
         } else if slots.len() - failures >= self.limits.width {
             "only a limited number of clusters may restart at once"
         } else {

@@ -697,8 +697,8 @@ impl Waiting {
                 "EarlierClusterKept",
                 Fault,
                 message!(
-                    "EtcdCluster {name} has not finished adopting the PVCs of the deleted cluster \
-                     with the same name. {why}"
+                    "EtcdCluster {name} was asked to adopt the PVCs of the deleted cluster with \
+                     the same name. {why}"
                 ),
             ),
             Self::LoginRequired => (

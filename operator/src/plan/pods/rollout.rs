@@ -212,8 +212,7 @@ fn restart_healthy_member(
         }
         if let Some(ahead) = &observed.release_waits {
             return wait(format!(
-                "this cluster gets its turn. An operator upgrade is restarting the clusters in \
-                 turns, and {ahead}"
+                "the rollout of the new operator release reaches this cluster. For now, {ahead}"
             ));
         }
     }

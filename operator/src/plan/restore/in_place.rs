@@ -200,8 +200,8 @@ fn why_restore_is_blocked(
         None => observed.has_external_voters(&desired.identity),
     };
     if runs && fence::is_any_member_fenced(desired, observed) {
-        let why = "the restore would change the volume of a member that the annotation \
-            etcd.etcd.io/fenced keeps stopped. Unfence all members first";
+        let why = "a member is fenced (stopped on purpose), and the restore would change its \
+            volume. First remove the annotation etcd.etcd.io/fenced";
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();

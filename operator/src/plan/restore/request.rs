@@ -126,8 +126,8 @@ fn why_restore_target_is_in_future(
             if revision <= current {
                 current_restore_request_status(observed)?.revision_at_request?;
                 return Some(format!(
-                    "Revision {revision} was still in the future when you requested it, so it may \
-                     be a typo. A time or a backup name is a safer target"
+                    "When you made the request, the cluster had not reached revision {revision} \
+                     yet, so that number may be a typo. A time or a backup name is a safer target"
                 ));
             }
             let reason = observed.restore_request.as_ref()?.backup_reason;

@@ -157,7 +157,7 @@ fn backups_stay_encrypted_if_an_old_crd_prunes_only_the_newer_backup_fields() {
     assert!(spec_for_backups(&without(2), Some(&since)).may_prune);
     assert!(!spec_for_backups(&no_schedule, Some(&since)).may_prune);
     let why = resolve_valid_spec(&no_schedule, Some(&since)).expect("a spec").why;
-    assert!(why.is_some_and(|it| it.contains("An older CRD dropped spec.")));
+    assert!(why.is_some_and(|it| it.contains("which an older CRD dropped")));
     let mut with_aes = without(2);
     let s3 = with_aes.spec.backup.as_mut().and_then(|it| it.store.s3.as_mut()).expect("S3");
     s3.server_side_encryption = serde_json::from_value(json!("AES256")).expect("a mode");
@@ -275,7 +275,7 @@ fn restricted_mode_also_applies_to_restored_fields() {
     let used = super::resolve_valid_spec(&edited, Some(&pruned), &policy).expect("a spec");
     assert_eq!(used.cluster.spec, privileged.spec);
     let why = used.why.expect("a rejection");
-    assert!(why.contains("dropped spec.podTemplate.spec from"), "{why}");
+    assert!(why.contains("add spec.podTemplate.spec back"), "{why}");
     assert!(why.contains("back with allowed values"), "{why}");
     let allowed = cluster(3, json!({"podTemplate": {"spec": {"hostNetwork": false}}}));
     assert_eq!(

@@ -133,9 +133,10 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
             Oracle::EditHasEffect(patch) => {
                 let before = self.spec.clone();
                 self.apply_patch(patch)?;
-                (self.spec != before)
-                    .then_some(())
-                    .ok_or("the scenario expects an effect from a patch that changes nothing")
+                (self.spec != before).then_some(()).ok_or(
+                    "the scenario expects the operator to react to a spec patch, but that \
+                        patch leaves the spec unchanged",
+                )
             }
             _ => Ok(()),
         }
