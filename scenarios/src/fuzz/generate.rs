@@ -289,4 +289,19 @@ mod tests {
             assert!(made.steps.iter().all(all_faults_fire_before_heal), "seed {seed}:\n{made}");
         }
     }
+
+    #[test]
+    fn a_stability_check_does_not_trust_the_status_of_another_operator_version() {
+        let mut kinds = Fault::one_of_each_kind();
+        kinds.retain(|it| *it.definition() == chaos::faults::RUN_OTHER_OPERATOR_VERSION);
+        let texts: Vec<String> = (0..100).map(|seed| scenario(seed, &kinds).to_string()).collect();
+        let steps = texts.iter().filter_map(|text| text.split("\nstep ").nth(1));
+        let affected: Vec<&str> = steps
+            .filter(|step| step.contains("of another version") && step.contains("members for"))
+            .collect();
+        assert!(!affected.is_empty());
+        for step in affected {
+            assert!(step.contains("wait 15s\n  expect ready is true"), "{step}");
+        }
+    }
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use chaos::{
     Span,
-    faults::{Fault, FaultLocation, ScheduledFault},
+    faults::{Fault, FaultLocation, RUN_OTHER_OPERATOR_VERSION, ScheduledFault},
     targeting::{FaultTarget, FaultTrigger},
 };
 use rand::{Rng, rngs::SmallRng};
@@ -35,6 +35,9 @@ use crate::scenario::{
 pub(super) const CONVERGE_TIMEOUT_MS: u64 = 300_000;
 /// Milliseconds for which a converged cluster must stay unchanged.
 const REQUIRED_STABLE_PERIOD_MS: u64 = 20_000;
+/// Milliseconds that the operator gets to replace a status from another operator version. That version may report
+/// `Ready` for pods that this one must restart.
+const STATUS_TAKEOVER_DELAY_MS: u64 = 15_000;
 
 /// The largest volume size in generated scenarios, in GiB. It must be small enough that copying a full volume takes
 /// less than [`CONVERGE_TIMEOUT_MS`].
@@ -291,6 +294,9 @@ impl ScenarioGenerator {
         // The stability check is slow, so only some steps include it.
         let stays = self.random.random_bool(0.4);
         if stays {
+            if instructions.iter().any(runs_other_operator_version) {
+                instructions.extend(wait_instruction(STATUS_TAKEOVER_DELAY_MS));
+            }
             // A repair may be delayed, because etcd rejects new members for a few seconds after a restart.
             instructions.extend(condition_expectation(Condition::Ready));
         }
@@ -300,6 +306,11 @@ impl ScenarioGenerator {
             instructions.push(Instruction::Expect(Expectation::Stays { count, lasting }));
         }
     }
+}
+
+fn runs_other_operator_version(instruction: &Instruction) -> bool {
+    let Instruction::Do(Action::Strike(scheduled)) = instruction else { return false };
+    *scheduled.fault.definition() == RUN_OTHER_OPERATOR_VERSION
 }
 
 /// Removes every `expect N members for ...` line from `steps`. Such a line fails when a member restarts.
