@@ -15,6 +15,7 @@ use std::{
 use super::Invariant;
 use crate::{
     Observation,
+    destructive_call::DestructiveCallEffect::BeginsAnew,
     observation::{ObservedBackup, ObservedBackupMetadata},
     targeting::FaultDamageKind,
 };
@@ -71,6 +72,10 @@ impl Invariant for BackupsMatchMetadata {
             let seen = self.clusters.entry(member.cluster);
             let seen = seen.or_insert((member.revision, member.revision));
             seen.1 = seen.1.max(member.revision);
+        }
+        if observed.destructive_calls.iter().any(|call| call.act == BeginsAnew) {
+            // A quorum recovery may lose writes that pending backups would otherwise have to include.
+            self.required.values_mut().for_each(|required| *required = None);
         }
         let mut found = None;
         for backup in &observed.backups {
@@ -169,7 +174,10 @@ impl BackupsMatchMetadata {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{observation_at, voter};
+    use crate::{
+        destructive_call::example::{data_placement, observation_with_call},
+        observation::example::{observation_at, voter},
+    };
 
     fn content_at(revision: i64) -> ObservedBackupMetadata {
         let cluster = "default/demo/u".to_owned();
@@ -244,5 +252,21 @@ mod tests {
         let lost = || backup("u", None, Some(lost.clone()));
         assert_eq!(rule.judge(&cluster_at(1, (7, 40), lost())), None);
         assert!(rule.judge(&cluster_at(200, (7, 40), lost())).is_some());
+    }
+
+    #[test]
+    fn a_quorum_recovery_excuses_only_backups_that_were_already_requested() {
+        let check = |pending: Option<ObservedBackup>| {
+            let mut rule = BackupsMatchMetadata::default();
+            rule.judge(&cluster_at(1, (7, 40), None));
+            rule.judge(&cluster_at(2, (7, 40), pending.clone()));
+            let mut recovery = observation_with_call(BeginsAnew, data_placement(3, 3, &[1]));
+            recovery.backups.extend(pending.clone());
+            rule.judge(&recovery);
+            rule.judge(&cluster_at(8, (7, 31), pending));
+            rule.judge(&cluster_at(9, (7, 32), backup("u", None, Some(content_at(30)))))
+        };
+        assert_eq!(check(backup("u", None, None)), None);
+        assert!(check(None).expect("a violation").contains("was at revision 31"));
     }
 }
