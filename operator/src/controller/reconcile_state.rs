@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tokio::{sync::OnceCell, time::Instant};
+use tokio::sync::OnceCell;
 
 use super::ReconcileContext;
 use crate::{
@@ -35,8 +35,6 @@ pub(super) struct StateBetweenReconcileRounds {
     /// Pods read directly from the API server because the cache was stale. The next observation uses them instead.
     pub(super) pods: Option<BTreeMap<u32, PodView>>,
     pub(super) done: Option<Action>,
-    /// The time at which this reconcile first found no quorum. `None` while a quorum responds.
-    pub(super) silent_since: Option<Instant>,
     /// Whether a postponed status write is pending. A write may be postponed if it changes only message text.
     pub(super) status_is_due: bool,
 }
@@ -49,7 +47,6 @@ impl StateBetweenReconcileRounds {
             written: context.memory.status_at_reconcile_start(cluster),
             pods: None,
             done: None,
-            silent_since: None,
             status_is_due: false,
         }
     }

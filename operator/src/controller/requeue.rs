@@ -147,24 +147,19 @@ impl ReconcileRound<'_> {
 
     /// Whether a leader election may be in progress, so that it is too early to report a quorum loss. An election is
     /// given at least [`RAFT_ELECTION_GRACE_PERIOD`] to finish.
-    pub(super) fn may_be_electing_leader(
-        &mut self,
-        observed: &Observed,
-        observed_at: Instant,
-    ) -> bool {
+    pub(super) fn may_be_electing_leader(&self, observed: &Observed, observed_at: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
-            self.progress.silent_since = None;
+            self.context.memory.record_quorum(self.cluster);
             return false;
         }
         // Never report the first observation without quorum, however long it took: the operator process itself may have
         // been suspended during it.
-        let is_first = self.progress.silent_since.is_none();
-        let silent_since = *self.progress.silent_since.get_or_insert(observed_at);
+        let since = self.context.memory.record_no_quorum(self.cluster, observed_at);
         let timeout = RAFT_ELECTION_GRACE_PERIOD.max(election_timeout(self.desired) * 5 / 2);
         !self.desired.deleting
             && self.desired.size > 0
             && report::is_available(&self.progress.written)
-            && (is_first || silent_since.elapsed() < timeout)
+            && since.is_none_or(|since| since.elapsed() < timeout)
     }
 }
 
