@@ -54,7 +54,7 @@ fn describe_steps_after_compaction(desired: &Desired, observed: &Observed) -> St
     if let Some(when) = why_database_space_is_unmanaged(desired, observed).or(paused) {
         return format!(
             "Then run etcdctl defrag on each member. The operator does not defragment or disarm \
-             alarms while {when}, so run etcdctl alarm disarm once there is room"
+             alarms while {when}. With either option, run etcdctl alarm disarm once there is room"
         );
     }
     let steps = match desired.defragmentation {

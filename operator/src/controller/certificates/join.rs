@@ -22,9 +22,9 @@ pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secr
     spec.tls to be set. Add `tls: {}` to the spec, or `tls: {mode: Preferred}` if some clients \
     connect without TLS";
 
-const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation is on hold, because external members \
-    (not run by this operator) may not trust the new CAs. The peer certificates may expire during \
-    this wait. Remove the external members before the date in status.tls.notAfter";
+const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits, because external members (not run \
+    by this operator) may not trust the new CAs. The peer certificates may expire during this \
+    wait. Remove the external members before the date in status.tls.notAfter";
 
 /// The EtcdCluster settings that determine how the operator uses the Secret in `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Copy, Hash)]

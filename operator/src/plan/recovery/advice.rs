@@ -380,7 +380,8 @@ fn advice_when_no_voter_survives(
         ),
         Some((_, steps)) => format!(
             "no reachable voter has the data. {UNLESS_VOLUME_RETURNS} choose the option with the \
-             newer data. Option 1: {steps}. Option 2: {what}. {run}"
+             higher revision. If a revision is unknown, copy both sources before you act. Option \
+             1: {steps}. Option 2: {what}. {run}"
         ),
     };
     RecoveryAdvice { message, approvals: restore.into_iter().collect() }
@@ -474,9 +475,8 @@ fn compare_survivor_with_backup(
         }
         (None, Some(stored)) => {
             format!(
-                ". The revision of {member} is unknown, so first read its metric \
-                 etcd_debugging_mvcc_current_revision. If that is below {stored}, restore the \
-                 backup instead (see docs/runbooks/quorum-loss.md)"
+                ". The revision of {member} is unknown, so first check whether the backup \
+                 (revision {stored}) is newer. If it is, restore the backup instead"
             )
         }
         (_, None) => String::new(),
