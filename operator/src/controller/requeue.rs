@@ -48,7 +48,7 @@ fn election_timeout(desired: &Desired) -> Duration {
 
 impl ReconcileRound<'_> {
     /// Returns when to run the next observe-plan-execute round, and remembers the action that this round completed. If
-    /// etcd may be electing a leader (`electing`) and this round did nothing, the next round waits for the election.
+    /// etcd may be electing a leader (`electing`) and no action completed, the next round waits for the election.
     pub(super) fn schedule_next_round(
         &mut self,
         plan: &Plan,
@@ -69,7 +69,7 @@ impl ReconcileRound<'_> {
         {
             return NextReconcileTiming::Now;
         }
-        if electing && matches!(outcome, ActionOutcome::Nothing) {
+        if electing && !matches!(outcome, ActionOutcome::Done(_)) {
             return NextReconcileTiming::AfterElection;
         }
         match self.next_round_timing_with_backoff(plan, &outcome, observed) {
