@@ -32,6 +32,8 @@ pub struct BackupsMatchMetadata {
     /// The revision that each backup must include: the cluster's revision just before the backup was requested, or
     /// `None` if no member answered then. Keyed by name instead of UID, so that a recreated EtcdBackup keeps its entry.
     required: BTreeMap<String, Option<SeenRevision>>,
+    /// The names of the backups that were requested before the latest quorum recovery.
+    requested_before_recovery: BTreeSet<String>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, ObservedBackupMetadata>,
     /// When the data of each EtcdBackup was first found missing from the store, by UID.
@@ -73,10 +75,7 @@ impl Invariant for BackupsMatchMetadata {
             let seen = seen.or_insert((member.revision, member.revision));
             seen.1 = seen.1.max(member.revision);
         }
-        if observed.destructive_calls.iter().any(|call| call.act == BeginsAnew) {
-            // A quorum recovery may lose writes that pending backups would otherwise have to include.
-            self.required.values_mut().for_each(|required| *required = None);
-        }
+        self.lower_required_revisions_after_recovery(observed);
         let mut found = None;
         for backup in &observed.backups {
             let before = self.before;
@@ -102,6 +101,23 @@ impl Invariant for BackupsMatchMetadata {
 }
 
 impl BackupsMatchMetadata {
+    /// A quorum recovery may lose writes, so a pending backup must include only those that the survivor has.
+    fn lower_required_revisions_after_recovery(&mut self, observed: &Observation) {
+        if observed.destructive_calls.iter().any(|call| call.act == BeginsAnew) {
+            self.requested_before_recovery = self.required.keys().cloned().collect();
+        }
+        let Some(lowest) =
+            observed.member_statuses().filter(|it| !it.learner).map(|it| it.revision).min()
+        else {
+            return;
+        };
+        for name in &self.requested_before_recovery {
+            if let Some(Some(required)) = self.required.get_mut(name) {
+                required.revision = required.revision.min(lowest);
+            }
+        }
+    }
+
     fn check_content(
         &mut self,
         backup: &ObservedBackup,
@@ -255,8 +271,9 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_recovery_excuses_only_backups_that_were_already_requested() {
-        let check = |pending: Option<ObservedBackup>| {
+    fn a_backup_that_waited_for_a_quorum_recovery_needs_only_the_survivors_writes() {
+        let check = |has: i64| {
+            let pending = backup("u", None, None);
             let mut rule = BackupsMatchMetadata::default();
             rule.judge(&cluster_at(1, (7, 40), None));
             rule.judge(&cluster_at(2, (7, 40), pending.clone()));
@@ -264,9 +281,9 @@ mod tests {
             recovery.backups.extend(pending.clone());
             rule.judge(&recovery);
             rule.judge(&cluster_at(8, (7, 31), pending));
-            rule.judge(&cluster_at(9, (7, 32), backup("u", None, Some(content_at(30)))))
+            rule.judge(&cluster_at(9, (7, 32), backup("u", None, Some(content_at(has)))))
         };
-        assert_eq!(check(backup("u", None, None)), None);
-        assert!(check(None).expect("a violation").contains("was at revision 31"));
+        assert_eq!(check(31), None);
+        assert!(check(30).expect("a violation").contains("was at revision 31"));
     }
 }

@@ -231,7 +231,7 @@ impl ScenarioRun<'_> {
     fn is_version_too_old_for_restored_data(&self, resource: &ObservedCluster) -> bool {
         self.oracles.object["spec"]["bootstrap"]["restore"].is_object()
             && parse_major_minor(&resource.version) < self.oracles.newest_release
-            && advice::mentions_manual_step(resource, "set spec.version")
+            && advice::mentions_manual_step(resource, "set spec.version to the cluster's minor")
     }
 
     fn find_unrecoverable_state(
