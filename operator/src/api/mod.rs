@@ -76,6 +76,7 @@ pub use join_status::JoinStatus;
 pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
 pub use network_policy::NetworkPolicyOptions;
+pub(crate) use options::MAX_ELECTION_TIMEOUT_MS;
 pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
 pub use pod_template::{PodMetadata, PodTemplate};
 pub use restore_status::{RestorePhase, RestoreStatus};

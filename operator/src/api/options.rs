@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::schema;
 
+pub(crate) const MAX_ELECTION_TIMEOUT_MS: i64 = 10_000;
+
 /// etcd configuration options. An omitted option takes the default stated in its description, or else etcd's default.
 /// Clusters created by early operator versions, which set no defaults, keep etcd's defaults.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -50,7 +52,7 @@ pub struct EtcdOptions {
 
     /// Election timeout in milliseconds; at least 5 times the heartbeat interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 50, max = 10_000))]
+    #[schemars(range(min = 50, max = MAX_ELECTION_TIMEOUT_MS))]
     pub election_timeout_ms: Option<i64>,
 
     /// Maximum size of a client request in bytes. etcd's default is 1.5 MiB.

@@ -15,7 +15,6 @@ use crate::{
     observe::Observed,
     plan::{EmptyClusterBootstrapStep, Plan},
     report,
-    validate::Desired,
 };
 
 /// The requeue delay after the operator has run the same action twice in a row without an observable effect.
@@ -41,9 +40,10 @@ fn have_all_etcd_queries_failed(observed: &Observed) -> bool {
     members.map(Result::is_ok).chain(join).max() == Some(false)
 }
 
-fn election_timeout(desired: &Desired) -> Duration {
-    let milliseconds = u64::try_from(desired.options.effective_election_timeout_ms());
-    Duration::from_millis(milliseconds.unwrap_or_default())
+/// Returns how long to allow for a leader election, given etcd's election timeout.
+pub(super) fn election_grace_period(election_timeout_ms: i64) -> Duration {
+    let timeout = Duration::from_millis(u64::try_from(election_timeout_ms).unwrap_or_default());
+    RAFT_ELECTION_GRACE_PERIOD.max(timeout * 5 / 2)
 }
 
 impl ReconcileRound<'_> {
@@ -149,13 +149,15 @@ impl ReconcileRound<'_> {
     /// given at least [`RAFT_ELECTION_GRACE_PERIOD`] to finish.
     pub(super) fn may_be_electing_leader(&self, observed: &Observed, observed_at: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
-            self.context.memory.record_quorum(self.cluster);
+            let is_ready =
+                report::has_ready_voter(&self.desired.identity, &observed.status, &observed.pods);
+            self.context.memory.record_quorum(self.cluster, is_ready);
             return false;
         }
         // Never report the first observation without quorum, however long it took: the operator process itself may have
         // been suspended during it.
         let since = self.context.memory.record_no_quorum(self.cluster, observed_at);
-        let timeout = RAFT_ELECTION_GRACE_PERIOD.max(election_timeout(self.desired) * 5 / 2);
+        let timeout = election_grace_period(self.desired.options.effective_election_timeout_ms());
         !self.desired.deleting
             && self.desired.size > 0
             && report::is_available(&self.progress.written)

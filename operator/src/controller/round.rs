@@ -71,6 +71,10 @@ impl ReconcileRound<'_> {
             self.record_fleet_restart_outcome(restart, outcome);
         }
         let electing = self.may_be_electing_leader(observed, observation.began);
+        if electing {
+            // If this round fails, the backoff from earlier failures must not delay the next observation.
+            self.context.memory.reset_backoff(self.cluster);
+        }
         let state = with_task_results(observation.observed, results);
         let is_reported = self
             .write_status_unless_stale(&plan, &state, &observation.live, outcome, electing)

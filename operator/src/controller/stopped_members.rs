@@ -17,14 +17,15 @@ use tokio::{
 
 use super::{
     ReconcileContext, events,
+    requeue::election_grace_period,
     status_patch::{apply_status_at_resource_version, drop_fields_unknown_to_crd},
 };
 use crate::{
-    api::EtcdCluster,
+    api::{EtcdCluster, EtcdClusterStatus, MAX_ELECTION_TIMEOUT_MS},
     cluster::identity::{ClusterIdentity, ClusterKey},
     k8s::timeout::REQUEST_TIMEOUT,
     observe::{PodView, list_live_pods},
-    report,
+    report::{self, QuorumLossEvidence},
     validate::cluster_identity,
 };
 
@@ -33,6 +34,11 @@ const STOPPED_POD_CHECK_DELAY: Duration = Duration::from_millis(100);
 /// How long a majority of members must be down before the status reports quorum loss. A crashed container restarts
 /// within this time, and clients wait for the restart instead of failing, so a shorter outage is not reported.
 const QUORUM_LOSS_REPORT_DELAY: Duration = Duration::from_secs(2);
+/// How long every voter must be unready before `Available` becomes `Unknown`. A reconcile normally reports the cause
+/// first. The readiness probe needs up to 7 s to fail, so the default total stays below the documented 20 s.
+const NO_READY_VOTER_REPORT_DELAY: Duration = Duration::from_secs(8);
+/// How often the cached pods are checked during those delays, because another member may stop.
+const OUTAGE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_API_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -90,17 +96,24 @@ async fn sync_status_with_pods(
         let Ok(identity) = cluster_identity(&seen, &context.options.domain) else { return cluster };
         let status = seen.status.clone().unwrap_or_default();
         let pods = context.stores.member_pods(&identity);
-        let is_out = report::has_unreported_quorum_loss(&identity, &status, &pods)
-            && should_members_run(context, &seen, &identity);
-        outage = is_out.then(|| outage.unwrap_or_else(Instant::now));
-        let lasts = outage.map(|since| since.elapsed());
-        let is_lost = lasts.is_some_and(|lasts| lasts >= QUORUM_LOSS_REPORT_DELAY);
+        if report::has_ready_voter(&identity, &status, &pods) {
+            context.memory.record_ready_voter(&seen);
+        }
+        let evidence = find_quorum_loss(context, &seen, &identity, &status, &pods);
+        outage = evidence.map(|evidence| match outage {
+            Some((known, since)) if known == evidence => (known, since),
+            _ => (evidence, Instant::now()),
+        });
+        let remaining =
+            outage.map(|(it, since)| report_delay(it, &seen).saturating_sub(since.elapsed()));
+        let loss = evidence.filter(|_| remaining == Some(Duration::ZERO));
+        let is_lost = loss.is_some();
         if is_lost && reported.as_ref() == Some(&pods) {
             // A reconcile has since reached a quorum: a terminating member may still be running.
             return cluster;
         }
         if is_lost || report::has_unreported_stopped_member(&identity, &status, &pods) {
-            if write_stopped_members_status(context, &seen, &identity, pods.clone(), is_lost, limit)
+            if write_stopped_members_status(context, &seen, &identity, pods.clone(), loss, limit)
                 .await
             {
                 reported = is_lost.then_some(pods);
@@ -111,9 +124,36 @@ async fn sync_status_with_pods(
             }
             continue;
         }
-        match lasts {
-            Some(lasts) => pause = QUORUM_LOSS_REPORT_DELAY.saturating_sub(lasts),
+        match remaining {
+            Some(remaining) => pause = remaining.min(OUTAGE_CHECK_INTERVAL),
             None => return cluster,
+        }
+    }
+}
+
+/// Returns the evidence of a quorum loss that `status` does not report yet. Ignores members that were stopped on
+/// purpose, and failed readiness probes that a reconcile has shown to have another cause.
+fn find_quorum_loss(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    identity: &ClusterIdentity,
+    status: &EtcdClusterStatus,
+    pods: &BTreeMap<u32, PodView>,
+) -> Option<QuorumLossEvidence> {
+    let evidence = QuorumLossEvidence::find(identity, status, pods)?;
+    let is_disproved = evidence == QuorumLossEvidence::NoVoterReady
+        && context.memory.had_quorum_without_ready_voter(cluster);
+    (!is_disproved && should_members_run(context, cluster, identity)).then_some(evidence)
+}
+
+fn report_delay(evidence: QuorumLossEvidence, cluster: &EtcdCluster) -> Duration {
+    match evidence {
+        QuorumLossEvidence::TooFewVotersRunning => QUORUM_LOSS_REPORT_DELAY,
+        QuorumLossEvidence::NoVoterReady => {
+            // The spec has not been validated.
+            let timeout_ms = cluster.spec.options.effective_election_timeout_ms();
+            NO_READY_VOTER_REPORT_DELAY
+                .max(election_grace_period(timeout_ms.min(MAX_ELECTION_TIMEOUT_MS)))
         }
     }
 }
@@ -131,27 +171,29 @@ fn should_members_run(
 }
 
 /// Marks stopped members in the cluster's status, and returns `true` if it wrote the status. Reads the pods from the
-/// API server. If that read fails or takes longer than `time_limit`, uses `cached_pods` instead.
+/// API server. If that read fails or takes longer than `time_limit`, uses `cached_pods` unless they are known to be
+/// stale. Also reports the quorum `loss`, if those pods confirm it.
 async fn write_stopped_members_status(
     context: &ReconcileContext,
     observed_cluster: &EtcdCluster,
     identity: &ClusterIdentity,
     cached_pods: BTreeMap<u32, PodView>,
-    may_report_quorum_loss: bool,
+    loss: Option<QuorumLossEvidence>,
     time_limit: Duration,
 ) -> bool {
     let live = timeout(time_limit, list_live_pods(&context.backend.kube, identity)).await;
-    let pods = live.ok().and_then(Result::ok).unwrap_or(cached_pods);
+    let cached_pods = (!context.memory.is_pod_cache_stale(observed_cluster)).then_some(cached_pods);
+    let Some(pods) = live.ok().and_then(Result::ok).or(cached_pods) else { return false };
     let (before, now) =
         (observed_cluster.status.clone().unwrap_or_default(), context.backend.clock.now());
-    let status =
-        if may_report_quorum_loss && report::has_unreported_quorum_loss(identity, &before, &pods) {
-            report::quorum_lost_status(identity, &before, &pods, now)
-        } else if report::has_unreported_stopped_member(identity, &before, &pods) {
-            report::mark_stopped_members(identity, &before, &pods, now)
-        } else {
-            return false;
-        };
+    let confirmed = find_quorum_loss(context, observed_cluster, identity, &before, &pods);
+    let status = if let Some(loss) = loss.filter(|it| confirmed == Some(*it)) {
+        loss.update_status(identity, &before, &pods, now)
+    } else if report::has_unreported_stopped_member(identity, &before, &pods) {
+        report::mark_stopped_members(identity, &before, &pods, now)
+    } else {
+        return false;
+    };
     let (status, version) =
         (drop_fields_unknown_to_crd(context, status), observed_cluster.resource_version());
     let written = apply_status_at_resource_version(context, observed_cluster, &status, version);

@@ -14,7 +14,7 @@
 //! | [`drain`] | when a member left the client Service |
 //! | [`kubelet_retry`] | pods whose annotation the API server rejected |
 //! | [`pod_cache`] | whether the cached pods are behind the API server |
-//! | [`quorum`] | since when the cluster has had no quorum |
+//! | [`quorum`] | whether the cluster had quorum, or since when it has had none |
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
@@ -48,7 +48,7 @@ use kube::{
     ResourceExt,
     runtime::reflector::{ObjectRef, Store},
 };
-use tokio::{sync::OnceCell, time::Instant};
+use tokio::sync::OnceCell;
 
 pub use crate::compat::memory::*;
 use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
@@ -71,7 +71,7 @@ struct ClusterReconcileMemory {
     bootstrap: Option<Box<bootstrap::RememberedBootstrapSpec>>,
     is_rollout_edited: bool,
     is_pod_cache_stale: bool,
-    no_quorum_since: Option<Instant>,
+    quorum: quorum::LastObservedQuorum,
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUserSync>,
     compaction: compaction::CompactionTracker,

@@ -39,6 +39,7 @@ pub use crate::api::{AVAILABLE, DEGRADED, PROGRESSING, READY};
 pub use crate::compat::report::*;
 pub(crate) use conditions::{new_condition, set_transition_times};
 pub use connections::current_peer_tls_mode;
+pub(crate) use stopped::{QuorumLossEvidence, has_ready_voter};
 pub use stopped::{has_unreported_quorum_loss, quorum_lost_status};
 pub use transitions::{Transition, transitions};
 

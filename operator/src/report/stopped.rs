@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{
     AVAILABLE, DEGRADED, PROGRESSING, READY, conditions, is_available, mark_stopped_members,
@@ -29,6 +30,89 @@ impl AsRef<Self> for ClusterIdentity {
     fn as_ref(&self) -> &Self {
         self
     }
+}
+
+/// How the pods show that a cluster has lost quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum QuorumLossEvidence {
+    TooFewVotersRunning,
+    /// The readiness probe does a linearizable read, so it fails on every member of a cluster without quorum.
+    NoVoterReady,
+}
+
+impl QuorumLossEvidence {
+    /// Returns the evidence in `pods` against a `status` that reports the cluster as available.
+    pub(crate) fn find(
+        identity: &ClusterIdentity,
+        status: &EtcdClusterStatus,
+        pods: &BTreeMap<u32, PodView>,
+    ) -> Option<Self> {
+        if has_unreported_quorum_loss(identity, status, pods) {
+            return Some(Self::TooFewVotersRunning);
+        }
+        // Without pods, only the external voters count as running.
+        let (external, voters) = count_running_and_total_voters(identity, status, &BTreeMap::new());
+        // A single voter also fails the probe during a routine defragmentation.
+        let is_lost = voters > 1
+            && external < quorum_size(voters)
+            && !has_ready_voter(identity, status, pods);
+        (is_lost && is_available(status)).then_some(Self::NoVoterReady)
+    }
+
+    /// Returns the previous status, updated with this evidence.
+    pub(crate) fn update_status(
+        self,
+        identity: &ClusterIdentity,
+        previous: &EtcdClusterStatus,
+        pods: &BTreeMap<u32, PodView>,
+        now: Timestamp,
+    ) -> EtcdClusterStatus {
+        match self {
+            Self::TooFewVotersRunning => quorum_lost_status(identity, previous, pods, now),
+            Self::NoVoterReady => quorum_unknown_status(previous, now),
+        }
+    }
+}
+
+/// Returns the previous status with `Available` set to `Unknown`, because failed readiness probes can have other causes
+/// than a quorum loss. The planner acts on `False` and on the members' health, so neither is set from this evidence.
+fn quorum_unknown_status(previous: &EtcdClusterStatus, now: Timestamp) -> EtcdClusterStatus {
+    let waiting = Waiting::MembershipUnknown {
+        why: "no voter's pod passes its readiness probe".to_owned(),
+        trouble: None,
+        advice: Some("check the logs of the members and of the operator".to_owned()),
+    };
+    let mut available = conditions::condition_from_wait_reason(AVAILABLE, false, &waiting);
+    "Unknown".clone_into(&mut available.status);
+    let ready = conditions::condition_from_wait_reason(READY, false, &waiting);
+    let conditions = outage_conditions(previous, available, ready, &waiting, now);
+    EtcdClusterStatus { conditions, ..previous.clone() }
+}
+
+fn outage_conditions(
+    previous: &EtcdClusterStatus,
+    available: Condition,
+    ready: Condition,
+    waiting: &Waiting,
+    now: Timestamp,
+) -> Vec<Condition> {
+    let progressing = conditions::condition_from_wait_reason(PROGRESSING, true, waiting);
+    let degraded = conditions::condition_from_wait_reason(DEGRADED, true, waiting);
+    let rest = previous.conditions.iter();
+    let rest = rest.filter(|it| ![AVAILABLE, PROGRESSING, DEGRADED, READY].contains(&&*it.type_));
+    let all = [available, progressing, degraded, ready].into_iter().chain(rest.cloned()).collect();
+    conditions::set_transition_times(&previous.conditions, all, previous.observed_generation, now)
+}
+
+/// Whether the etcd container of any voter passes its readiness probe.
+pub(crate) fn has_ready_voter(
+    identity: &ClusterIdentity,
+    status: &EtcdClusterStatus,
+    pods: &BTreeMap<u32, PodView>,
+) -> bool {
+    let voters = status.members.iter().filter(|member| !member.learner);
+    let mut pods = voters.filter_map(|voter| pods.get(&identity.ordinal_of_name(&voter.name)?));
+    pods.any(|pod| pod.ready)
 }
 
 /// Whether the status reports the cluster as available although too few voters are running for quorum.
@@ -56,21 +140,14 @@ pub fn quorum_lost_status(
     let verb = if running == 1 || voters == 1 { "is" } else { "are" };
     let why = format!("{running} of {voters} {noun} {verb} running, and quorum needs {needed}");
     let waiting = Waiting::MembershipUnknown { why, trouble: None, advice: None };
-    let mut all = vec![
-        conditions::new_condition(AVAILABLE, false, REASON_QUORUM_LOST, waiting.to_string()),
-        conditions::condition_from_wait_reason(PROGRESSING, true, &waiting),
-        conditions::condition_from_wait_reason(DEGRADED, true, &waiting),
-        conditions::ready_condition(Phase::Failed, false),
-    ];
-    let rest = previous.conditions.iter();
-    let rest = rest.filter(|it| ![AVAILABLE, PROGRESSING, DEGRADED, READY].contains(&&*it.type_));
-    all.extend(rest.cloned());
-    let generation = previous.observed_generation;
+    let available =
+        conditions::new_condition(AVAILABLE, false, REASON_QUORUM_LOST, waiting.to_string());
+    let ready = conditions::ready_condition(Phase::Failed, false);
     let marked = mark_stopped_members(cluster, previous, pods, now);
     let members = marked.members.iter().cloned().map(mark_unhealthy_for_lack_of_quorum);
     EtcdClusterStatus {
         phase: Phase::Failed,
-        conditions: conditions::set_transition_times(&previous.conditions, all, generation, now),
+        conditions: outage_conditions(previous, available, ready, &waiting, now),
         ..status_with_members(&marked, members.collect())
     }
 }

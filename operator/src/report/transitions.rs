@@ -104,7 +104,8 @@ fn availability_transition(
 fn health_transition(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
     let now = find_condition(after, DEGRADED)?;
     let was = find_condition(before, DEGRADED).filter(|was| was.status == "True");
-    let lost = find_condition(after, AVAILABLE).is_some_and(|it| it.reason == "QuorumLost");
+    let lost = find_condition(after, AVAILABLE)
+        .is_some_and(|it| it.reason == "QuorumLost" || it.status == "Unknown");
     if now.status != "True" {
         return was.map(|_| Transition::new(false, "Recovered", &now.message));
     }

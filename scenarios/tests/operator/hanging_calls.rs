@@ -8,9 +8,10 @@ use std::{
     time::Duration,
 };
 
+use chaos::invariants::available_is_accurate::QUORUM_LOSS_REPORT_TIMEOUT;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::{Api, ResourceExt, api::DeleteParams, api::ListParams};
-use serde_json::Value;
+use kube::{Api, ResourceExt, api::DeleteParams, api::ListParams, runtime::wait::await_condition};
+use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,
     world::{CallDestination, InterceptDecision, OutgoingCall, OutgoingCallInterceptor},
@@ -105,4 +106,70 @@ fn the_status_follows_the_pods_while_no_member_answers() {
 #[test]
 fn the_status_follows_the_pods_while_every_call_hangs() {
     assert_status_tracks_pods(true);
+}
+
+impl Stage {
+    /// Creates a cluster of three, and waits until the kubelet reports that each member passes its readiness probe.
+    async fn create_ready_cluster(&self) {
+        self.create("demo", 3).await;
+        self.until_ready(3).await;
+        let is_ready =
+            |pod: Option<&Pod>| json!(pod)["status"]["containerStatuses"][0]["ready"] == true;
+        for name in ["demo-0", "demo-1", "demo-2"] {
+            let pods = Api::<Pod>::default_namespaced(self.user.clone());
+            await_condition(pods, name, is_ready).await.expect("a watch");
+        }
+    }
+
+    /// Freezes two of the three members. Their pods keep running, so only a request shows that quorum is lost.
+    fn freeze_two_members(&self) {
+        for name in ["demo-1", "demo-2"] {
+            let host = self.sim.pods.pod_host_id("default", name).expect("the pod is running");
+            self.sim.world.net().pause(host);
+        }
+    }
+
+    async fn assert_quorum_loss_is_reported_in_time(&self) {
+        let took = self.until("demo", |status| !is_available(status)).await;
+        assert!(took <= QUORUM_LOSS_REPORT_TIMEOUT, "{took:?}");
+    }
+}
+
+#[test]
+fn a_frozen_majority_is_reported_while_every_call_hangs() {
+    simulate(1, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let interceptor =
+            Arc::new(HangingInterceptor { from_now_on: false.into(), kubernetes_too: true });
+        let started =
+            stage.sim.world.start_intercepted_operator(options("only"), Some(interceptor.clone()));
+        let _operator = started.expect("the operator starts");
+        stage.create_ready_cluster().await;
+        interceptor.from_now_on.store(true, SeqCst);
+        stage.freeze_two_members();
+        stage.assert_quorum_loss_is_reported_in_time().await;
+    })
+    .expect("the simulation finishes");
+}
+
+#[test]
+fn a_frozen_majority_is_reported_while_the_spec_keeps_changing() {
+    simulate(1, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let _operator = stage.operator("only");
+        stage.create_ready_cluster().await;
+        stage.freeze_two_members();
+        let edits = async {
+            for size in [5, 3].into_iter().cycle() {
+                stage.scale(size).await;
+                sleep(Duration::from_millis(200)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = stage.assert_quorum_loss_is_reported_in_time() => {}
+            () = edits => unreachable!("the edits never end"),
+        }
+    })
+    .expect("the simulation finishes");
 }

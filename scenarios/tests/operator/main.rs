@@ -29,5 +29,6 @@ mod snapshots;
 mod stage;
 mod status;
 mod typos;
+mod unready_members;
 mod users;
 mod world;
