@@ -68,8 +68,9 @@ fn expired_recovery_approval_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
-    let message = "the outage is over, so the operator now ignores the annotation \
-         etcd.etcd.io/recover-quorum. You can remove that annotation";
+    let message = "earlier values of the annotation etcd.etcd.io/recover-quorum are no longer valid, \
+         because the outage ended or the member to recover from changed. If quorum is still lost, \
+         use the new command in the status. Otherwise, you can remove that annotation";
     (after.unused_approvals > before.unused_approvals)
         .then(|| Transition::new(false, "ApprovalUnused", message))
 }

@@ -32,6 +32,7 @@ mod secure_join;
 mod sketch;
 mod space;
 mod surroundings;
+mod survivors;
 mod unready_voter;
 mod upkeep;
 mod volume_replacement;

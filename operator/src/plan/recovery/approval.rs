@@ -1,7 +1,7 @@
 //! Validates the user's approval of a quorum recovery (the `recover-quorum` annotation).
 //!
 //! Invariants: an approval names the cluster ID and a sequence number, so it applies once and to one cluster. It
-//! expires when quorum returns or a new outage begins.
+//! expires when quorum returns, a new outage begins, or the data to recover from changes.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::{AVAILABLE, EtcdClusterStatus, REASON_QUORUM_LOST},
+    cluster::identity::RECOVER_QUORUM_ANNOTATION,
     etcd::Member,
     observe::Observed,
-    plan::membership::data_loss,
+    plan::{QuorumLoss, membership::data_loss},
     resources::member_config,
     validate::Desired,
 };
@@ -29,13 +30,26 @@ pub(in crate::plan) fn is_force_new_cluster_set(observed: &Observed) -> bool {
 
 /// Returns the annotation value that would approve the next recovery: `CLUSTER_ID/NUMBER`.
 pub(in crate::plan) fn next_recovery_approval_value(status: &EtcdClusterStatus) -> Option<String> {
+    approval_value(status, 0)
+}
+
+/// Returns the annotation value to offer to the user. It skips a value that expires with this observation.
+pub(super) fn recovery_approval_value_to_offer(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<String> {
+    approval_value(&observed.status, is_recovery_approval_expired(desired, observed, now).into())
+}
+
+fn approval_value(status: &EtcdClusterStatus, skipped: u32) -> Option<String> {
     let cluster = status.cluster_id.as_deref()?;
-    let number = status.recoveries + status.unused_approvals + 1;
+    let number = status.recoveries + status.unused_approvals + skipped + 1;
     Some(format!("{cluster}/{number}"))
 }
 
 /// Whether the user's approval of a quorum recovery has expired. It expires when quorum returns, a new outage begins,
-/// or the member to recover from loses its data.
+/// or the member to recover from changes or loses its data.
 pub(crate) fn is_recovery_approval_expired(
     desired: &Desired,
     observed: &Observed,
@@ -48,6 +62,8 @@ pub(crate) fn is_recovery_approval_expired(
         None if is_force_new_cluster_set(observed) => {
             has_surviving_member_lost_its_data(desired, observed, now)
         }
+        // The user may have copied the offered command without running it yet.
+        None if is_recovery_offer_outdated(desired, observed, now) => return true,
         None => is_new_outage(observed),
     };
     over && desired.recovery_token.is_some()
@@ -56,9 +72,21 @@ pub(crate) fn is_recovery_approval_expired(
 
 /// Whether the current outage is a later one than the outage that the status records. True if a member's commit index
 /// is above `status.lostAtIndex`: entries commit only with quorum, so quorum must have returned in between.
-pub(in crate::plan) fn is_new_outage(observed: &Observed) -> bool {
+fn is_new_outage(observed: &Observed) -> bool {
     let before = observed.status.lost_at_index;
     before.is_some_and(|before| highest_commit_index(observed).is_some_and(|last| last > before))
+}
+
+/// Whether the status offers a recovery that could now start from other data than the offer described.
+fn is_recovery_offer_outdated(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    let mut offers = observed.status.pending_approvals.iter();
+    let is_offered = offers.any(|it| it.annotation == RECOVER_QUORUM_ANNOTATION);
+    let Some(offered) = observed.status.lost_at_index.filter(|_| is_offered) else { return false };
+    match highest_commit_index(observed) {
+        Some(index) => index != offered,
+        // A voter with older data could return first.
+        None => QuorumLoss::from_observed(desired, observed, now).silent.len() > 1,
+    }
 }
 
 pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {

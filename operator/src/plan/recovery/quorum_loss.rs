@@ -94,6 +94,9 @@ impl QuorumLoss {
         // Committed entries form one sequence, so the member with the most has all that the others have, whatever its
         // term.
         let revision = |it: &Survivor| observed.revision_from_metrics(it.ordinal);
+        // One failed metrics request must not rank a member last.
+        let are_all_known = loss.survivors.iter().all(|it| revision(it).is_some());
+        let revision = |it: &Survivor| revision(it).filter(|_| are_all_known);
         let is_pinned = |it: &Survivor| {
             deleted_claim::would_pod_deletion_lose_data(desired, observed, it.ordinal)
         };

@@ -21,9 +21,10 @@ use super::{
         RecoveryAdvice, advice_for_deleted_pvc, external_login_failure_advice, quorum_loss_advice,
     },
     approval::{
-        has_surviving_member_lost_its_data, is_force_new_cluster_set, is_new_outage,
-        is_outage_long_enough_for_recovery, next_recovery_approval_value,
-        ordinal_and_id_forcing_new_cluster,
+        has_surviving_member_lost_its_data, is_force_new_cluster_set,
+        is_outage_long_enough_for_recovery, is_recovery_approval_expired,
+        next_recovery_approval_value, ordinal_and_id_forcing_new_cluster,
+        recovery_approval_value_to_offer,
     },
 };
 use crate::{
@@ -76,8 +77,9 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
         !led && (loss.is_permanent() || is_outage_long_enough_for_recovery(observed, now));
     let may_act =
         needs_recovery && elsewhere.is_none() && observed.others.reports().next().is_none();
-    let expected = next_recovery_approval_value(&observed.status);
-    let is_given = desired.recovery_token == expected && !is_new_outage(observed);
+    let expected = recovery_approval_value_to_offer(desired, observed, now);
+    let is_given =
+        desired.recovery_token == expected && !is_recovery_approval_expired(desired, observed, now);
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
         let (ordinal, id) = (survivor.ordinal, survivor.id);
         let unserved = observed.status_response_by_member_id(id).is_none();
