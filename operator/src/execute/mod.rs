@@ -110,7 +110,9 @@ impl Executor<'_> {
             Action::DeleteClaim { ordinal, uid } => {
                 let preconditions = action.preconditions(observed);
                 match self.check_preconditions(preconditions, Instant::now(), observed).await? {
-                    Ok(()) => self.delete_member_pvc(*ordinal, claim(ordinal, uid)).await?,
+                    Ok(()) => {
+                        self.delete_member_pvc(*ordinal, claim(ordinal, uid), observed).await?
+                    }
                     Err(why) => Err(why),
                 }
             }

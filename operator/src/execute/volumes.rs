@@ -17,7 +17,10 @@ use super::{
     ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
     new_write_error,
 };
-use crate::resources::{FIELD_MANAGER, stateful_set};
+use crate::{
+    observe::{DroppedMemberDataRetention, Observed},
+    resources::{FIELD_MANAGER, stateful_set},
+};
 
 impl Executor<'_> {
     /// Patches a member's PVC. `change` must contain the observed UID and `resourceVersion`.
@@ -35,7 +38,15 @@ impl Executor<'_> {
         &self,
         ordinal: u32,
         seen: ObservedVersion<'_>,
+        observed: &Observed,
     ) -> ExecutionStepResult {
+        // The annotation may be from an abandoned recovery, after which the user reset the reclaim policy.
+        if let Some(claim) = observed.claims.get(&ordinal)
+            && claim.kept == Some(DroppedMemberDataRetention::Volume)
+            && let Some(volume) = &claim.volume
+        {
+            self.set_reclaim_policy_to_retain(volume).await?;
+        }
         let name = self.desired.identity.pvc_name(ordinal);
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the PVC").await
     }
@@ -68,21 +79,25 @@ impl Executor<'_> {
         seen: ObservedVersion<'_>,
         volume: &str,
     ) -> ExecutionStepResult {
-        let params = PatchParams::apply(FIELD_MANAGER);
-        let volumes: Api<PersistentVolume> = Api::all(self.backend.kube.clone());
-        let retained = Patch::Merge(stateful_set::patch_to_retain_volume());
-        let how = match volumes.patch(volume, &params, &retained).await {
-            Ok(_) => stateful_set::RETAIN_PV_ANNOTATION_VALUE,
-            Err(kube::Error::Api(status)) if [403, 404].contains(&status.code) => {
-                stateful_set::RETAIN_PVC_ANNOTATION_VALUE
-            }
-            Err(source) => {
-                let name = volume.to_owned();
-                return Err(new_write_error("patch", "PersistentVolume", name, source));
-            }
+        let how = match self.set_reclaim_policy_to_retain(volume).await? {
+            true => stateful_set::RETAIN_PV_ANNOTATION_VALUE,
+            false => stateful_set::RETAIN_PVC_ANNOTATION_VALUE,
         };
         let change = stateful_set::patch_to_mark_data_retained(seen.uid, seen.version, how);
         self.patch_member_pvc(ordinal, change).await
+    }
+
+    /// Returns `false` if the PV is gone, or the operator lacks permission to change it.
+    async fn set_reclaim_policy_to_retain(&self, volume: &str) -> Result<bool, WriteFailed> {
+        let volumes: Api<PersistentVolume> = Api::all(self.backend.kube.clone());
+        let retained = Patch::Merge(stateful_set::patch_to_retain_volume());
+        match volumes.patch(volume, &PatchParams::apply(FIELD_MANAGER), &retained).await {
+            Ok(_) => Ok(true),
+            Err(kube::Error::Api(status)) if [403, 404].contains(&status.code) => Ok(false),
+            Err(source) => {
+                Err(new_write_error("patch", "PersistentVolume", volume.to_owned(), source))
+            }
+        }
     }
 
     /// Requests a volume expansion. If the StorageClass forbids it, reports the rejection without failing the

@@ -3,10 +3,10 @@
 use std::{pin::pin, time::Duration};
 
 use futures::TryStreamExt;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use kube::{
-    ResourceExt,
-    api::{DeleteParams, WatchEvent, WatchParams},
+    Api, ResourceExt,
+    api::{DeleteParams, Patch, PatchParams, WatchEvent, WatchParams},
 };
 use serde_json::{Value, json};
 use simulator::determinism::simulate;
@@ -166,6 +166,31 @@ fn a_member_is_reported_only_after_its_pvc_is_annotated() {
             claims.retain(|it| it.annotations().contains_key("etcd.etcd.io/member"));
             assert!(claims.len() >= reported, "{} PVCs for {reported} members", claims.len());
         }
+    });
+    run.expect("a simulation");
+}
+
+/// An abandoned quorum recovery leaves the annotation behind, and the user may then reset the PV's reclaim policy.
+#[test]
+fn a_volume_that_is_marked_as_retained_survives_despite_its_reclaim_policy() {
+    let run = simulate(64, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create(2).await;
+        stage.until_settled(2).await;
+        let claims = Api::<PersistentVolumeClaim>::default_namespaced(stage.user.clone());
+        let name = stage.all::<PersistentVolumeClaim>().await[1].name_any();
+        let mark =
+            Patch::Merge(json!({"metadata": {"annotations": {"etcd.etcd.io/kept": "volume"}}}));
+        let claim = claims.patch(&name, &PatchParams::default(), &mark).await.expect("a PVC");
+        stage.scale(1).await;
+        stage
+            .until("the PVC is gone", async || {
+                stage.all::<PersistentVolumeClaim>().await.len() == 1
+            })
+            .await;
+        let name = claim.spec.and_then(|it| it.volume_name).expect("a bound PVC");
+        let volume = Api::<PersistentVolume>::all(stage.user.clone()).get(&name).await;
+        assert_eq!(json!(volume.expect("the PV").spec)["persistentVolumeReclaimPolicy"], "Retain");
     });
     run.expect("a simulation");
 }
