@@ -592,3 +592,22 @@ fn a_rebuilt_status_does_not_make_a_silent_member_count_as_dead() {
     let later = plan(&desired, &observed, NOW + minute).action;
     assert!(matches!(later, Some(Action::RemoveMember { ordinal: 0, .. })), "{later:?}");
 }
+
+#[test]
+fn a_learner_whose_volume_loses_its_node_before_it_starts_is_replaced() {
+    let (desired, mut observed) = read(
+        "want 3 on 3.5.21 bootstrapped
+         demo-0 leader
+         demo-1 voter
+         demo-2 learner old since 400s pending no-node",
+    );
+    let learner = observed.status.members.last_mut().expect("the learner");
+    (learner.volume, learner.version, learner.last_seen) = (None, None, None);
+    let why = RemovalReason::DataLost(DataLossEvidence::VolumeUnreachable);
+    let removal = Some(Action::RemoveMember { ordinal: 2, id: 0x12, why });
+    for (home, expected) in [(VolumeReachability::There, None), (VolumeReachability::Gone, removal)]
+    {
+        observed.claims.get_mut(&2).expect("a PVC").home = home;
+        assert_eq!(plan(&desired, &observed, NOW).action, expected);
+    }
+}

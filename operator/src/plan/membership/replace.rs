@@ -10,9 +10,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::{corruption, data_loss, steps};
 use crate::{
     etcd::exit_cause::ExitCause,
-    observe::{ClaimView, Observed, PodView},
+    observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView, VolumeReachability},
     plan::{
-        Action, ClusterWithKnownMembers, RemovalReason, RestartReason, Waiting,
+        Action, ClusterWithKnownMembers, DataLossEvidence, RemovalReason, RestartReason, Waiting,
         outcome::PlannerRuleOutcome, pods::restart,
     },
     validate::Desired,
@@ -34,7 +34,9 @@ pub(in crate::plan) fn remove_member_with_lost_data(
             || cluster.is_voter_with_volume_in_status(member)
             || (!member.learner && answers(member.id))
             || loss.proves_member_had_data();
-        had_data.then_some((*ordinal, *member, loss))
+        let needs_new_pvc = loss == DataLossEvidence::VolumeUnreachable
+            && !is_lost_pvc_kept(cluster.observed, *ordinal);
+        (had_data || needs_new_pvc).then_some((*ordinal, *member, loss))
     });
     let mut waiting = None;
     for (ordinal, member, loss) in lost {
@@ -56,6 +58,14 @@ pub(in crate::plan) fn remove_member_with_lost_data(
         return PlannerRuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
     }
     waiting.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
+}
+
+/// Whether the operator keeps this PVC although its volume is gone, so that a replacement member would inherit it.
+fn is_lost_pvc_kept(observed: &Observed, ordinal: u32) -> bool {
+    observed.claims.get(&ordinal).is_some_and(|claim| {
+        claim.kept == Some(DroppedMemberDataRetention::Claim)
+            && claim.home == VolumeReachability::Gone
+    })
 }
 
 /// Restarts a pod in which etcd can never start. There are three cases: the PVC was deleted before the pod ran; a new

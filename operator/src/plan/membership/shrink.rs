@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{evacuate, external_members, last_copy, replace_volumes, steps};
 use crate::{
     etcd::Member,
-    observe::{ClaimView, DroppedMemberDataRetention, PodView},
+    observe::{ClaimView, DroppedMemberDataRetention, PodView, VolumeReachability},
     plan::{
         Action, ClusterWithKnownMembers, RemovalReason, Waiting, cluster::DEAD_MEMBER_TIMEOUT,
         drain, outcome::PlannerRuleOutcome, pods::fence, quorum_size, recovery::recover,
@@ -213,6 +213,7 @@ pub(in crate::plan) fn delete_pvc_of_removed_member(
                 let ClusterWithKnownMembers { desired, observed, .. } = cluster;
                 **ordinal < desired.size
                     && (!pod.is_some_and(|pod| is_pvc_new_and_unused(claim, pod))
+                        || claim.home == VolumeReachability::Gone
                         || outdated_volumes::is_unbound_with_old_storage_class(
                             desired, observed, claim,
                         ))
