@@ -158,3 +158,21 @@ fn a_volume_is_retained_if_a_restore_left_data_on_it_that_has_no_backup() {
         assert_eq!(action.name(), if backed_up.is_some() { "DeleteClaim" } else { "KeepVolume" });
     }
 }
+
+#[test]
+fn a_full_disk_is_expanded_although_a_new_member_or_storage_class_is_pending() {
+    let sketch = THREE.replace("demo-0 voter", "demo-0 voter down crashes 1");
+    for mut state in [read(&sketch.replace("want 3", "want 5")), moving(&sketch, &[])] {
+        let exit = state.1.pods.get_mut(&0).and_then(|pod| pod.last_exit.as_mut());
+        exit.expect("a crash").message = "write: no space left on device".to_owned();
+        let claim = state.1.claims.get_mut(&0).expect("a PVC");
+        (claim.requested, claim.capacity) =
+            (Some(Quantity("1Gi".into())), Some(Quantity("1Gi".into())));
+        state.0.storage_size = Quantity("2Gi".into());
+        let template = state.1.stateful_set.as_mut().and_then(|it| it.claim_template.as_mut());
+        if let Some(template) = template {
+            template.created_for = Some("fast/2Gi".to_owned());
+        }
+        assert_step(&state, "grow the volume of member 0 to 2Gi");
+    }
+}

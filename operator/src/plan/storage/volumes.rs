@@ -7,10 +7,10 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use super::outdated_volumes;
 use crate::{
-    etcd::MemberStatusResponse,
+    etcd::{MemberStatusResponse, exit_cause::ExitCause},
     k8s::quantity,
     observe::{ClaimView, Observed},
-    plan::{Action, Waiting},
+    plan::{Action, Waiting, membership::data_loss::last_exit_cause},
     resources::stateful_set::LARGEST_SPEC_SIZE_ANNOTATION,
     validate::Desired,
 };
@@ -40,19 +40,24 @@ pub(in crate::plan) fn expand_next_volume(
     })
 }
 
+pub(in crate::plan) fn is_member_down_with_full_disk(observed: &Observed) -> bool {
+    let mut pods = observed.pods.values();
+    pods.any(|pod| !pod.ready && last_exit_cause(pod) == Some(ExitCause::DiskFull))
+}
+
 pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> bool {
     let is_small = |size: &Quantity| quantity::is_less(size, &desired.storage_size);
     expandable_claims(desired, observed).any(|(_, it)| it.capacity.as_ref().is_some_and(is_small))
 }
 
 /// Returns the bound PVCs that may be expanded. Skips PVCs that will be replaced to change their StorageClass, because
-/// the old class often cannot expand volumes. Skips none during a `NOSPACE` alarm, which blocks the replacement.
+/// the old class often cannot expand volumes. Skips none while a `NOSPACE` alarm or a full disk blocks the replacement.
 fn expandable_claims<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
 ) -> impl Iterator<Item = (&'a u32, &'a ClaimView)> {
-    // A `NOSPACE` alarm blocks the replacement, so every PVC may be expanded then.
-    let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm);
+    let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
+        || is_member_down_with_full_disk(observed);
     let stays = move |claim| {
         is_full
             || !outdated_volumes::needs_pvc_replacement(desired, claim)
