@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use futures::TryStreamExt;
 use jiff::{SignedDuration, Timestamp};
 use object_store::{ObjectStore, path::Path};
+use tracing::warn;
 
 use super::{
     ClusterPathInStore, LATEST_BACKUP,
@@ -160,14 +161,56 @@ async fn find_matching_backups(
     // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
     let (backups, missing): (Vec<_>, Vec<_>) =
         backups.into_iter().partition(|it| is_named || files.has_snapshot(it));
-    let found =
-        select_backup_for_revision(backups, &files.log, to, nearest).into_iter().map(|found| {
-            let better = found.stored.manifest.revision + 1..=to;
-            let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
-            let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
-            BackupAndLogToRestore { time: time.or(found.time), skipped, ..found }
-        });
-    Ok(found.collect())
+    let found = select_backup_for_revision(backups.clone(), &files.log, to, nearest).pop();
+    let Some(found) = found else { return Ok(Vec::new()) };
+    let found = break_revision_tie(store, query, files, backups, found).await?;
+    let better = found.stored.manifest.revision + 1..=to;
+    let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
+    let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
+    Ok(vec![BackupAndLogToRestore { time: time.or(found.time), skipped, ..found }])
+}
+
+/// Replaces the backup in `found` with the best of the `backups` that have the same history and revision. They can
+/// differ, because changes to users and roles do not raise the revision.
+///
+/// Prefers the last backup before the target, then the first one after it. Skips those that cannot be decrypted.
+async fn break_revision_tie(
+    store: &Arc<dyn ObjectStore>,
+    query: &BackupQuery<'_>,
+    files: &ClusterBackupFiles,
+    mut backups: Vec<StoredBackup>,
+    found: BackupAndLogToRestore,
+) -> Result<BackupAndLogToRestore, BackupFetchError> {
+    let (history, revision) = (history_id_of(&found.stored), found.stored.manifest.revision);
+    backups.retain(|it| {
+        history_id_of(it) == history && it.manifest.revision == revision && files.has_snapshot(it)
+    });
+    let is_rolled_back = found.to < Some(revision);
+    if backups.len() < 2 || history.is_none() || is_rolled_back {
+        return Ok(found);
+    }
+    backups.sort_by_key(|it| it.manifest.time);
+    let before_target = match query.to {
+        _ if found.to > Some(revision) => backups.len(),
+        // A backup's time is rounded down to a whole second.
+        Some(RestoreTarget::Time(time)) => {
+            backups.partition_point(|it| it.manifest.time.as_second() < time.as_second())
+        }
+        _ => 0,
+    };
+    backups[..before_target].reverse();
+    for backup in backups {
+        let candidate = BackupAndLogToRestore::from(backup);
+        let checked = candidate.check_keys_can_decrypt(store, query.keys).await;
+        if let Err(BackupFetchError::Encrypted(..) | BackupFetchError::Unpack(..)) = &checked {
+            warn!(backup = %candidate.stored.manifest.name, "skipping a backup that cannot be decrypted");
+            continue;
+        }
+        checked?;
+        let time = found.time.max(candidate.time);
+        return Ok(BackupAndLogToRestore { stored: candidate.stored, time, ..found });
+    }
+    Ok(found)
 }
 
 /// Selects an earlier backup and the change log files that roll it forward to `backup`. Used to test the change log.
@@ -359,8 +402,12 @@ mod tests {
     use crate::{
         agent::{
             catalog::group_log_files_by_history,
-            fixtures::{TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, time_at_hour},
+            fixtures::{
+                TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, put_text_file,
+                time_at_hour,
+            },
             log::LogFileBuilder,
+            packing::EncryptionRecipients,
         },
         database::{KeyValue, PutOrDeleteEvent},
     };
@@ -392,6 +439,66 @@ mod tests {
             let (time, nearest) = (at(10 * revision + 5), &mut Default::default());
             let found = find_revision_at_time(&store, &keys, &backups, &log, time, nearest).await;
             assert_eq!(found.expect("a readable log").map(|it| it.1), Some(revision));
+        }
+    }
+
+    fn at_minute(minute: i64) -> Timestamp {
+        time_at_hour(1) + SignedDuration::from_mins(minute)
+    }
+
+    /// Returns the name of the backup that restores `to`. Backups `b0` to `b3`, named after their minute, all have
+    /// revision 10, and the log has revision 11. The key of the backup at minute `locked` is missing.
+    async fn select_among_tied_backups(to: RestoreTarget, locked: Option<i64>) -> String {
+        let store = memory_store();
+        let public = ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p".to_owned()];
+        let recipients = EncryptionRecipients::parse(&public).expect("valid").expect("a key");
+        for minute in 0..=3 {
+            let path =
+                |suffix: &str| cluster_dir().join(format!("20261220T010{minute}00Z-10-b.{suffix}"));
+            let mut manifest =
+                manifest_json(&format!("b{minute}"), at_minute(minute), 10, TEST_HISTORY_ID);
+            if locked == Some(minute) {
+                manifest["recipients"] = serde_json::json!(public);
+                let bytes = recipients.encrypt(b"x").expect("a file");
+                store.put(&path("db.age"), bytes.into()).await.expect("an upload");
+            } else {
+                put_text_file(&store, &path("db"), "x").await;
+            }
+            put_text_file(&store, &path("json"), manifest).await;
+        }
+        let mut file = LogFileBuilder::new_after_revision(10, at_minute(0)).expect("a file");
+        let kv = KeyValue { key: "k".into(), mod_revision: 11, ..KeyValue::default() };
+        file.append_revision(vec![PutOrDeleteEvent { is_deletion: false, kv }], at_minute(4))
+            .expect("a write");
+        let (span, bytes) = file.finish(at_minute(4), at_minute(4)).expect("a file");
+        let path = span.file_path(&cluster_dir(), TEST_HISTORY_ID);
+        store.put(&path, bytes.into()).await.expect("an upload");
+        let query = BackupQuery {
+            from: LATEST_BACKUP,
+            by_name: false,
+            to: Some(to),
+            prefix: "",
+            reader: None,
+            through_log: false,
+            keys: &DecryptionKeys::default(),
+        };
+        let cluster = "shop/demo/u".parse().expect("a name");
+        select_backup(&store, &query, &cluster).await.expect("found").stored.manifest.name
+    }
+
+    #[tokio::test]
+    async fn the_last_readable_backup_before_the_target_wins_a_revision_tie() {
+        let time = at_minute(1) + SignedDuration::from_secs(30);
+        for (to, locked, expected) in [
+            (RestoreTarget::Revision(11), None, "b3"),
+            (RestoreTarget::Revision(11), Some(3), "b2"),
+            (RestoreTarget::Time(time), None, "b1"),
+            (RestoreTarget::Time(time), Some(1), "b0"),
+            // Every backup was taken after the write of revision 10.
+            (RestoreTarget::Revision(10), None, "b0"),
+            (RestoreTarget::Revision(10), Some(0), "b1"),
+        ] {
+            assert_eq!(select_among_tied_backups(to, locked).await, expected, "{to}, {locked:?}");
         }
     }
 }
