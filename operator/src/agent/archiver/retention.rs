@@ -82,7 +82,11 @@ async fn expired_log_files(
         let stored = stored.filter(|it| present.contains(&it.snapshot_path()));
         let Some(StoredBackup { manifest: backup, .. }) = stored else { continue };
         if let Some(history) = backup.history.and_then(|it| it.parse().ok()) {
-            histories.entry(history).or_default().backups.push((backup.time, backup.revision));
+            let coverage = histories.entry(history).or_default();
+            coverage.backups.push((backup.time, backup.revision));
+            if backup.scheduled {
+                coverage.scheduled.push((backup.time, backup.revision));
+            }
         }
     }
     for (history, span) in files.iter().filter_map(LogFileRange::parse_path) {
@@ -107,6 +111,8 @@ async fn expired_log_files(
 #[derive(Default)]
 struct LogRetentionInputs {
     backups: Vec<(Timestamp, i64)>,
+    /// The subset of `backups` that the retention policy manages.
+    scheduled: Vec<(Timestamp, i64)>,
     /// The latest time that the change log covers.
     until: Timestamp,
 }
@@ -114,8 +120,14 @@ struct LogRetentionInputs {
 impl LogRetentionInputs {
     /// Returns the revision of the newest backup taken at or before `restore_time`. If all backups are newer, returns
     /// the oldest one's revision. Returns 0 if there are no backups.
+    ///
+    /// Prefers a scheduled backup, because the user may delete the others. This requires a later scheduled backup to
+    /// replace it, or the log would grow without bound once the schedule stops.
     fn revision_of_base_backup_for_time(&self, restore_time: Timestamp) -> i64 {
         let below = self.backups.iter().filter(|(time, _)| *time <= restore_time).max();
+        let has_successor = self.scheduled.iter().any(|(time, _)| *time > restore_time);
+        let scheduled = self.scheduled.iter().filter(|(time, _)| *time <= restore_time).max();
+        let below = scheduled.filter(|_| has_successor).or(below);
         below.or(self.backups.iter().min()).map_or(0, |(_, revision)| *revision)
     }
 }
@@ -168,6 +180,30 @@ mod tests {
         for (history, first, last, day, is_expired) in files {
             let file = LogFileRange { first, last, until: on_day(day) }.file_path(&folder, history);
             assert_eq!(left.contains(&file), !is_expired, "{file}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_log_starts_at_a_scheduled_backup_while_the_schedule_continues() {
+        for is_last_scheduled in [true, false] {
+            let (store, folder) = (memory_store(), cluster_dir());
+            for (day, revision, is_scheduled) in
+                [(8, 10, true), (12, 20, false), (15, 30, is_last_scheduled)]
+            {
+                let path = |suffix: &str| {
+                    folder.clone().join(format!("202612{day:02}T060000Z-{revision}-x.{suffix}"))
+                };
+                let mut manifest = manifest_json("b", on_day(day), revision, TEST_HISTORY_ID);
+                manifest["scheduled"] = is_scheduled.into();
+                put_text_file(&store, &path("json"), manifest).await;
+                put_text_file(&store, &path("db"), "x").await;
+            }
+            let span = LogFileRange { first: 11, last: 19, until: on_day(11) };
+            let file = span.file_path(&folder, TEST_HISTORY_ID);
+            put_text_file(&store, &file, "x").await;
+            prune_change_log(&store, &parse_job("--log-hours 168"), TEST_HISTORY_ID, on_day(20))
+                .await;
+            assert_eq!(store.head(&file).await.is_ok(), is_last_scheduled);
         }
     }
 }
