@@ -6,7 +6,7 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::Schedule;
+use super::{Schedule, schedule::is_from_clock_jump};
 use crate::{
     api::DrillStatus,
     observe::{DrillCluster, ObservedBackupState},
@@ -49,8 +49,12 @@ pub fn plan_drill(
     let started = scheduled_time_of_due_drill(backups, cluster.created).map(Time);
     let status = DrillStatus { scheduled: started.or(status.scheduled), ..status };
     let is_recorded = status.backup.as_ref() == Some(&cluster.backup)
-        && status.ended.as_ref().is_some_and(|it| it.0 >= cluster.created);
-    if cluster.terminating || is_recorded {
+        && status
+            .ended
+            .as_ref()
+            .is_some_and(|it| it.0 >= cluster.created && !is_from_clock_jump(it.0, now));
+    // A drill with a future creation time would neither time out nor count as recorded.
+    if cluster.terminating || is_recorded || is_from_clock_jump(cluster.created, now) {
         let step = if cluster.terminating { DrillStep::Wait } else { DrillStep::CleanUp };
         return (step, status);
     }
@@ -95,7 +99,7 @@ fn drill_verdict_if_finished(
 fn scheduled_time_of_due_drill(backups: &ObservedBackupState, now: Timestamp) -> Option<Timestamp> {
     let schedule: Schedule = backups.options.drill.as_ref()?.parse().ok()?;
     let last = backups.drill.scheduled.as_ref().map(|it| it.0).or(backups.since)?;
-    schedule.last_at_or_before(now).filter(|time| *time > last)
+    schedule.last_at_or_before(now).filter(|time| *time > last || is_from_clock_jump(last, now))
 }
 
 #[cfg(test)]
@@ -174,5 +178,26 @@ mod tests {
         let recorded = drill_at(&DrillStatus::default(), Some(&restored), "03:01:00").1;
         assert_eq!(recorded.passed, Some(true), "etcd started from the backup");
         assert_eq!(recorded.message.as_deref(), Some("not compared"));
+    }
+
+    #[test]
+    fn drills_resume_after_a_clock_jump_is_corrected() {
+        let future = at("03:00:00") + SignedDuration::from_hours(240);
+        let jumped = DrillStatus { scheduled: Some(Time(future)), ..DrillStatus::default() };
+        let jumped = status_for_finished_drill(jumped, "b", Ok(None), future);
+        let (begin, started) = drill_at(&jumped, None, "03:00:05");
+        assert_eq!(begin, DrillStep::Begin { backup: "b".to_owned() });
+        let restored = cluster(Some(Ok(None)), None);
+        let (wait, recorded) = drill_at(&started, Some(&restored), "03:01:00");
+        assert_eq!((wait, recorded.ended.clone()), (DrillStep::Wait, Some(Time(at("03:01:00")))));
+        assert_eq!(drill_at(&recorded, Some(&restored), "03:01:01").0, DrillStep::CleanUp);
+        assert_eq!(drill_at(&recorded, None, "03:02:00").0, DrillStep::Wait);
+    }
+
+    #[test]
+    fn a_drill_that_started_during_a_clock_jump_is_abandoned() {
+        let running = DrillCluster { created: at("23:00:00"), ..cluster(None, None) };
+        let (step, _) = drill_at(&DrillStatus::default(), Some(&running), "03:01:00");
+        assert_eq!(step, DrillStep::CleanUp);
     }
 }

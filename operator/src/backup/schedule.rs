@@ -1,12 +1,19 @@
 //! Determines when a scheduled backup is due.
 
-use jiff::{Timestamp, tz::TimeZone};
+use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 
 pub use crate::api::schedule::Schedule;
 use crate::observe::ObservedBackupState;
 
 /// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
 pub(crate) const SCHEDULED_BACKUP_ANNOTATION: &str = "etcd.etcd.io/scheduled";
+
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_hours(1);
+
+/// Whether `recorded` is so far after `now` that the clock must have jumped.
+pub(super) fn is_from_clock_jump(recorded: Timestamp, now: Timestamp) -> bool {
+    recorded.duration_since(now) > MAX_CLOCK_SKEW
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueBackup {
@@ -25,7 +32,9 @@ pub fn find_due_scheduled_backup(
 ) -> Option<DueBackup> {
     let schedule: Schedule = backups.options.schedule.as_ref()?.parse().ok()?;
     let last = backups.scheduled.or(backups.since)?;
-    let time = schedule.last_at_or_before(now).filter(|time| *time > last)?;
+    let time = schedule
+        .last_at_or_before(now)
+        .filter(|time| *time > last || is_from_clock_jump(last, now))?;
     let stamp = time.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M");
     Some(DueBackup { name: format!("{cluster}-{stamp}"), time })
 }
@@ -75,5 +84,13 @@ mod tests {
         }
         let never: Schedule = "0 0 30 2 *".parse().expect("five fields");
         assert_eq!(never.next_after(at("2026-12-20T00:00:00Z")), None);
+    }
+
+    #[test]
+    fn backups_resume_after_a_clock_jump_is_corrected() {
+        let due = |scheduled| due_at("0 */6 * * *", Some(scheduled), "2026-12-20T11:59:00Z");
+        assert_eq!(due("2030-01-01T00:00:00Z").as_deref(), Some("demo-20261220-0600"));
+        assert_eq!(due("2026-12-20T06:00:00Z"), None);
+        assert_eq!(due("2026-12-20T12:00:00Z"), None, "a small clock skew is not a jump");
     }
 }
