@@ -10,6 +10,7 @@ use kube::{
     runtime::reflector::{ObjectRef, Store},
 };
 
+use super::backups::restores::reject_restore_request_from_before_adoption;
 use crate::{
     api::{EtcdCluster, MemberStatus, PeerConnections, version::EtcdVersion},
     backend::Backend,
@@ -65,6 +66,8 @@ impl KubernetesObserver<'_> {
         let (kube, identity) = (&self.backend.kube, &self.desired.identity);
         let now = self.backend.clock.now();
         let ClusterObjects { observed, live } = objects;
+        // This must come before the cluster ID is rebuilt.
+        reject_restore_request_from_before_adoption(self.cluster, observed);
         let recovery_token = self.desired.recovery_token.as_deref();
         rebuild_member_statuses_from_pvcs(identity, live, observed, recovery_token);
         let (stores, status) = (self.stores, &observed.status);

@@ -55,6 +55,8 @@ pub(super) fn compute_restore_status(
         _ if observed.restore_request.is_some() => Some(reset_to_pending(current)),
         // A new cluster is waiting for something other than its restore.
         _ if cluster_id.is_none() => started,
+        // After an interrupted adoption, the members supply the cluster ID, and the request is observed only later.
+        _ if has_new_id && previous.iter().any(|it| it.phase == RestorePhase::Rejected) => previous,
         _ => previous.filter(|it| it.phase == RestorePhase::Completed),
     }
 }

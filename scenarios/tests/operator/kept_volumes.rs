@@ -194,3 +194,31 @@ fn a_volume_that_is_marked_as_retained_survives_despite_its_reclaim_policy() {
     });
     run.expect("a simulation");
 }
+
+#[test]
+fn a_restore_request_from_before_the_adoption_is_rejected() {
+    let run = simulate(69, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create_with(cluster_spec(1, &json!({}))).await;
+        stage.until_settled(1).await;
+        let id = stage.status().await["clusterID"].as_str().expect("an ID").to_owned();
+        delete_cluster(&stage).await;
+        stage.create_with(cluster_spec(1, &json!({}))).await;
+        let (key, request) = ("etcd.etcd.io/restore", format!("{id}/b"));
+        stage.annotate(key, &request).await;
+        let approval = suggested_approval(&stage, USE_VOLUMES_ANNOTATION).await;
+        stage.annotate(USE_VOLUMES_ANNOTATION, &approval).await;
+        stage.until("adopted", async || stage.status().await["clusterID"] == id.as_str()).await;
+        assert_eq!(stage.status().await["restore"]["phase"], "Rejected");
+        stage.until_members(1).await;
+        assert_eq!(stage.status().await["restore"]["phase"], "Rejected");
+
+        stage.patch(json!({"metadata": {"annotations": {key: null}}})).await;
+        stage.until("withdrawn", async || stage.status().await["restore"].is_null()).await;
+        stage.annotate(key, &request).await;
+        stage
+            .until("pending", async || stage.status().await["restore"]["phase"] == "Pending")
+            .await;
+    });
+    run.expect("a simulation");
+}

@@ -19,7 +19,7 @@ use crate::{
     },
     api::{
         BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
-        EtcdCluster, RestorePhase, SecretReference, legacy_messages,
+        EtcdCluster, RestorePhase, RestoreStatus, SecretReference, legacy_messages,
         restore_target::{
             InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget, missing_at_sign_hint,
         },
@@ -43,6 +43,31 @@ pub(crate) fn has_member_0_been_restored(identity: &ClusterIdentity, observed: &
     let mut files = observed.config.iter().flat_map(|files| files.values());
     observed.status.cluster_id.as_ref() == Some(replaces)
         && files.any(|file| member_config::member_id(file) == Some(member))
+}
+
+/// Rejects a restore request for the data on the PVCs if the status has no cluster ID yet, as during PVC adoption.
+/// The request may have been rejected before, and only the deleted cluster's status recorded that.
+pub(in crate::observe) fn reject_restore_request_from_before_adoption(
+    cluster: &EtcdCluster,
+    observed: &mut Observed,
+) {
+    let value = cluster.annotations().get(RESTORE_ANNOTATION);
+    let Some(value) = value.filter(|_| observed.status.cluster_id.is_none()) else { return };
+    let claims = observed.claims.values().filter(|it| !it.terminating);
+    let mut data = claims.filter_map(|it| it.data_of.as_ref());
+    if data.any(|it| matches!(parse_restore_annotation(value, &it.cluster), Some(Ok(_)))) {
+        observed.status.restore = Some(RestoreStatus {
+            request: Some(value.clone()),
+            phase: RestorePhase::Rejected,
+            message: Some(format!(
+                "the restore request {value} is rejected. It was made before this EtcdCluster \
+                 adopted its PVCs, so restoring now could erase newer writes. Remove the \
+                 annotation {RESTORE_ANNOTATION}, and wait for this rejection to clear before you \
+                 request another restore"
+            )),
+            ..RestoreStatus::default()
+        });
+    }
 }
 
 /// Returns the path of member 0's data directory, relative to the root of its volume. The directory is named after the
