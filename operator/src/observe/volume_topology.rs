@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{
 };
 use kube::{Api, Client, ResourceExt, api::ListParams, core::PartialObjectMeta};
 
-use super::{ClaimView, Observed, PodView, VolumeReachability};
+use super::{AgentState, ClaimView, Observed, VolumeReachability};
 
 impl ClaimView {
     /// Whether a PersistentVolume was assigned to the PVC. Until then no pod can have mounted it.
@@ -21,9 +21,8 @@ impl ClaimView {
 /// Finds the pods that cannot be scheduled because of their volume, and records in each PVC's view whether any node can
 /// still mount the volume. Makes no API calls in a healthy cluster.
 pub async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
-    for (ordinal, pod) in &observed.pods {
-        if is_unschedulable_due_to_volume(pod)
-            && let Some(claim) = observed.claims.get_mut(ordinal)
+    for ordinal in ordinals_of_pvcs_that_block_scheduling(observed) {
+        if let Some(claim) = observed.claims.get_mut(&ordinal)
             && claim.home == VolumeReachability::Unknown
             && let Some(volume) = &claim.volume
         {
@@ -32,9 +31,23 @@ pub async fn observe_volume_reachability(kube: &Client, observed: &mut Observed)
     }
 }
 
-fn is_unschedulable_due_to_volume(pod: &PodView) -> bool {
-    let problem = pod.trouble.as_deref().unwrap_or_default();
-    pod.node.is_none() && problem.to_lowercase().contains("volume")
+fn ordinals_of_pvcs_that_block_scheduling(observed: &Observed) -> Vec<u32> {
+    let blocked = observed.pods.iter().filter(|(_, pod)| {
+        is_unschedulable_due_to_volume(pod.node.as_deref(), pod.trouble.as_deref())
+    });
+    let mut ordinals: Vec<u32> = blocked.map(|(ordinal, _)| *ordinal).collect();
+    // The restore pod mounts the PVC of member 0.
+    if let Some(pod) = observed.restore.as_ref().and_then(|it| it.pod.as_ref())
+        && let AgentState::Running { trouble } = &pod.state
+        && is_unschedulable_due_to_volume(pod.node.as_deref(), trouble.as_deref())
+    {
+        ordinals.push(0);
+    }
+    ordinals
+}
+
+fn is_unschedulable_due_to_volume(node: Option<&str>, problem: Option<&str>) -> bool {
+    node.is_none() && problem.is_some_and(|it| it.to_lowercase().contains("volume"))
 }
 
 /// Removes the names of PersistentVolumes that no longer exist from `names`.

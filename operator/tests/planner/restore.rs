@@ -8,7 +8,7 @@ use operator::{
     execute::ActionOutcome,
     observe::{
         AgentPod, AgentState, DeletedClusterWithRetainedPvcs, DroppedMemberDataRetention,
-        Membership, Observed, PreRestoreBackupProgress, RestoreView,
+        Membership, Observed, PreRestoreBackupProgress, RestoreView, VolumeReachability,
     },
     plan::{Action, RestoreStep, Task, Waiting, audit::audit, plan},
     report,
@@ -538,4 +538,34 @@ fn api_error_reading_the_backup_does_not_restart_stopped_members() {
     assert_eq!(pods(&stopped, unanswered), None);
     assert_eq!(pods(THREE_VOTERS, unanswered), Some(3), "the cluster is still serving");
     assert_eq!(pods(&stopped, "there is no EtcdBackup named b"), Some(3));
+}
+
+#[test]
+fn deleting_the_first_pvc_is_advised_only_if_its_node_is_gone() {
+    let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0";
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackupProgress::Done);
+    let trouble = Some("Unschedulable: 2 node(s) had volume node affinity conflict.".to_owned());
+    let (_, with_pod) = cluster_with_restore(stopped, Some(AgentState::Running { trouble }));
+    let mut pod = with_pod.restore.expect("a view").pod.expect("a pod");
+    pod.created = Some(NOW - SignedDuration::from_secs(90));
+    observed.restore.as_mut().expect("a view").pod = Some(pod);
+    let command = format!("`kubectl delete pvc {} -n ", desired.identity.pvc_name(0));
+    for home in [VolumeReachability::Unknown, VolumeReachability::There, VolumeReachability::Gone] {
+        observed.claims.get_mut(&0).expect("a claim").home = home;
+        let waits = plan(&desired, &observed, NOW);
+        assert!(waits.action.is_none(), "{waits:?}");
+        observed.status =
+            report::compute_status(&desired, &observed, &waits, &ActionOutcome::Nothing, NOW);
+        let message = waits.waiting.expect("a reason").to_string();
+        assert_eq!(message.contains(&command), home == VolumeReachability::Gone, "{message}");
+    }
+
+    // Deleting the PVC starts a new attempt, which must not repeat the advice for the new PVC.
+    observed.claims.clear();
+    let clean_up = RestoreStep::CleanUp { pod: "r".into() };
+    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(clean_up));
+    observed.restore.as_mut().expect("a view").pod = None;
+    let retries = plan(&desired, &observed, NOW);
+    assert_eq!(retries.restoring, Some(RestoreStep::Fetch));
+    assert!(!retries.waiting.expect("a reason").to_string().contains(&command));
 }

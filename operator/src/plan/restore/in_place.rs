@@ -20,7 +20,7 @@ use crate::{
     etcd::{Member, MemberStatusResponse},
     observe::{
         ClaimView, DroppedMemberDataRetention, Membership, Observed, PreRestoreBackupProgress,
-        has_member_0_been_restored,
+        VolumeReachability, has_member_0_been_restored,
     },
     plan::{
         Action, Plan, Waiting, describe_first_pod_problem,
@@ -92,7 +92,8 @@ pub(in crate::plan) fn plan_in_place_restore(
     {
         return Some(Plan { action: Some(keep), ..restoring() });
     }
-    plan_restore_onto_first_volume(desired, observed, source, now).map(with_abort_hint)
+    let plan = plan_restore_onto_first_volume(desired, observed, source, now)?;
+    Some(with_lost_volume_hint(with_abort_hint(plan), desired, observed))
 }
 
 /// Plans the next step of writing the backup to the volume of member 0, once all members have stopped.
@@ -151,6 +152,25 @@ fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true, .. }) = &mut plan.waiting
     {
         *problem = format!("{}{ABORT_RESTORE_HINT}{RESTORE_ANNOTATION}", trim_full_stop(problem));
+    }
+    plan
+}
+
+/// Advises deleting member 0's PVC if no node can mount its volume any more. The advice stays out of
+/// `restore_failure`, which the next attempt repeats when a new PVC has the same name.
+fn with_lost_volume_hint(mut plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
+    let claim = observed.claims.get(&0).filter(|it| !it.terminating);
+    if claim.is_some_and(|it| it.home == VolumeReachability::Gone)
+        && let Some(Waiting::Restoring { trouble: Some(problem), fault: true, .. }) =
+            &mut plan.waiting
+    {
+        let (name, namespace) = (desired.identity.pvc_name(0), &desired.identity.namespace);
+        *problem = format!(
+            "{problem}. The restore needs PVC {name}, but its volume or the volume's node no \
+             longer exists. Only if that loss is permanent, run `kubectl delete pvc {name} -n \
+             {namespace}` once, while this message is shown. This deletes the volume's data, and \
+             the restore continues on a new volume"
+        );
     }
     plan
 }
