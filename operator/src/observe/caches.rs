@@ -38,7 +38,10 @@ use crate::{
     k8s::{indexed_store::IndexedStore, object::NamespacedResource},
     resources::{
         backup::{
-            agent_pod::{PEER_URL_ANNOTATION, restore_pod_name, was_bootstrap_source_edited},
+            agent_pod::{
+                PEER_URL_ANNOTATION, restore_pod_name, was_bootstrap_source_edited,
+                was_bootstrap_version_edited,
+            },
             archiver_pod::archiver_pod_name,
         },
         tls,
@@ -171,7 +174,7 @@ impl ObjectCaches {
     }
 
     /// Returns the state of the restore pod. The state is `Failed` if a spec edit has made the pod's result unusable:
-    /// the pod restores other data than `source`, or writes an outdated peer URL into that data.
+    /// the pod restores other data than `source`, writes an outdated peer URL, or bootstraps another etcd version.
     pub(crate) fn observe_restore_pod(
         &self,
         desired: &Desired,
@@ -187,6 +190,8 @@ impl ObjectCaches {
             "an edit of spec.tls changed the peer URL"
         } else if source.is_some_and(|it| was_bootstrap_source_edited(&pod, desired, it)) {
             "spec.bootstrap.restore was edited"
+        } else if was_bootstrap_version_edited(&pod, desired) {
+            "spec.version was edited"
         } else {
             return Some(view);
         };

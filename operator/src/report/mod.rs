@@ -82,7 +82,8 @@ pub fn compute_status(
         restore: restore::compute_restore_status(desired, observed, plan, cluster_id.as_ref(), now),
         cluster_id,
         version: highest_member_version(observed)
-            .or_else(|| external_members::join_target_version(joined?)),
+            .or_else(|| external_members::join_target_version(joined?))
+            .or_else(|| seeded.and_then(|_| restore::version_of_restored_data(desired, observed))),
         volume_size: largest_volume_size(observed),
         retention_policy: effective_retention_policy(desired, observed),
         leader_id: observed.leader().map(|id| format!("{id:x}")),

@@ -61,6 +61,13 @@ pub(super) fn compute_restore_status(
     }
 }
 
+/// Returns the etcd version that restored a new cluster's data, so that later edits must follow the upgrade path.
+/// A pod of another version than the desired one is observed as failed, so a mistyped version is never returned.
+pub(super) fn version_of_restored_data(desired: &Desired, observed: &Observed) -> Option<String> {
+    let pod = observed.restore.as_ref()?.pod.as_ref()?;
+    matches!(pod.state, AgentState::Succeeded { .. }).then(|| desired.version.to_string())
+}
+
 fn reset_to_pending(restore: RestoreStatus) -> RestoreStatus {
     let RestoreStatus { request, requested_at, revision_at_request, .. } = restore;
     RestoreStatus { request, requested_at, revision_at_request, ..RestoreStatus::default() }

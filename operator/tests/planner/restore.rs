@@ -569,3 +569,19 @@ fn deleting_the_first_pvc_is_advised_only_if_its_node_is_gone() {
     assert_eq!(retries.restoring, Some(RestoreStep::Fetch));
     assert!(!retries.waiting.expect("a reason").to_string().contains(&command));
 }
+
+#[test]
+fn the_version_that_restored_the_data_is_recorded_with_the_cluster_id() {
+    let done = AgentState::Succeeded { message: FETCH_RESULT_JSON.to_owned() };
+    let (desired, mut observed) = cluster_with_restore("want 3 on 3.6.17\n claim 0", Some(done));
+    let next_status = |observed: &Observed| {
+        let step = plan(&desired, observed, NOW);
+        report::compute_status(&desired, observed, &step, &ActionOutcome::Nothing, NOW)
+    };
+    assert_eq!(next_status(&observed).version, None);
+    observed.claims.get_mut(&0).expect("a claim").restored = Some("b".into());
+    observed.status = next_status(&observed);
+    assert_eq!(observed.status.version.as_deref(), Some("3.6.17"));
+    observed.restore = None;
+    assert_eq!(next_status(&observed).version.as_deref(), Some("3.6.17"));
+}

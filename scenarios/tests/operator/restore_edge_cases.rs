@@ -375,3 +375,28 @@ fn a_repeated_request_does_not_inherit_the_failed_check_of_the_first() {
     });
     run.expect("a simulation");
 }
+
+#[test]
+fn a_version_that_is_lowered_during_a_bootstrap_restore_is_checked_against_the_backup() {
+    let run = simulate(60, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        create_cluster_and_backup(&stage, 1, json!({"version": "3.6.17"})).await;
+        delete_cluster_and_wait(&stage).await;
+        let restore = json!({"store": volume_store(), "cluster": "default/demo"});
+        stage
+            .create_with(json!({"size": 1, "version": "3.6.17", "bootstrap": {"restore": restore}}))
+            .await;
+        let pods = stage.objects::<Pod>();
+        let has_pod = async || pods.get_opt("demo-restore").await.expect("an answer").is_some();
+        stage.until("restoring", has_pod).await;
+        stage.edit(json!({"version": "3.5.21"})).await;
+        let is_refused =
+            async || stage.condition("Degraded").await.2.contains("was made by etcd 3.6.17");
+        stage.until("refused", is_refused).await;
+        assert!(stage.status().await["clusterID"].is_null());
+        stage.edit(json!({"version": "3.6.17"})).await;
+        stage.until_settled(1).await;
+        assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
+    });
+    run.expect("a simulation");
+}

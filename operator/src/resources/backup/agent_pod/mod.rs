@@ -17,7 +17,9 @@ pub use base_spec::{DATA_DIR_COPY_CONTAINER, with_pull_policy};
 pub(super) use base_spec::{
     agent_container, agent_labels, base_agent_pod_spec, literal_env_vars, to_strings,
 };
-#[cfg(test)]
-pub(crate) use restore::RESTORE_SOURCE_ANNOTATION;
-pub(crate) use restore::{ETCDUTL_PATH, PEER_URL_ANNOTATION, was_bootstrap_source_edited};
+pub(crate) use restore::{
+    ETCDUTL_PATH, PEER_URL_ANNOTATION, was_bootstrap_source_edited, was_bootstrap_version_edited,
+};
 pub use restore::{RESTORE_CONTAINER, restore_pod, restore_pod_name};
+#[cfg(test)]
+pub(crate) use restore::{RESTORE_SOURCE_ANNOTATION, RESTORE_VERSION_ANNOTATION};

@@ -42,6 +42,9 @@ pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
 /// The annotation on a new cluster's restore pod that identifies the data to restore, as `GENERATION/HASH`.
 pub(crate) const RESTORE_SOURCE_ANNOTATION: &str = "etcd.etcd.io/restore-source";
 
+/// The annotation on a new cluster's restore pod that records its etcd version, which the image's tag may not show.
+pub(crate) const RESTORE_VERSION_ANNOTATION: &str = "etcd.etcd.io/restore-version";
+
 /// Whether the user has chosen other data for a new cluster since its restore `pod` was created. A difference without a
 /// new generation is no edit: an older CRD has pruned a field.
 pub(crate) fn was_bootstrap_source_edited(
@@ -57,6 +60,13 @@ pub(crate) fn was_bootstrap_source_edited(
     recorded.zip(bootstrap_source_hash(source)).is_some_and(|((generation, old), new)| {
         old != new && generation.parse().ok() < desired.generation
     })
+}
+
+/// Whether `pod` restores a new cluster's data for another etcd version than the desired one.
+pub(crate) fn was_bootstrap_version_edited(pod: &Pod, desired: &Desired) -> bool {
+    let version =
+        pod.metadata.annotations.as_ref().and_then(|it| it.get(RESTORE_VERSION_ANNOTATION));
+    version.is_some_and(|it| *it != desired.version.to_string())
 }
 
 /// Hashes what selects the data to restore. It omits credentials and keys, which do not affect the data.
@@ -121,6 +131,7 @@ pub fn restore_pod(
     if let Some(hash) = bootstrap_source_hash(source) {
         let generation = desired.generation.unwrap_or_default();
         metadata["annotations"][RESTORE_SOURCE_ANNOTATION] = json!(format!("{generation}/{hash}"));
+        metadata["annotations"][RESTORE_VERSION_ANNOTATION] = json!(desired.version.to_string());
     }
     // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
     metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);

@@ -128,6 +128,7 @@ fn pods_keep_mesh_labels_but_not_member_labels() {
         annotations.remove("kubectl.kubernetes.io/default-container");
         annotations.remove(crate::resources::backup::agent_pod::PEER_URL_ANNOTATION);
         annotations.remove(crate::resources::backup::agent_pod::RESTORE_SOURCE_ANNOTATION);
+        annotations.remove(crate::resources::backup::agent_pod::RESTORE_VERSION_ANNOTATION);
         assert_eq!(json!(annotations), json!({"linkerd.io/inject": "disabled"}));
         assert!(pod["spec"]["readinessGates"][0].is_object(), "the pod must never become ready");
     }
