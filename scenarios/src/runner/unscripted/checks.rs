@@ -226,14 +226,6 @@ impl ScenarioRun<'_> {
             && advice::mentions_manual_step(resource, "spec.tls.clientCertificates")
     }
 
-    /// Whether the cluster was restored from a backup that may need a later minor version than the spec's, and the status
-    /// tells the user to change the version.
-    fn is_version_too_old_for_restored_data(&self, resource: &ObservedCluster) -> bool {
-        self.oracles.object["spec"]["bootstrap"]["restore"].is_object()
-            && parse_major_minor(&resource.version) < self.oracles.newest_release
-            && advice::mentions_manual_step(resource, "set spec.version to the cluster's minor")
-    }
-
     fn find_unrecoverable_state(
         &self,
         observed: &Observation,
@@ -245,9 +237,6 @@ impl ScenarioRun<'_> {
                 "the scenario requested a restore from a backup that may be missing, \
                  incomplete or incompatible with the spec. The restore has not finished",
             ),
-            "FirstMembersStarting" if self.is_version_too_old_for_restored_data(resource) => {
-                Some("spec.version was lowered before the restored member first started")
-            }
             "JoinRefused" => Some("the operator cannot join the existing etcd cluster"),
             "EarlierClusterKept" => Some(
                 "a deleted cluster with the same name left PVCs behind. The operator waits \
