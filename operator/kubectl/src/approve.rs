@@ -5,7 +5,9 @@
 
 use std::fmt::Write;
 
+use kube::ResourceExt;
 use operator::{
+    EtcdCluster,
     api::{EtcdClusterStatus, PROGRESSING, PendingApproval},
     cluster::identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION},
 };
@@ -126,6 +128,7 @@ pub async fn approve_with_confirmation(
         let why = format!("{action} was not approved. Confirm at the prompt, or pass --yes");
         return fail_with_message(why);
     }
+    check_approval_is_still_pending(session, &cluster, offer).await?;
     let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();
     let value = &offer.value.clone().unwrap_or_else(now);
     // A running restore offers only its own retry. Submitting that as a new request would cancel the restore first.
@@ -139,6 +142,28 @@ pub async fn approve_with_confirmation(
     let status = session.format_plugin_command("status", name);
     Ok(format!(
         "{action} is approved for EtcdCluster {name}. Run {status} to follow the progress\n"
+    ))
+}
+
+/// Reads `cluster` again, and fails if it no longer offers `approval`. The prompt can stay open for a long time, during
+/// which a member with newer data may return, for example.
+async fn check_approval_is_still_pending(
+    session: &Session,
+    cluster: &EtcdCluster,
+    approval: &ApprovalRequest,
+) -> PluginResult<()> {
+    let name = cluster.name_any();
+    let current = session.get_cluster(&name).await?;
+    let offers = current.status.as_ref().map(pending_approvals).unwrap_or_default();
+    let is_offered =
+        offers.iter().any(|it| it.annotation == approval.annotation && it.value == approval.value);
+    if is_offered && current.uid() == cluster.uid() {
+        return Ok(());
+    }
+    let (action, list) = (&approval.word, session.format_plugin_command("approve", &name));
+    fail_with_message(format!(
+        "{action} was not approved, because the pending approvals of EtcdCluster {name} changed \
+         while this command was running. To see your current options, run {list}"
     ))
 }
 

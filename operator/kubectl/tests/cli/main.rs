@@ -6,6 +6,7 @@ mod restore;
 
 use std::{io, process::Stdio};
 
+use kubectl_etcd::{approve::approve_with_confirmation, connect::ConnectOptions};
 use serde_json::{Value, json};
 
 use mock::{MockApiServer, condition, run_to_completion};
@@ -60,5 +61,30 @@ async fn approvals_that_can_lose_writes_need_confirmation() {
         }
         run.assert_succeeded();
         assert_eq!(mock.annotation(word).as_deref(), Some("1a/b"), "{word}");
+    }
+}
+
+#[tokio::test]
+async fn an_approval_that_expires_at_the_prompt_is_not_written() {
+    for (word, next_word, next_value) in [
+        ("recover-quorum", "recover-quorum", "1a/2"),
+        ("restore", "recover-quorum", "1a/1"),
+        ("remove-members", "recover-quorum", "1a/1"),
+    ] {
+        let mock =
+            MockApiServer::start(|_| vec![json!([condition("Progressing", "Restoring")])]).await;
+        mock.request_approval(word, "1a/1");
+        let options =
+            ConnectOptions { kubeconfig: Some(mock.temp_path("config")), ..Default::default() };
+        let session = kubectl_etcd::connect::connect(options).await.expect("a session");
+        let confirm_late = |_: &str| {
+            mock.request_approval(next_word, next_value);
+            true
+        };
+        let result =
+            approve_with_confirmation(&session, "demo", Some(word), confirm_late, |_| {}).await;
+        let error = result.expect_err(word).to_string();
+        assert!(error.contains("was not approved"), "{error}");
+        assert_eq!(mock.annotation(word), None, "{word}");
     }
 }
