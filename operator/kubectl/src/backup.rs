@@ -1,6 +1,9 @@
 //! The `backup` command: creates an on-demand EtcdBackup and waits until it completes or fails.
 
-use std::{io::Write, pin::pin};
+use std::{
+    io::{ErrorKind, Write},
+    pin::pin,
+};
 
 use futures::StreamExt;
 use kube::{
@@ -42,7 +45,11 @@ pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> Plug
     let request: EtcdBackup = serde_json::from_value(request).map_err(failed)?;
     let created = backups.create(&PostParams::default(), &request).await;
     let created = created.map_err(map_kube_error("create an EtcdBackup"))?.name_any();
-    let mut print = |text: &str| writeln!(out, "{text}").map_err(map_io_error("print"));
+    let mut print = |text: &str| match writeln!(out, "{text}") {
+        // The exit code must report the backup's result even if the reader has closed the pipe, as `head` does.
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+        written => written.map_err(map_io_error("print")),
+    };
     print(&format!("created EtcdBackup {created}. The backup continues even if you stop waiting"))?;
     let status = wait_for_backup(backups, &created, &mut print).await?;
     if status.phase == BackupPhase::Failed {

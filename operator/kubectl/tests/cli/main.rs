@@ -88,3 +88,13 @@ async fn an_approval_that_expires_at_the_prompt_is_not_written() {
         assert_eq!(mock.annotation(word), None, "{word}");
     }
 }
+
+#[tokio::test]
+async fn a_closed_pipe_does_not_hide_a_failed_backup() {
+    let mock = MockApiServer::start_idle().await;
+    mock.run_plugin("backup demo").await.assert_failed(&["the store is full"]);
+    let closed = Stdio::from(io::pipe().expect("a pipe").1);
+    let mut command = mock.plugin_command("backup demo");
+    let status = command.stdout(closed).stderr(Stdio::null()).status().await;
+    assert_eq!(status.expect("it starts").code(), Some(1));
+}

@@ -23,6 +23,7 @@ use tempfile::TempDir;
 use tokio::{net::TcpListener, process::Command, sync::watch, time::timeout};
 
 pub const CLUSTER_ID: &str = "9d3f0c1b2a4e5f60";
+const FAILED_BACKUP_NAME: &str = "demo-by-hand-1";
 
 /// A scripted operator: given the restore annotation after a patch, returns the successive condition lists to write.
 type ScriptedOperator = fn(Option<&str>) -> Vec<Value>;
@@ -165,6 +166,10 @@ impl MockApiServer {
             pending().await
         } else if line.contains("watch=true") {
             (200, self.next_event(&line).await)
+        } else if head.method == Method::POST && line.contains("/etcdbackups") {
+            (201, failed_backup())
+        } else if line.contains(FAILED_BACKUP_NAME) {
+            (200, json!({"metadata": {"resourceVersion": "1"}, "items": [failed_backup()]}))
         } else if line.contains("/etcdclusters/demo") {
             (200, self.cluster())
         } else if line.contains("/etcdclusters") {
@@ -201,6 +206,16 @@ impl MockApiServer {
         }
         (200, patched)
     }
+}
+
+/// The EtcdBackup that results from any request to create one.
+fn failed_backup() -> Value {
+    json!({
+        "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
+        "metadata": {"name": FAILED_BACKUP_NAME, "namespace": "default", "resourceVersion": "1"},
+        "spec": {"clusterRef": {"name": "demo"}},
+        "status": {"phase": "Failed", "message": "the store is full"},
+    })
 }
 
 fn error_response(code: u16) -> (u16, Value) {
