@@ -69,6 +69,20 @@ fn a_cluster_is_not_joined_if_a_member_serves_no_metrics() {
 }
 
 #[test]
+fn a_cluster_with_the_same_name_in_another_dns_domain_is_not_joined() {
+    for (name, reason) in [("demo", "JoinRefused"), ("old", "Joining")] {
+        let plan = plan_join(|desired, host| {
+            let mut remote = desired.identity.clone();
+            (remote.name, remote.domain) = (name.to_owned(), "east.example".to_owned());
+            for (ordinal, member) in (0..).zip(&mut host.members) {
+                member.peer_urls = vec![remote.peer_url(ordinal)];
+            }
+        });
+        assert_eq!(plan.waiting.expect("a reason").reason(), reason, "{name}");
+    }
+}
+
+#[test]
 fn status_explains_learner_blocked_on_leader_metrics() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped

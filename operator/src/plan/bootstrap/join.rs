@@ -87,15 +87,9 @@ fn why_member_blocks_join(
     target: &JoinTargetCluster,
     member: &Member,
 ) -> Option<String> {
-    let identity = &desired.identity;
     let leave = format!("`etcdctl member remove {:x}`", member.id);
-    if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
-        let ours = identity.member_name(ordinal);
-        return Some(format!(
-            "of that cluster already has the peer URL that the new pod {ours} would use. If that \
-             member is left over from a deleted EtcdCluster with this name, run {leave}. Otherwise \
-             recreate this EtcdCluster under another name"
-        ));
+    if let Some(why) = why_member_looks_managed(desired, member, &leave) {
+        return Some(why);
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
         let scheme = if url.starts_with("https:") { "https" } else { "http" };
@@ -140,6 +134,26 @@ fn why_member_blocks_join(
     }
     why_version_blocks_join(desired, &report.version)
         .or_else(|| why_peer_is_inaccessible(desired, target, member))
+}
+
+/// Returns why the operator would mistake `member` for one of its own. `leave` is the command that removes `member`.
+fn why_member_looks_managed(desired: &Desired, member: &Member, leave: &str) -> Option<String> {
+    let identity = &desired.identity;
+    if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
+        let ours = identity.member_name(ordinal);
+        return Some(format!(
+            "of that cluster already has the peer URL that the new pod {ours} would use. If that \
+             member is left over from a deleted EtcdCluster with this name, run {leave}. Otherwise \
+             recreate this EtcdCluster under another name"
+        ));
+    }
+    // After the join, `controller/member_setup.rs` would adopt this domain as the cluster's own.
+    let domain = identity.domain_from_peer_urls(&member.peer_urls)?;
+    Some(format!(
+        "has the DNS name of one of this EtcdCluster's pods, apart from the cluster domain \
+         {domain}, so the operator would mistake it for its own member. Recreate this EtcdCluster \
+         under another name or in another namespace"
+    ))
 }
 
 /// Describes an error that a member reports. `versions` has the etcd version of every member, or `None` if unknown.
