@@ -8,7 +8,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt;
 
-use super::{Desired, version_from_image};
+use super::{Desired, image_repository, version_from_image};
 use crate::{
     api::EtcdCluster,
     cluster::defaults::EtcdDefaultsProfile,
@@ -27,7 +27,9 @@ const USE_ETCD_DEFAULTS_ANNOTATION_VALUE: &str = "etcd";
 
 /// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
 pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
-    if let Some(image) = current_image_if_version_rejected(cluster, desired, live) {
+    let kept = current_image_if_version_rejected(cluster, desired, live)
+        .or_else(|| current_image_if_downgrade_pending(cluster, desired, live));
+    if let Some(image) = kept {
         desired.image = image;
     }
     desired.defaults = etcd_option_defaults_for_cluster(cluster, live, &desired.identity.uid);
@@ -114,13 +116,32 @@ fn current_image_if_version_rejected(
     if desired.version_refused.is_none() && !has_other_version {
         return None;
     }
-    let set = live.stateful_set.as_ref()?.spec.as_ref()?;
-    let containers = &set.template.spec.as_ref()?.containers;
-    let etcd = containers.iter().find(|it| it.name == ETCD_CONTAINER)?;
-    let image = etcd.image.clone()?;
+    let image = etcd_image_in_pod_template(live)?;
     let is_same_version =
         version_from_image(&image).is_none_or(|release| release == desired.version);
     is_same_version.then_some(image)
+}
+
+/// Returns the image that members keep while etcd prepares a minor downgrade, if `spec.image` has its own tag or digest.
+/// Such a registry may lack the default tag of the running version.
+fn current_image_if_downgrade_pending(
+    cluster: &EtcdCluster,
+    desired: &Desired,
+    live: &LiveObjects,
+) -> Option<String> {
+    let image = cluster.spec.image.as_str();
+    if desired.downgrade.is_none() || image_repository(image) == image {
+        return None;
+    }
+    // An image that names no version may already be the downgrade's target.
+    etcd_image_in_pod_template(live).filter(|it| version_from_image(it) == Some(desired.version))
+}
+
+fn etcd_image_in_pod_template(live: &LiveObjects) -> Option<String> {
+    let set = live.stateful_set.as_ref()?.spec.as_ref()?;
+    let containers = &set.template.spec.as_ref()?.containers;
+    let etcd = containers.iter().find(|it| it.name == ETCD_CONTAINER)?;
+    etcd.image.clone()
 }
 
 /// Returns which default etcd settings the cluster uses. Looks for the annotation that records them on the StatefulSet,
@@ -274,6 +295,21 @@ mod tests {
             assert_eq!(template_hash(&after), template_hash(&before), "{version}, {image}");
             assert!(after.refused.is_some() || after.version_refused.is_some());
         }
+    }
+
+    #[test]
+    fn the_image_stays_until_a_downgrade_is_prepared() {
+        let (running, target) = ("registry.k8s.io/etcd:3.6.16-0", "registry.k8s.io/etcd:3.5.26-0");
+        let mut cluster = cluster(json!({"clusterID": "c", "version": "3.6.16"}));
+        (cluster.spec.version, cluster.spec.image) = ("3.6.16".to_owned(), running.to_owned());
+        let live = live_objects(&cluster, EtcdDefaultsProfile::Lasting);
+        let before = desired_with_defaults(&cluster, &live);
+
+        (cluster.spec.version, cluster.spec.image) = ("3.5.26".to_owned(), target.to_owned());
+        let preparing = desired_with_defaults(&cluster, &live);
+        assert_eq!(preparing.image, running);
+        assert_eq!(template_hash(&preparing), template_hash(&before));
+        assert_eq!(preparing.downgrade.expect("a downgrade").image, target);
     }
 
     #[tokio::test]
