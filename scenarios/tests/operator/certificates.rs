@@ -51,6 +51,14 @@ impl Stage {
         stranger.expect("a client")
     }
 
+    /// Whether the members' TLS Secret has the server certificate from the Secret `own`.
+    async fn is_user_certificate_active(&self) -> bool {
+        let secrets: Api<Secret> = Api::default_namespaced(self.user.clone());
+        let provided = secrets.get("own").await.expect("a Secret").data.expect("data");
+        let active = secrets.get("demo-tls").await.expect("a Secret").data.expect("data");
+        provided["tls.crt"] == active["tls.crt"]
+    }
+
     async fn accepts_client(&self, client: &TlsClient) -> bool {
         // The pod is restarting.
         let Some(host) = self.sim.pods.pod_host_id("default", "demo-0") else {
@@ -150,6 +158,27 @@ fn client_certificates_from_the_server_ca_are_accepted_only_if_trusted() {
         stage.wait_for_certificates_condition("True", told).await;
         stage.until_ready(1).await;
         assert!(stage.accepts_client(&stranger).await);
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn certificate_is_replaced_after_its_only_name_has_left_the_spec() {
+    let run = simulate(23, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let _operator = stage.operator("only");
+        stage.store_user_certificate("etcd.example.org").await;
+        stage.create("demo", 1).await;
+        let tls = json!({"secretRef": {"name": "own"}, "dnsNames": ["etcd.example.org"]});
+        stage.edit(json!({"tls": tls})).await;
+        stage.until("demo", |status| status["tls"]["peers"] == "Secure").await;
+        stage.until_ready(1).await;
+        assert!(stage.is_user_certificate_active().await);
+
+        stage.edit(json!({"tls": {"secretRef": null, "dnsNames": null}})).await;
+        sleep(std::time::Duration::from_secs(900)).await;
+        assert!(!stage.is_user_certificate_active().await);
+        stage.until_ready(1).await;
     });
     run.expect("a simulation");
 }

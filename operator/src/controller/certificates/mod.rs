@@ -365,10 +365,7 @@ impl CertificateReconciler<'_> {
         problem: Option<String>,
         unusable_bundles: BTreeSet<String>,
     ) -> Result<Certificates, TlsError> {
-        let names = self.client_facing_dns_names();
-        let (cas, server) = (&in_use.authorities, &in_use.server.certificate);
-        let client =
-            TlsClient::from_server_certificate(cas, Some(&in_use.operator), server, &names)?;
+        let client = in_use.build_operator_client(&self.client_facing_dns_names())?;
         Ok(Certificates {
             client: Some(client),
             accepted: Some(self.trust_bundle_name(in_use)),

@@ -53,9 +53,7 @@ impl CertificateReconciler<'_> {
         next: &ActiveCertificates,
         pods: &BTreeMap<u32, PodView>,
     ) -> Result<bool, TlsError> {
-        let (server, names) = (&next.server.certificate, self.client_facing_dns_names());
-        let (cas, operator) = (&next.authorities, Some(&next.operator));
-        let client = TlsClient::from_server_certificate(cas, operator, server, &names)?;
+        let client = next.build_operator_client(&self.client_facing_dns_names())?;
         let (shown, own_host) = (&next.peer.certificate, ["localhost".to_owned()]);
         let peers = &next.peers_accepted;
         let peer =

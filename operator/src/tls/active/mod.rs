@@ -10,7 +10,10 @@ use sha1::{Digest, Sha1};
 
 pub use desired::{DesiredCertificates, ExternalCaClientCertPolicy};
 
-use super::{CertKeyPair, ClusterCas, ExternalCertificate, hex};
+use super::{
+    CertKeyPair, ClusterCas, ExternalCertificate, TlsClient, TlsError,
+    certificate::subject_alt_names, hex,
+};
 
 /// The certificates and trust bundles that a cluster's members and clients currently use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +50,19 @@ impl ActiveCertificates {
         let Self { server, operator, user, gateway, peer, peer_client, .. } = self;
         let pairs = [server, operator, user, peer, peer_client].into_iter();
         pairs.chain(gateway).all(CertKeyPair::is_well_formed) && !self.accepted.is_empty()
+    }
+
+    /// Builds the operator's TLS client, which expects the first of `preferred_names` that the server certificate
+    /// covers. Falls back to the certificate's own names, because members still serve it after those have left the spec.
+    pub(crate) fn build_operator_client(
+        &self,
+        preferred_names: &[String],
+    ) -> Result<TlsClient, TlsError> {
+        let server = &self.server.certificate;
+        let mut names = preferred_names.to_vec();
+        // A client cannot ask for a wildcard, but any label matches it.
+        names.extend(subject_alt_names(server)?.iter().map(|name| name.replace('*', "etcd")));
+        TlsClient::from_server_certificate(&self.authorities, Some(&self.operator), server, &names)
     }
 
     /// Whether switching from `self` to `next` would remove a CA that clients or peers trust.
