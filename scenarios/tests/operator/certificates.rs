@@ -8,6 +8,7 @@ use kube::{
     api::{DeleteParams, PostParams},
 };
 use operator::{
+    api::EtcdUser,
     explain::explain,
     tls::{ActiveCertificates, ClusterCas, DesiredCertificates, TlsClient},
 };
@@ -179,6 +180,34 @@ fn certificate_is_replaced_after_its_only_name_has_left_the_spec() {
         sleep(std::time::Duration::from_secs(900)).await;
         assert!(!stage.is_user_certificate_active().await);
         stage.until_ready(1).await;
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn user_certificate_stays_while_an_etcd_user_keeps_tls_enabled() {
+    let run = simulate(24, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let _operator = stage.operator("only");
+        stage.store_user_certificate("demo-client.default.svc").await;
+        stage.create("demo", 1).await;
+        stage.edit(json!({"tls": {"secretRef": {"name": "own"}}})).await;
+        stage.until("demo", |status| status["tls"]["peers"] == "Secure").await;
+        stage.until_ready(1).await;
+        let user = json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdUser",
+            "metadata": {"name": "billing"},
+            "spec": {"clusterRef": {"name": "demo"}, "permissions": [{"prefix": "/billing/"}]},
+        });
+        let user: EtcdUser = serde_json::from_value(user).expect("an EtcdUser");
+        let users: Api<EtcdUser> = Api::default_namespaced(stage.user.clone());
+        users.create(&PostParams::default(), &user).await.expect("stored");
+        sleep(std::time::Duration::from_secs(60)).await;
+
+        stage.edit(json!({"tls": null})).await;
+        stage.wait_for_certificates_condition("False", "first delete the EtcdUser").await;
+        sleep(std::time::Duration::from_secs(900)).await;
+        assert!(stage.is_user_certificate_active().await);
     });
     run.expect("a simulation");
 }

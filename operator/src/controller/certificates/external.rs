@@ -7,6 +7,7 @@ use super::{
     cert_manager::CertificateIssuanceResult,
 };
 use crate::{
+    api::TlsMode,
     cluster::desired::DesiredTls,
     error::error_chain_to_string,
     k8s::lookup::find_by_name,
@@ -28,6 +29,12 @@ impl CertificateReconciler<'_> {
                 self.read_provided_certificate(name).await?,
             ),
             (None, Some(issuer)) => self.request_certificate(issuer).await?,
+            // Clients may trust only the external CA, and a refused edit must not lock them out.
+            (None, None) if self.is_tls_disabled_in_spec() => {
+                let own =
+                    current.and_then(|it| it.external_server_cert_to_keep(signers, self.now()));
+                return Ok(ExternalCertificateState { own, ..ExternalCertificateState::default() });
+            }
             (None, None) => return Ok(ExternalCertificateState::default()),
         };
         let is_awaited = issued.is_awaited;
@@ -40,6 +47,10 @@ impl CertificateReconciler<'_> {
             }
         };
         Ok(ExternalCertificateState { own, problem, is_awaited })
+    }
+
+    fn is_tls_disabled_in_spec(&self) -> bool {
+        self.cluster.spec.tls.as_ref().is_none_or(|it| it.mode == TlsMode::Disabled)
     }
 
     /// Reads and validates the certificate in a user-provided Secret. The inner error says why it is unusable.

@@ -5,7 +5,7 @@ mod joined_cluster;
 mod rotation;
 mod user_certificates;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use sha1::{Digest, Sha1};
 
 pub use desired::{DesiredCertificates, ExternalCaClientCertPolicy};
@@ -14,6 +14,9 @@ use super::{
     CertKeyPair, ClusterCas, ExternalCertificate, TlsClient, TlsError,
     certificate::subject_alt_names, hex,
 };
+
+/// How long before its expiry the operator replaces an external server certificate that is no longer renewed.
+const UNRENEWED_CERT_REPLACEMENT_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// The certificates and trust bundles that a cluster's members and clients currently use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +88,19 @@ impl ActiveCertificates {
             server: self.server.clone(),
             authorities: self.authorities.clone(),
         })
+    }
+
+    /// Returns the externally signed server certificate if it can stay in use without being renewed. Returns `None` if
+    /// expiry is near, or if clients trust one of the cluster's own CAs, so that a rotation to such a CA can finish.
+    pub(crate) fn external_server_cert_to_keep(
+        &self,
+        signers: &ClusterCas,
+        now: Timestamp,
+    ) -> Option<ExternalCertificate> {
+        let trusts_own_ca = self.authorities.iter().any(|ca| signers.clients.is_own_ca(ca));
+        let left = self.earliest_expiry(now).ok()?.duration_since(now);
+        self.externally_signed_server_cert(signers)
+            .filter(|_| !trusts_own_ca && left > UNRENEWED_CERT_REPLACEMENT_PERIOD)
     }
 
     #[must_use]
