@@ -101,6 +101,10 @@ impl ActiveCertificates {
     /// to trust a new CA.
     pub(crate) fn earliest_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
         let mut first = expiry_time(&self.server.certificate)?;
+        // cert-manager issues certificates that outlive their CA. Go and OpenSSL reject an expired CA; rustls does not.
+        if let Some(last) = self.authorities.iter().filter_map(|ca| expiry_time(ca).ok()).max() {
+            first = first.min(last);
+        }
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {
             let end = expiry_time(&pair.certificate)?;
             if end.duration_since(now) < LEAF_RENEW_BEFORE {

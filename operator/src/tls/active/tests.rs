@@ -282,3 +282,18 @@ fn only_the_start_of_an_overlong_chain_is_checked() {
     assert!(is_chain_signed_by(&chain(15), &next.certificate));
     assert!(!is_chain_signed_by(&chain(16), &next.certificate));
 }
+
+#[test]
+fn the_first_expiry_counts_a_ca_that_expires_before_the_server_certificate() {
+    let (_, first) = new_cluster_certificates();
+    let RotatingCa { current: ca, next } = RotatingCa::new("corp", day(-3620)).expect("CAs");
+    let server = ca.issue_server_certificate(&server_names(), day(0)).expect("a certificate");
+    let mut active =
+        ActiveCertificates { server, authorities: vec![ca.certificate.clone()], ..first };
+    assert_eq!(active.earliest_expiry(day(1)).expect("a date"), expiry(&ca));
+
+    // An old CA that remains in the bundle does not count.
+    active.server = next.issue_server_certificate(&server_names(), day(0)).expect("a certificate");
+    active.authorities.push(next.certificate);
+    assert_eq!(active.earliest_expiry(day(1)).expect("a date"), expiry(&active.server));
+}
