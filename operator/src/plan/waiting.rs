@@ -359,7 +359,7 @@ impl Waiting {
                      form a second cluster with less data. They probably lost their volumes and \
                      bootstrapped again. The operator makes no changes. Keep clients away from the \
                      second cluster: stop the external members, or point the clients at this \
-                     EtcdCluster"
+                     EtcdCluster. For the next steps, see `kubectl etcd manual SplitBrain`"
                 ),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (

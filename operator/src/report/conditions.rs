@@ -24,7 +24,7 @@ use crate::{
     k8s::quantity,
     observe::{CorruptionVerdict, Observed, PodView},
     plan,
-    plan::{Action, Plan, QuorumSafetyChecker, Waiting},
+    plan::{Action, Plan, QuorumSafetyChecker, SPLIT_BRAIN, SplitBrainVerdict, Waiting},
     tls::CertificatesState,
     validate::Desired,
 };
@@ -99,13 +99,27 @@ pub(super) fn compute_conditions(
         with_hidden_spec_error(degraded, desired, plan),
         ready,
     ];
-    let backed_up = observed.backups.as_ref();
-    let backed_up = backed_up.and_then(|backups| backup::backed_up_condition(backups, now));
+    let backed_up = observed.backups.as_ref().and_then(|it| backup::backed_up_condition(it, now));
     all.extend(
         backed_up.map(|(holds, reason, message)| new_condition(BACKED_UP, holds, reason, message)),
     );
     all.extend(observed.certificates.as_ref().map(|it| certificates_condition(desired, it, now)));
+    all.extend(split_brain_condition(desired, observed));
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
+}
+
+/// Computes `SplitBrain`, which the planner reads back. Without a member list, the condition stays as it is.
+fn split_brain_condition(desired: &Desired, observed: &Observed) -> Option<Condition> {
+    if observed.membership.members().is_none() {
+        return plan::recorded_split_brain_condition(&observed.status).cloned();
+    }
+    let verdict = plan::detect_split_brain(&desired.identity, observed)?;
+    let mut condition =
+        condition_from_wait_reason(SPLIT_BRAIN, true, &Waiting::ExternalClusterRecreated);
+    if verdict == SplitBrainVerdict::Suspected {
+        "Unknown".clone_into(&mut condition.status);
+    }
+    Some(condition)
 }
 
 /// Adds the spec's error to `degraded` if that reports a more urgent fault instead. The advice for that fault may be to

@@ -14,7 +14,7 @@ use crate::{
     cluster::identity::ClusterIdentity,
     etcd::Member,
     observe::{ClaimView, Membership, Observed, PodView},
-    plan::{InitialCluster, QuorumSafetyChecker},
+    plan::{InitialCluster, QuorumSafetyChecker, detect_split_brain},
     validate::Desired,
 };
 
@@ -44,7 +44,9 @@ fn observed_member_statuses(
     gate: &QuorumSafetyChecker,
     now: Timestamp,
 ) -> Vec<MemberStatus> {
-    let Some(members) = observed.membership.members() else {
+    // In a split brain the list is the other cluster's, and a recovery needs the recorded members.
+    let is_own_list = detect_split_brain(&desired.identity, observed).is_none();
+    let Some(members) = observed.membership.members().filter(|_| is_own_list) else {
         let update = |member: &MemberStatus| match observed.membership {
             Membership::Withheld => status_from_pod_readiness(desired, observed, member, now),
             _ => member_status_without_quorum(&desired.identity, observed, member, now),

@@ -30,7 +30,7 @@ use crate::{
     plan::{
         EmptyClusterBootstrapStep, Plan, QuorumSafetyChecker, Waiting, highest_commit_index,
         is_recovery_approval_expired, is_rendered_by_newer_operator, largest_volume_size,
-        pending_approvals, unrecorded_cluster_id_after_restore,
+        pending_approvals, recorded_split_brain_condition, unrecorded_cluster_id_after_restore,
     },
     validate::{Desired, InvalidSpec},
 };
@@ -354,7 +354,9 @@ pub fn status_for_invalid_spec(
     };
     let degraded = new_condition(DEGRADED, needs_attention, reason, invalid.to_string());
     let ready = new_condition(READY, false, reason, invalid.to_string());
-    let conditions = set_transition_times(&previous.conditions, vec![degraded, ready], None, now);
+    let mut all = vec![degraded, ready];
+    all.extend(recorded_split_brain_condition(previous).cloned());
+    let conditions = set_transition_times(&previous.conditions, all, None, now);
     EtcdClusterStatus { conditions, ..previous.clone() }
 }
 

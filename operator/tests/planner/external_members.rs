@@ -1,9 +1,11 @@
-//! External members that are down, or whose metrics the operator cannot read.
+//! External members that are down, that have lost their data, or whose metrics the operator cannot read.
 
 use operator::{
-    observe::Membership,
-    plan::{Action, audit::audit, plan},
+    execute::ActionOutcome,
+    observe::{Membership, Observed},
+    plan::{Action, Waiting, audit::audit, plan},
     report,
+    validate::{Desired, InvalidSpec},
 };
 
 use super::{
@@ -133,4 +135,82 @@ fn snapshot_is_advised_when_only_external_members_have_data() {
             && message.contains("snapshot save --endpoints="),
         "{message}"
     );
+}
+
+/// Returns a joined cluster whose status records `demo-0`, while the external members no longer list it.
+fn with_unlisted_member(state: &str) -> (Desired, Observed) {
+    let (desired, mut observed) = read(&format!(
+        "want 1 on 3.5.21 bootstrapped
+         guest
+         other etcd0 leader
+         other etcd1 voter
+         demo-0 {state}
+         replicas 1"
+    ));
+    observed.status.members = report::member_statuses(&desired, &observed, NOW);
+    let Membership::Known { members, .. } = &mut observed.membership else { panic!("{state}") };
+    members.retain(|it| it.name != "demo-0");
+    (desired, observed)
+}
+
+/// Plans and updates the status. Returns whether the plan waits because of a split brain.
+fn reconcile_finds_split_brain(desired: &Desired, observed: &mut Observed) -> bool {
+    let plan = plan(desired, observed, NOW);
+    observed.status =
+        report::compute_status(desired, observed, &plan, &ActionOutcome::Nothing, NOW);
+    matches!(plan.waiting, Some(Waiting::ExternalClusterRecreated))
+}
+
+#[test]
+fn split_brain_is_remembered_until_the_pvc_is_deleted() {
+    for (state, rounds) in [("voter alone index 5000", 1), ("learner started index 5000", 2)] {
+        let (desired, mut observed) = with_unlisted_member(state);
+        for _ in 0..rounds {
+            assert!(reconcile_finds_split_brain(&desired, &mut observed), "{state}");
+        }
+        for answer in observed.others.answers.values_mut().flatten() {
+            answer.raft_index = 9_000;
+        }
+        assert!(reconcile_finds_split_brain(&desired, &mut observed), "overtaken: {state}");
+        observed.reports.clear();
+        assert!(reconcile_finds_split_brain(&desired, &mut observed), "silent: {state}");
+
+        let unknown = Membership::Unknown { why: "no leader".to_owned() };
+        let known = std::mem::replace(&mut observed.membership, unknown);
+        assert!(!reconcile_finds_split_brain(&desired, &mut observed), "{state}");
+        observed.status =
+            report::status_for_invalid_spec(&observed.status, &InvalidSpec::BootstrapPruned, NOW);
+        observed.membership = known;
+        assert!(reconcile_finds_split_brain(&desired, &mut observed), "interrupted: {state}");
+
+        observed.claims.get_mut(&0).expect("a PVC").terminating = true;
+        assert!(!reconcile_finds_split_brain(&desired, &mut observed), "{state}");
+        assert!(observed.status.conditions.iter().all(|it| it.type_ != "SplitBrain"));
+    }
+}
+
+#[test]
+fn quorum_recovery_ends_a_split_brain() {
+    let (desired, mut observed) = with_unlisted_member("voter alone index 5000");
+    assert!(reconcile_finds_split_brain(&desired, &mut observed));
+    observed.membership = Membership::Unknown { why: "no leader".to_owned() };
+    observed.others.answers.clear();
+    observed.others.dismissed.extend([0xe0, 0xe1]);
+    assert!(!reconcile_finds_split_brain(&desired, &mut observed));
+    let later = plan(&desired, &observed, NOW + jiff::SignedDuration::from_mins(2));
+    assert!(later.approvals.iter().any(|it| it.value == "c/1"), "{later:?}");
+
+    let (_, mut recovered) = read("want 1 on 3.5.21 bootstrapped\n demo-0 leader recovery-1");
+    recovered.status = observed.status;
+    assert!(!reconcile_finds_split_brain(&desired, &mut recovered));
+    assert!(recovered.status.conditions.iter().all(|it| it.type_ != "SplitBrain"));
+}
+
+#[test]
+fn a_removed_member_that_was_briefly_ahead_is_forgotten() {
+    let (desired, mut observed) = with_unlisted_member("voter index 101");
+    assert!(reconcile_finds_split_brain(&desired, &mut observed));
+    observed.reports.clear();
+    assert!(!reconcile_finds_split_brain(&desired, &mut observed));
+    assert!(observed.status.members.iter().all(|it| it.name != "demo-0"));
 }
