@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{
     Api,
-    api::{DeleteParams, PostParams},
+    api::{DeleteParams, Patch, PatchParams, PostParams},
 };
 use operator::{
     api::EtcdUser,
@@ -58,6 +58,18 @@ impl Stage {
         let provided = secrets.get("own").await.expect("a Secret").data.expect("data");
         let active = secrets.get("demo-tls").await.expect("a Secret").data.expect("data");
         provided["tls.crt"] == active["tls.crt"]
+    }
+
+    async fn create_billing_user(&self) {
+        let user = json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdUser",
+            "metadata": {"name": "billing"},
+            "spec": {"clusterRef": {"name": "demo"}, "permissions": [{"prefix": "/billing/"}]},
+        });
+        let user: EtcdUser = serde_json::from_value(user).expect("an EtcdUser");
+        let users: Api<EtcdUser> = Api::default_namespaced(self.user.clone());
+        users.create(&PostParams::default(), &user).await.expect("stored");
+        sleep(std::time::Duration::from_secs(60)).await;
     }
 
     async fn accepts_client(&self, client: &TlsClient) -> bool {
@@ -194,20 +206,45 @@ fn user_certificate_stays_while_an_etcd_user_keeps_tls_enabled() {
         stage.edit(json!({"tls": {"secretRef": {"name": "own"}}})).await;
         stage.until("demo", |status| status["tls"]["peers"] == "Secure").await;
         stage.until_ready(1).await;
-        let user = json!({
-            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdUser",
-            "metadata": {"name": "billing"},
-            "spec": {"clusterRef": {"name": "demo"}, "permissions": [{"prefix": "/billing/"}]},
-        });
-        let user: EtcdUser = serde_json::from_value(user).expect("an EtcdUser");
-        let users: Api<EtcdUser> = Api::default_namespaced(stage.user.clone());
-        users.create(&PostParams::default(), &user).await.expect("stored");
-        sleep(std::time::Duration::from_secs(60)).await;
+        stage.create_billing_user().await;
 
         stage.edit(json!({"tls": null})).await;
         stage.wait_for_certificates_condition("False", "first delete the EtcdUser").await;
         sleep(std::time::Duration::from_secs(900)).await;
         assert!(stage.is_user_certificate_active().await);
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn immutable_user_secret_holds_back_only_the_ca_rotation() {
+    let run = simulate(25, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let _operator = stage.operator("only");
+        stage.create("demo", 1).await;
+        stage.edit(json!({"tls": {}})).await;
+        stage.until("demo", |status| status["tls"]["peers"] == "Secure").await;
+        stage.until_ready(1).await;
+        stage.create_billing_user().await;
+        let secrets: Api<Secret> = Api::default_namespaced(stage.user.clone());
+        let active = async || {
+            let data = secrets.get("demo-tls").await.expect("a Secret").data.expect("data");
+            ["tls.crt", "client.crt"].map(|key| data[key].clone())
+        };
+        let before = active().await;
+
+        let immutable = Patch::Merge(json!({"immutable": true}));
+        secrets.patch("billing-etcd", &PatchParams::default(), &immutable).await.expect("patched");
+        secrets.delete("demo-ca", &DeleteParams::default()).await.expect("deleted");
+        stage.wait_for_certificates_condition("False", "billing-etcd").await;
+        sleep(std::time::Duration::from_secs(360)).await;
+        stage.scale(3).await;
+        stage.until_ready(3).await;
+        assert!(active().await == before, "the rotation must wait");
+
+        secrets.delete("billing-etcd", &DeleteParams::default()).await.expect("deleted");
+        stage.wait_for_certificates_condition("True", "").await;
+        assert!(active().await != before, "the rotation must continue");
     });
     run.expect("a simulation");
 }

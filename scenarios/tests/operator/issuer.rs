@@ -1,5 +1,11 @@
 //! Tests a cluster whose server certificate is issued by cert-manager.
 
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::SeqCst},
+};
+
+use chaos::world::reject_call;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api,
@@ -7,7 +13,10 @@ use kube::{
 };
 use operator::tls::ClusterCas;
 use serde_json::json;
-use simulator::determinism::simulate;
+use simulator::{
+    determinism::simulate,
+    world::{InterceptDecision, OutgoingCall, OutgoingCallInterceptor},
+};
 
 use crate::one_cluster::Stage;
 
@@ -63,6 +72,42 @@ fn new_cluster_waits_for_its_certificate_and_names_the_issuer() {
         let asked = asked.get("demo-server-tls").await.expect("a Certificate");
         let name = &asked.data["spec"]["commonName"];
         assert_eq!(name, "demo-client.default.svc.cluster.local");
+    })
+    .unwrap();
+}
+
+#[derive(Default)]
+struct CertManagerWebhook {
+    is_down: AtomicBool,
+}
+
+impl OutgoingCallInterceptor for CertManagerWebhook {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
+        if call.writes && call.path.contains("/cert-manager.io/") && self.is_down.load(SeqCst) {
+            return reject_call(500, "InternalError", "failed calling webhook");
+        }
+        InterceptDecision::Pass
+    }
+}
+
+#[test]
+fn cluster_scales_while_the_cert_manager_webhook_is_down() {
+    simulate(2, async |simulation| {
+        let webhook = Arc::new(CertManagerWebhook::default());
+        let stage = Stage::set_on(&simulation, Some(webhook.clone())).await;
+        stage.sim.world.install_cert_manager().expect("installed");
+        create_issuer(&stage).await;
+        stage.create_with(json!({"size": 1, "tls": {"issuerRef": {"name": "company"}}})).await;
+        stage.until("running", async || stage.status().await["phase"] == "Running").await;
+
+        webhook.is_down.store(true, SeqCst);
+        stage.edit(json!({"size": 3, "tls": {"dnsNames": ["etcd.example.org"]}})).await;
+        stage.until("scaled", async || stage.status().await["readyReplicas"] == 3).await;
+        let (_, _, message) = stage.condition("CertificatesValid").await;
+        assert!(message.contains("failed calling webhook"), "{message}");
+
+        webhook.is_down.store(false, SeqCst);
+        stage.until("valid", async || stage.condition("CertificatesValid").await.0 == "True").await;
     })
     .unwrap();
 }

@@ -13,7 +13,7 @@ use super::{CertificateError, CertificateReconciler};
 use crate::{
     api::IssuerReference,
     resources::{drift, tls as render},
-    tls::ExternalCertificate,
+    tls::{ActiveCertificates, ExternalCertificate},
 };
 
 /// The spec of a cert-manager `Certificate`, as untyped fields.
@@ -75,6 +75,7 @@ impl CertificateReconciler<'_> {
     pub(super) async fn request_certificate(
         &self,
         issuer: &IssuerReference,
+        current: Option<&ActiveCertificates>,
     ) -> Result<CertificateIssuanceResult, CertificateError> {
         let certificate = match self.ensure_certificate_resource(issuer).await {
             Ok(certificate) => certificate,
@@ -87,7 +88,7 @@ impl CertificateReconciler<'_> {
             Err(CertificateError::Refused(why)) => {
                 return Ok(CertificateIssuanceResult::from_error(why));
             }
-            Err(error) => return Err(error),
+            Err(error) => return self.keep_certificate_after_rejection(error, current).await,
         };
         let name = self.desired.identity.server_certificate_name();
         let status = certificate.and_then(|it| it.status).unwrap_or_default();
@@ -109,6 +110,29 @@ impl CertificateReconciler<'_> {
             own: secret.map_or(Err(why), |it| self.validate_certificate_secret(&name, &it)),
             is_awaited: is_awaited && !is_late,
         })
+    }
+
+    /// Lets a cluster keep its `current` certificate, or keep running without TLS, while the API server rejects the
+    /// `Certificate`. Returns `error` if it is transient, or if the cluster cannot run without a new certificate.
+    async fn keep_certificate_after_rejection(
+        &self,
+        error: CertificateError,
+        current: Option<&ActiveCertificates>,
+    ) -> Result<CertificateIssuanceResult, CertificateError> {
+        let status = self.cluster.status.as_ref();
+        let runs_without_tls = self.accepted.is_empty()
+            && status.is_some_and(|it| it.cluster_id.is_some() && it.tls.is_none());
+        if current.is_none() && !runs_without_tls {
+            return Err(error);
+        }
+        let name = self.desired.identity.server_certificate_name();
+        let why = error.into_rejection_message(&format!("Certificate {name}"))?;
+        // cert-manager still renews the certificate that was requested before the edit.
+        let secret = self.namespaced_api::<Secret>().get_opt(&name).await?;
+        let own = secret.and_then(|it| self.validate_certificate_secret(&name, &it).ok());
+        let own = own.filter(|own| current.is_some_and(|it| it.authorities == own.authorities));
+        let own = own.ok_or_else(|| why.clone());
+        Ok(CertificateIssuanceResult { own, is_awaited: false, problem: Some(why) })
     }
 
     /// Creates or updates the cert-manager `Certificate`. Returns the object if it was already up to date, or `None` if

@@ -28,7 +28,7 @@ impl CertificateReconciler<'_> {
             (Some(name), _) => CertificateIssuanceResult::from_user_secret(
                 self.read_provided_certificate(name).await?,
             ),
-            (None, Some(issuer)) => self.request_certificate(issuer).await?,
+            (None, Some(issuer)) => self.request_certificate(issuer, current).await?,
             // Clients may trust only the external CA, and a refused edit must not lock them out.
             (None, None) if self.is_tls_disabled_in_spec() => {
                 let own =

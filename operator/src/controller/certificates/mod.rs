@@ -28,12 +28,13 @@ use crate::{
         desired::{Desired, DesiredTls},
         identity::ClusterIdentity,
     },
-    error::error_chain_to_string,
+    error::{abbreviate, error_chain_to_string},
     observe::PodView,
     resources::{join_secret, tls as render},
     tls::{
-        ActiveCertificates, Certificates, CertificatesState, ClusterCas, DesiredCertificates,
-        ExternalCaClientCertPolicy, ExternalCertificate, JoinCredentials, TlsClient, TlsError,
+        ActiveCertificates, CaCertsOfJoinedCluster, Certificates, CertificatesState, ClusterCas,
+        DesiredCertificates, ExternalCaClientCertPolicy, ExternalCertificate, JoinCredentials,
+        TlsClient, TlsError,
     },
 };
 use cache::{
@@ -41,6 +42,9 @@ use cache::{
     hash_certificate_inputs, is_initial_ca_bundle_missing,
 };
 use join::JoinSecretSettings;
+
+/// Limits the text from an admission webhook that is copied into a status.
+const MAX_REJECTION_CHARS: usize = 500;
 
 /// TLS settings for a cluster that is switching TLS off, and so has none in its spec. Members need certificates until
 /// the switch is complete. These settings are used to recreate the TLS Secret if it is deleted meanwhile.
@@ -145,6 +149,21 @@ enum CertificateError {
     Refused(String),
     /// The certificate does not exist yet, but cert-manager is expected to issue it soon.
     Awaited(String),
+}
+
+impl CertificateError {
+    /// Returns a message for the user if this failure to write `object` may last, and the error itself otherwise. The
+    /// API server answers 500 while an admission webhook is down.
+    fn into_rejection_message(self, object: &str) -> Result<String, Self> {
+        let why = match self {
+            Self::Retry(kube::Error::Api(answer)) if [400, 422, 500].contains(&answer.code) => {
+                abbreviate(&answer.message, MAX_REJECTION_CHARS)
+            }
+            Self::Refused(why) => abbreviate(&why, MAX_REJECTION_CHARS),
+            other => return Err(other),
+        };
+        Ok(format!("the operator failed to write {object} and will retry: {why}"))
+    }
 }
 
 impl From<kube::Error> for CertificateError {
@@ -262,8 +281,7 @@ impl CertificateReconciler<'_> {
             let note = self.join.describe_ca_rotation_and_trust_warnings(&joined, &next, &target);
             state.note = note.or(advice);
         }
-        let ca_secret = identity.ca_secret_name();
-        self.join.block_restarts_after_ca_loss(&mut certificates, &joined_cas, &ca_secret);
+        self.block_restarts_after_ca_loss(&mut certificates, &joined_cas);
         if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
             let mut target = render::active_certificates_secret(self.desired, &next, name);
@@ -272,8 +290,9 @@ impl CertificateReconciler<'_> {
             self.create_or_patch_object(kept.as_ref(), target).await?;
             info!(namespace = identity.namespace, cluster = identity.name, "certificates changed");
         }
-        certificates.users_without = self.publish_certificates(&next, &signers).await?.without;
-        let settled = settled && certificates.users_without.is_empty();
+        let published = self.publish_certificates(&next, &signers).await?;
+        let settled = settled && published.without.is_empty() && published.rejection.is_none();
+        published.report_problems(&mut certificates);
         Ok((certificates, self.decide_how_soon_to_recheck(settled, &next, &target, policy)))
     }
 
@@ -329,11 +348,17 @@ impl CertificateReconciler<'_> {
             return Ok(ActiveCertificates::issue_initial_with_external_ca_policy(target, policy)?);
         };
         let next = self.certificates_after_rotation_step(current, target, policy).await?;
-        if *current != next && self.publish_certificates(current, target.signers).await?.has_changed
-        {
+        if *current == next {
+            return Ok(next);
+        }
+        let published = self.publish_certificates(current, target.signers).await?;
+        if published.has_changed {
             // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
             let gateway = next.gateway;
             return Ok(ActiveCertificates { changed: target.now, gateway, ..current.clone() });
+        }
+        if published.rejection.is_some() {
+            return Ok(current.next_step_without_ca_switch(target, policy)?);
         }
         Ok(next)
     }
@@ -353,9 +378,17 @@ impl CertificateReconciler<'_> {
         let is_settled = unusable.is_empty();
         let mut certificates = self.build_certificates(in_use, joined, None, unusable)?;
         // Peer TLS stays on until the external members have left.
-        let ca_secret = self.desired.identity.ca_secret_name();
-        self.join.block_restarts_after_ca_loss(&mut certificates, &joined.cas, &ca_secret);
+        self.block_restarts_after_ca_loss(&mut certificates, &joined.cas);
         Ok((certificates, CertRecheckUrgency::from_settled(is_settled)))
+    }
+
+    fn block_restarts_after_ca_loss(
+        &self,
+        certificates: &mut Certificates,
+        joined: &CaCertsOfJoinedCluster,
+    ) {
+        let ca_secret = self.desired.identity.ca_secret_name();
+        self.join.block_restarts_after_ca_loss(certificates, joined, &ca_secret);
     }
 
     fn build_certificates(

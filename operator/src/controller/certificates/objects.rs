@@ -104,15 +104,19 @@ impl CertificateReconciler<'_> {
         Ok(live.is_some_and(|live| memory.record_live_and_check_cached_spec(self.cluster, &live)))
     }
 
+    /// Returns whether the Secret had to be written. The inner error says why the API server rejected the write.
     pub(super) async fn write_secret_if_changed(
         &self,
         seen: Option<&Secret>,
         rendered: Value,
-    ) -> Result<bool, CertificateError> {
-        let has_changed = seen.is_none_or(|secret| !has_rendered_entries(secret, &rendered));
-        if has_changed {
-            self.create_or_patch_object(seen, rendered).await?;
+    ) -> Result<Result<bool, String>, CertificateError> {
+        if seen.is_some_and(|secret| has_rendered_entries(secret, &rendered)) {
+            return Ok(Ok(false));
         }
-        Ok(has_changed)
+        let object = format!("Secret {}", rendered["metadata"]["name"]);
+        match self.create_or_patch_object(seen, rendered).await {
+            Ok(()) => Ok(Ok(true)),
+            Err(error) => error.into_rejection_message(&object).map(Err),
+        }
     }
 }

@@ -12,7 +12,7 @@ use super::{CertificateError, CertificateReconciler, objects::has_rendered_entri
 use crate::{
     api::EtcdUser,
     resources::tls as render,
-    tls::{ActiveCertificates, ClusterCas},
+    tls::{ActiveCertificates, Certificates, ClusterCas},
 };
 
 #[derive(Default)]
@@ -20,6 +20,17 @@ pub(super) struct CertificatePublishResult {
     pub(super) has_changed: bool,
     /// Users who did not get a certificate, each with the reason.
     pub(super) without: BTreeMap<String, String>,
+    /// The first write that the API server rejected. A CA rotation must wait, or it would lock out that Secret's clients.
+    pub(super) rejection: Option<String>,
+}
+
+impl CertificatePublishResult {
+    pub(super) fn report_problems(self, certificates: &mut Certificates) {
+        certificates.users_without = self.without;
+        if let Some(state) = &mut certificates.state {
+            state.trouble = state.trouble.take().or(self.rejection);
+        }
+    }
 }
 
 impl CertificateReconciler<'_> {
@@ -37,16 +48,28 @@ impl CertificateReconciler<'_> {
         let known = render::client_tls_secret(desired, next, has.as_ref());
         let anonymous = next.client_cert_without_common_name(has, signers, self.now())?;
         let rendered = render::client_tls_secret(desired, next, anonymous.as_ref());
-        self.write_secret_if_changed(for_clients.as_ref(), rendered).await?;
+        let rejection = if for_clients.is_none() && self.accepted.is_empty() {
+            // Members must not start to use TLS before clients can.
+            self.create_or_patch_object::<Secret>(None, rendered).await?;
+            None
+        } else {
+            self.write_secret_if_changed(for_clients.as_ref(), rendered).await?.err()
+        };
         let mut published = CertificatePublishResult {
             // A change of only the certificate without a common name does not count.
-            has_changed: for_clients.is_none_or(|it| !has_rendered_entries(&it, &known)),
+            has_changed: rejection.is_none()
+                && for_clients.is_none_or(|it| !has_rendered_entries(&it, &known)),
+            rejection,
             ..CertificatePublishResult::default()
         };
         let asks = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
         for user in self.users.iter().filter(|_| asks) {
             match self.write_user_cert_secret_if_changed(user, next, signers).await {
-                Ok(has_changed) => published.has_changed |= has_changed,
+                Ok(Ok(has_changed)) => published.has_changed |= has_changed,
+                Ok(Err(why)) => {
+                    published.without.insert(user.name_any(), why.clone());
+                    published.rejection.get_or_insert(why);
+                }
                 Err(CertificateError::Refused(why)) => {
                     published.without.insert(user.name_any(), why);
                 }
@@ -118,7 +141,7 @@ impl CertificateReconciler<'_> {
         user: &EtcdUser,
         in_use: &ActiveCertificates,
         signers: &ClusterCas,
-    ) -> Result<bool, CertificateError> {
+    ) -> Result<Result<bool, String>, CertificateError> {
         let (name, uid) = (render::user_secret_name(user), user.uid().unwrap_or_default());
         let (kind, owner) = (EtcdUser::kind(&()), user.name_any());
         let kept = self.get_owned_object::<Secret>(&name, kind, &owner, &uid).await?;

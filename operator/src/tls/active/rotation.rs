@@ -96,6 +96,26 @@ impl ActiveCertificates {
         Ok(Self { changed, ..next })
     }
 
+    /// Returns the next step while a client's Secret cannot be updated. Certificates are renewed and new CAs become
+    /// trusted, but no CA is removed, and only an expired certificate moves to another CA.
+    pub(crate) fn next_step_without_ca_switch(
+        &self,
+        desired: &DesiredCertificates<'_>,
+        policy: ExternalCaClientCertPolicy,
+    ) -> Result<Self, TlsError> {
+        let held = DesiredCertificates { members_know: false, members_show: false, ..*desired };
+        let mut next = self.next_rotation_step_with_ca_policy(&held, policy)?;
+        let signs_both = |ca: &String| self.server.is_signed_by(ca) && next.server.is_signed_by(ca);
+        // The list is empty if the issuer is a public CA.
+        let is_renewal = self.authorities.is_empty() || self.authorities.iter().any(signs_both);
+        if !is_renewal && expiry_time(&self.server.certificate)? > desired.now {
+            next.server = self.server.clone();
+        }
+        next.changed = self.changed;
+        let changed = if next == *self { self.changed } else { desired.now };
+        Ok(Self { changed, ..next })
+    }
+
     /// Returns the earliest expiry time among the certificates. The server certificate always counts. A client or peer
     /// certificate counts only if it is due for renewal, because its renewal can be delayed until the members restart
     /// to trust a new CA.

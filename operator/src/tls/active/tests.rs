@@ -297,3 +297,22 @@ fn the_first_expiry_counts_a_ca_that_expires_before_the_server_certificate() {
     active.authorities.push(next.certificate);
     assert_eq!(active.earliest_expiry(day(1)).expect("a date"), expiry(&active.server));
 }
+
+#[test]
+fn a_held_rotation_renews_certificates_but_does_not_switch_their_ca() {
+    let (signers, first) = new_cluster_certificates();
+    let names = server_names();
+    let held_step = |from: &ActiveCertificates, cas: &ClusterCas, now: Timestamp| {
+        let desired = desired_certificates(cas, &names, true, now);
+        let policy = ExternalCaClientCertPolicy::Refused;
+        from.next_step_without_ca_switch(&desired, policy).expect("a step")
+    };
+    let renewed = held_step(&first, &signers, day(250));
+    assert!(expiry(&renewed.server) > day(600) && expiry(&renewed.peer) > day(600));
+
+    let replaced = ClusterCas::new("demo", day(1)).expect("authorities");
+    let trusting = step(&first, &replaced, true, day(1));
+    let switched = step(&trusting, &replaced, true, day(2));
+    assert_eq!(held_step(&trusting, &replaced, day(2)), trusting);
+    assert_eq!(held_step(&switched, &replaced, day(3)), switched);
+}
