@@ -10,7 +10,7 @@ use kube::{
 };
 use operator::tls::{
     ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates, RotatingCa, TlsClient,
-    split_pem_bundle,
+    expiry_time, split_pem_bundle,
 };
 use serde_json::json;
 use simulator::{determinism::simulate, net::HostKillMode, world::CallCounter};
@@ -48,8 +48,8 @@ impl Stage {
         written.expect("written");
     }
 
-    /// Replaces the member and client certificates with expired ones, issued 370 days ago.
-    async fn expire_all_certificates(&self) {
+    /// Replaces the member and client certificates with ones that were issued `days` ago.
+    async fn backdate_all_certificates(&self, days: i64) {
         let authority = self.get_secret("demo-ca").await;
         let both = |current, next| RotatingCa {
             current: key_pair(&authority, current),
@@ -57,7 +57,7 @@ impl Stage {
         };
         let signers = ClusterCas { clients: both("tls", "next"), peers: both("peer", "next-peer") };
         let names = ["demo-client.default.svc.cluster.local", "localhost"].map(str::to_owned);
-        let then = self.sim.world.clock().now() - SignedDuration::from_hours(24 * 370);
+        let then = self.sim.world.clock().now() - SignedDuration::from_hours(24 * days);
         let old = ActiveCertificates::issue_for_new_cluster(&DesiredCertificates {
             signers: &signers,
             own: None,
@@ -115,7 +115,7 @@ fn restarted_operator_renews_expired_certificates() {
         assert!(stage.can_client_write().await);
 
         operator.kill(HostKillMode::Process);
-        stage.expire_all_certificates().await;
+        stage.backdate_all_certificates(370).await;
         // Entries that the user has added must not prevent the renewal.
         let copy = key_pair(&stage.get_secret("demo-client-tls").await, "tls");
         stage.store_key_pairs("demo-client-tls", &[("copy", &copy)]).await;
@@ -131,6 +131,34 @@ fn restarted_operator_renews_expired_certificates() {
             sleep(Duration::from_secs(5)).await;
         }
         stage.until_ready(3).await;
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn certificates_are_renewed_while_disabling_tls_waits() {
+    let run = simulate(32, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let _operator = stage.operator("only");
+        stage.create("demo", 1).await;
+        stage.edit(json!({"tls": {}})).await;
+        stage.until("demo", |status| status["tls"]["peers"] == "Secure").await;
+        stage.until_ready(1).await;
+        // Like an external member, a restart that is never approved keeps peer TLS on.
+        stage.edit(json!({"tls": null, "maintenance": {"windows": []}})).await;
+        sleep(Duration::from_secs(30)).await;
+        let before = stage.get_secret("demo-tls").await;
+
+        stage.backdate_all_certificates(300).await;
+        sleep(Duration::from_secs(60)).await;
+        let after = stage.get_secret("demo-tls").await;
+        let expected = stage.sim.world.clock().now() + SignedDuration::from_hours(24 * 360);
+        for key in ["peer.crt", "peer-client.crt", "tls.crt", "operator.crt", "client.crt"] {
+            assert!(expiry_time(&secret_text(&after, key)).expect("a date") > expected, "{key}");
+        }
+        for key in ["ca.crt", "client-ca.crt", "peer-ca.crt"] {
+            assert_eq!(secret_text(&after, key), secret_text(&before, key));
+        }
     });
     run.expect("a simulation");
 }

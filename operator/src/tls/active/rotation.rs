@@ -11,6 +11,7 @@ use crate::tls::{
     CertKeyPair, ClusterCas, TlsError,
     ca::{CertificateSubject, LEAF_RENEW_BEFORE},
     certificate::{expiry_time, is_chain_signed_by, subject_alt_names},
+    join::with_intermediate_ca,
 };
 
 /// How long the operator waits between publishing a new CA and using certificates signed by that CA. The wait lets
@@ -134,6 +135,43 @@ impl ActiveCertificates {
         Ok(first)
     }
 
+    pub(crate) fn is_renewal_due(&self, now: Timestamp) -> bool {
+        let pairs = [&self.server, &self.operator, &self.user, &self.peer, &self.peer_client];
+        pairs.into_iter().chain(&self.gateway).any(|pair| is_due_for_renewal(pair, now))
+    }
+
+    /// Renews each certificate that is due, with the same names and from the same CA, so that no member has to restart.
+    /// Keeps a certificate whose CA is neither in `signers` nor `joined_peer_signer`.
+    pub(crate) fn renew_from_same_cas(
+        &self,
+        signers: Option<&ClusterCas>,
+        joined_peer_signer: Option<&CertKeyPair>,
+        now: Timestamp,
+    ) -> Result<Self, TlsError> {
+        use CertificateSubject::{Client, Nameless, Server};
+        let client = |pair: &CertKeyPair, subject: &CertificateSubject<'_>| {
+            let ca = signers.and_then(|it| it.clients.signer_of(&pair.certificate));
+            renew_if_due(pair, ca, subject, now)
+        };
+        let peer = |pair: &CertKeyPair, subject: &CertificateSubject<'_>| {
+            let own = signers.and_then(|it| it.peers.signer_of(&pair.certificate));
+            let joined = joined_peer_signer.filter(|ca| pair.is_signed_by(&ca.certificate));
+            renew_if_due(pair, joined.or(own), subject, now)
+        };
+        let names: Vec<String> = subject_alt_names(&self.server.certificate)?.into_iter().collect();
+        let peer_names: Vec<String> =
+            subject_alt_names(&self.peer.certificate)?.into_iter().collect();
+        Ok(Self {
+            server: client(&self.server, &Server(&names))?,
+            operator: client(&self.operator, &Client(OPERATOR_COMMON_NAME))?,
+            user: client(&self.user, &Client(CLIENT_COMMON_NAME))?,
+            gateway: self.gateway.as_ref().map(|pair| client(pair, &Nameless)).transpose()?,
+            peer: peer(&self.peer, &Server(&peer_names))?,
+            peer_client: peer(&self.peer_client, &Client(PEER_COMMON_NAME))?,
+            ..self.clone()
+        })
+    }
+
     fn with_renewed_leaf_certificates(
         &self,
         desired: &DesiredCertificates<'_>,
@@ -200,5 +238,21 @@ impl ActiveCertificates {
         let are_trusted = signers.iter().all(|it| self.authorities.contains(it));
         let has_expired = expiry_time(&self.server.certificate)? <= desired.now;
         Ok(are_trusted && self.has_ca_bundle_had_time_to_propagate(desired) || has_expired)
+    }
+}
+
+fn is_due_for_renewal(pair: &CertKeyPair, now: Timestamp) -> bool {
+    expiry_time(&pair.certificate).is_ok_and(|end| end.duration_since(now) < LEAF_RENEW_BEFORE)
+}
+
+fn renew_if_due(
+    pair: &CertKeyPair,
+    ca: Option<&CertKeyPair>,
+    subject: &CertificateSubject<'_>,
+    now: Timestamp,
+) -> Result<CertKeyPair, TlsError> {
+    match ca.filter(|_| is_due_for_renewal(pair, now)) {
+        Some(ca) => Ok(with_intermediate_ca(ca.issue(subject, now)?, ca)),
+        None => Ok(pair.clone()),
     }
 }

@@ -316,3 +316,15 @@ fn a_held_rotation_renews_certificates_but_does_not_switch_their_ca() {
     assert_eq!(held_step(&trusting, &replaced, day(2)), trusting);
     assert_eq!(held_step(&switched, &replaced, day(3)), switched);
 }
+
+#[test]
+fn renewal_from_the_same_cas_uses_the_joined_signer_and_never_a_new_ca() {
+    let (signers, first) = new_cluster_certificates();
+    let replaced = ClusterCas::new("demo", day(1)).expect("authorities");
+    let joined = Some(&signers.peers.current);
+    let next = first.renew_from_same_cas(Some(&replaced), joined, day(250)).expect("renewed");
+    for pair in [&next.peer, &next.peer_client] {
+        assert!(expiry(pair) > day(600) && trusts(&first.peers_accepted, pair));
+    }
+    assert_eq!((next.server, next.operator), (first.server, first.operator));
+}
