@@ -112,7 +112,8 @@ fn every_reason_is_listed() {
         "plan/waiting.rs",
         "plan/action.rs",
         "api/version.rs",
-        "report/conditions.rs",
+        "report/conditions/certificates.rs",
+        "report/conditions/mod.rs",
         "execute/outcome.rs",
     ];
     for file in files {

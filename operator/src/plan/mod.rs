@@ -40,13 +40,13 @@ pub use membership::data_loss::DataLossEvidence;
 pub(crate) use membership::{
     deleted_claim::name_of_member_with_deleted_pvc,
     evacuate::deleted_pvc_wait_reason,
-    external_members::{
-        SPLIT_BRAIN, SplitBrainVerdict, detect_split_brain, recorded_split_brain_condition,
-    },
     grow::LEARNER_NO_PROGRESS_TIMEOUT,
     removal_backup::is_pre_removal_backup_due,
+    split_brain::{
+        SPLIT_BRAIN, SplitBrainVerdict, detect_split_brain, recorded_split_brain_condition,
+    },
 };
-use membership::{evacuate, external_members, external_removal, last_copy};
+use membership::{evacuate, external_members, external_removal, last_copy, split_brain};
 use outcome::PlannerRuleOutcome;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
@@ -318,7 +318,7 @@ fn plan_for_known_membership(
     if let Some(expected) = expected.filter(|expected| *expected != found) {
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
-    if external_members::external_members_formed_new_cluster(&desired.identity, observed, members) {
+    if split_brain::external_members_formed_new_cluster(&desired.identity, observed, members) {
         return Plan::wait(Waiting::ExternalClusterRecreated);
     }
     let Some(cluster) = ClusterWithKnownMembers::from_membership(desired, observed, members) else {

@@ -5,6 +5,7 @@
 
 mod cache;
 mod cert_manager;
+mod disabling;
 mod external;
 mod join;
 mod objects;
@@ -361,65 +362,6 @@ impl CertificateReconciler<'_> {
             return Ok(current.next_step_without_ca_switch(target, policy)?);
         }
         Ok(next)
-    }
-
-    /// Keeps the certificates `in_use` valid while TLS is being disabled, which can take indefinitely. Rotates no CA.
-    ///
-    /// Returns `Unsettled` if a running member does not trust those certificates. That happens when the TLS Secret was
-    /// recreated after the member started.
-    async fn keep_certs_while_disabling_tls(
-        &self,
-        in_use: &ActiveCertificates,
-        joined: &JoinCredentials,
-        tls_secret: Option<&Secret>,
-    ) -> Result<(Certificates, CertRecheckUrgency), CertificateError> {
-        self.publish_trust_bundle(in_use).await?;
-        let unusable = self.find_unusable_trust_bundle_names(in_use, tls_secret).await?;
-        let (next, problem) = match self.renew_without_rotating(in_use, joined, tls_secret).await {
-            Ok(renewed) => renewed,
-            Err(error) => {
-                (in_use.clone(), Some(error.into_rejection_message("the renewed certificates")?))
-            }
-        };
-        let is_settled = unusable.is_empty() && problem.is_none();
-        let mut certificates = self.build_certificates(&next, joined, problem, unusable)?;
-        // Peer TLS stays on until the external members have left.
-        self.block_restarts_after_ca_loss(&mut certificates, &joined.cas);
-        Ok((certificates, CertRecheckUrgency::from_settled(is_settled)))
-    }
-
-    /// Renews and stores the certificates that are due. The second value says why the client Secret was not written.
-    async fn renew_without_rotating(
-        &self,
-        in_use: &ActiveCertificates,
-        joined: &JoinCredentials,
-        tls_secret: Option<&Secret>,
-    ) -> Result<(ActiveCertificates, Option<String>), CertificateError> {
-        let (identity, now) = (&self.desired.identity, self.now());
-        if !in_use.is_renewal_due(now) {
-            return Ok((in_use.clone(), None));
-        }
-        let cas = self.get_object_owned_by_cluster::<Secret>(&identity.ca_secret_name()).await?;
-        let signers = cas.as_ref().and_then(render::read_cluster_cas);
-        let mut next =
-            in_use.renew_from_same_cas(signers.as_ref(), joined.cas.peer_signer.as_ref(), now)?;
-        // The client certificate stays due until the client Secret has its successor, so a failed write is retried.
-        let rejection = match signers.filter(|_| next.user != in_use.user) {
-            Some(signers) => self.publish_certificates(&next, &signers).await?.rejection,
-            None => None,
-        };
-        if rejection.is_some() {
-            next.user = in_use.user.clone();
-        }
-        if next != *in_use {
-            next.changed = now;
-            let name = next.build_operator_client(&self.client_facing_dns_names())?.server_name();
-            // The merge patch keeps the join credentials and the previous CA bundles.
-            let rendered = render::active_certificates_secret(self.desired, &next, name);
-            self.create_or_patch_object(tls_secret, rendered).await?;
-            info!(namespace = identity.namespace, cluster = identity.name, "certificates renewed");
-        }
-        Ok((next, rejection))
     }
 
     fn block_restarts_after_ca_loss(

@@ -13,4 +13,5 @@ pub(super) mod removal_backup;
 pub(super) mod replace;
 pub(super) mod replace_volumes;
 pub(super) mod shrink;
+pub(super) mod split_brain;
 pub(super) mod steps;

@@ -3,6 +3,8 @@
 //!
 //! Invariants: `lastTransitionTime` changes only with a condition's status, never with its message.
 
+mod certificates;
+
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -12,10 +14,9 @@ use super::{
 };
 use crate::{
     api::{
-        BACKED_UP, CERTIFICATES_VALID, PAUSED_ANNOTATION, Phase, REASON_BOOTSTRAPPING,
-        REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED,
-        REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, RestorePhase,
-        legacy_messages::SPEC_ERROR_SEPARATOR,
+        BACKED_UP, PAUSED_ANNOTATION, Phase, REASON_BOOTSTRAPPING, REASON_JOINING,
+        REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING,
+        REASON_RESUMING, REASON_STOPPED, RestorePhase, legacy_messages::SPEC_ERROR_SEPARATOR,
     },
     backup,
     error::abbreviate,
@@ -25,9 +26,9 @@ use crate::{
     observe::{CorruptionVerdict, Observed, PodView},
     plan,
     plan::{Action, Plan, QuorumSafetyChecker, SPLIT_BRAIN, SplitBrainVerdict, Waiting},
-    tls::CertificatesState,
     validate::Desired,
 };
+use certificates::{certificates_condition, missing_certificate_reason_and_message};
 
 pub(super) const REASON_CERTIFICATES_MISSING: &str = "CertificatesMissing";
 
@@ -168,51 +169,6 @@ fn deleted_pvc_reason_and_message(
 ) -> Option<(&'static str, String)> {
     let waiting = plan::deleted_pvc_wait_reason(desired, observed)?;
     Some((waiting.reason(), waiting.to_string()))
-}
-
-/// Returns the condition reason and message if TLS cannot be enabled. The operator then keeps the members running as if
-/// the spec had no TLS, so the plan shows no pending change.
-fn missing_certificate_reason_and_message(observed: &Observed) -> Option<(&'static str, String)> {
-    let state = observed.certificates.as_ref().filter(|it| it.not_after.is_none())?;
-    Some((REASON_CERTIFICATES_MISSING, missing_certificate_message(state.trouble.as_ref()?)))
-}
-
-fn missing_certificate_message(why: &str) -> String {
-    format!("clients are served without TLS because there is no certificate. Reason: {why}")
-}
-
-fn certificates_condition(
-    desired: &Desired,
-    state: &CertificatesState,
-    now: Timestamp,
-) -> Condition {
-    let valid =
-        |holds, reason, message: String| new_condition(CERTIFICATES_VALID, holds, reason, message);
-    match (&state.trouble, state.not_after) {
-        (Some(why), None) => valid(false, "Refused", missing_certificate_message(why)),
-        (_, Some(end)) if end <= now => {
-            let message =
-                format!("the members' certificate expired at {}", truncate_to_seconds(end));
-            valid(false, "Expired", message)
-        }
-        // The operator has replaced the lost CAs, so the TLS setup was updated.
-        (Some(why), Some(_)) if desired.withholds_lost_ca_restarts => {
-            valid(false, "Refused", why.clone())
-        }
-        (Some(why), Some(_)) => valid(
-            false,
-            "Refused",
-            format!(
-                "the TLS setup cannot be updated, so members keep using their current \
-                 certificate. Reason: {why}"
-            ),
-        ),
-        (None, _) => {
-            let message = "the members' certificates are valid";
-            let message = [Some(message), state.note.as_deref()].into_iter().flatten();
-            valid(true, "Valid", message.collect::<Vec<_>>().join(". Note: "))
-        }
-    }
 }
 
 /// Computes the `Ready` condition. It is true if the cluster is `Running` and available, or if it is `Stopped`.
