@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "40"
+    etcd.etcd.io/crd-revision: "41"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1754,7 +1754,7 @@ spec:
               conditions:
                 description: |-
                   Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
-                  and CertificatesValid if TLS is used.
+                  CertificatesValid if TLS is used, and SplitBrain if external members have formed a second cluster.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2111,7 +2111,7 @@ spec:
                     description: |-
                       Expiry time of the server certificate. If one of the operator's client or peer certificates is overdue for
                       renewal and expires sooner, this field shows that earlier time instead. Renewal is due four months before
-                      expiry.
+                      expiry. If the server certificate outlives every CA in ca.crt, the last CA's expiry time counts too.
                     format: date-time
                     nullable: true
                     type: string
@@ -2125,9 +2125,9 @@ spec:
                     type: string
                 type: object
               unusedApprovals:
-                description: >-
-                  Number of approved quorum recoveries that did not run, because the outage had
-                  already ended.
+                description: |-
+                  Number of values of the `recover-quorum` annotation that expired, because the outage ended or the member to
+                  recover from changed.
                 format: int64
                 minimum: 0.0
                 type: integer

@@ -67,7 +67,8 @@ pub struct EtcdClusterStatus {
     /// volumes behind because it removes all members but one.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub settled_recoveries: u32,
-    /// Number of approved quorum recoveries that did not run, because the outage had already ended.
+    /// Number of values of the `recover-quorum` annotation that expired, because the outage ended or the member to
+    /// recover from changed.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub unused_approvals: u32,
     /// Whether this EtcdCluster only adds members to an etcd cluster that is managed elsewhere, as after
@@ -108,7 +109,7 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard_lease: Option<String>,
     /// Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
-    /// and CertificatesValid if TLS is used.
+    /// CertificatesValid if TLS is used, and SplitBrain if external members have formed a second cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions_schema")]
     pub conditions: Vec<Condition>,

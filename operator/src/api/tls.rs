@@ -107,7 +107,7 @@ pub struct TlsStatus {
     pub client_secret_name: Option<String>,
     /// Expiry time of the server certificate. If one of the operator's client or peer certificates is overdue for
     /// renewal and expires sooner, this field shows that earlier time instead. Renewal is due four months before
-    /// expiry.
+    /// expiry. If the server certificate outlives every CA in ca.crt, the last CA's expiry time counts too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub not_after: Option<Time>,

@@ -32,8 +32,10 @@ pub(super) fn certificates_condition(
     match (&state.trouble, state.not_after) {
         (Some(why), None) => valid(false, "Refused", missing_certificate_message(why)),
         (_, Some(end)) if end <= now => {
-            let message =
-                format!("the members' certificate expired at {}", truncate_to_seconds(end));
+            let message = format!(
+                "the members' certificate or its CA expired at {}",
+                truncate_to_seconds(end)
+            );
             valid(false, "Expired", message)
         }
         // The operator has replaced the lost CAs, so the TLS setup was updated.
