@@ -210,7 +210,9 @@ fn quorum_recovery_ends_a_split_brain() {
 fn a_removed_member_that_was_briefly_ahead_is_forgotten() {
     let (desired, mut observed) = with_unlisted_member("voter index 101");
     assert!(reconcile_finds_split_brain(&desired, &mut observed));
-    observed.reports.clear();
+    observed.reports.insert(0, Err("timed out".to_owned()));
+    assert!(reconcile_finds_split_brain(&desired, &mut observed), "the member is still running");
+    observed.pods.get_mut(&0).expect("a pod").running = false;
     assert!(!reconcile_finds_split_brain(&desired, &mut observed));
     assert!(observed.status.members.iter().all(|it| it.name != "demo-0"));
 }

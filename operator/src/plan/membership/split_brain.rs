@@ -26,7 +26,7 @@ pub(crate) const SPLIT_BRAIN: &str = "SplitBrain";
 /// How certain it is that the external members have bootstrapped a new cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SplitBrainVerdict {
-    /// Dropped unless the next observation confirms it.
+    /// Dropped once the managed members have stopped, or respond without being ahead.
     Suspected,
     /// Holds even if the managed members stop responding, or the new cluster overtakes their Raft index.
     Confirmed,
@@ -54,9 +54,15 @@ pub(crate) fn detect_split_brain(
     let recorded = recorded_split_brain_condition(&observed.status);
     let ahead = unlisted_members_with_newer_data(observed, members);
     if ahead.is_empty() {
-        return recorded
-            .is_some_and(|it| it.status == "True")
-            .then_some(SplitBrainVerdict::Confirmed);
+        if recorded?.status == "True" {
+            return Some(SplitBrainVerdict::Confirmed);
+        }
+        // A removed member exits, so one that still runs has only missed this request.
+        let is_running_but_silent = observed.pods.iter().any(|(ordinal, pod)| {
+            pod.is_running_and_not_deleted()
+                && observed.reports.get(ordinal).is_some_and(Result::is_err)
+        });
+        return is_running_but_silent.then_some(SplitBrainVerdict::Suspected);
     }
     // Members answer at different moments, so one that is being removed can look ahead once, while it still has a leader.
     // A learner never campaigns, and so keeps reporting a lost leader: only a second observation confirms that case.

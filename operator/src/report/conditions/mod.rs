@@ -115,8 +115,9 @@ fn split_brain_condition(desired: &Desired, observed: &Observed) -> Option<Condi
         return plan::recorded_split_brain_condition(&observed.status).cloned();
     }
     let verdict = plan::detect_split_brain(&desired.identity, observed)?;
-    let mut condition =
-        condition_from_wait_reason(SPLIT_BRAIN, true, &Waiting::ExternalClusterRecreated);
+    // The plugin finds an approval's advice by its reason, so this condition must not share one.
+    let message = Waiting::ExternalClusterRecreated.to_string();
+    let mut condition = new_condition(SPLIT_BRAIN, true, "ExternalClusterRecreated", message);
     if verdict == SplitBrainVerdict::Suspected {
         "Unknown".clone_into(&mut condition.status);
     }
