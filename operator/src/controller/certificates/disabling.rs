@@ -28,7 +28,7 @@ impl CertificateReconciler<'_> {
                 (in_use.clone(), Some(error.into_rejection_message("the renewed certificates")?))
             }
         };
-        let is_settled = unusable.is_empty() && problem.is_none();
+        let is_settled = unusable.is_empty() && problem.is_none() && next == *in_use;
         let mut certificates = self.build_certificates(&next, joined, problem, unusable)?;
         // Peer TLS stays on until the external members have left.
         self.block_restarts_after_ca_loss(&mut certificates, &joined.cas);
@@ -50,13 +50,14 @@ impl CertificateReconciler<'_> {
         let signers = cas.as_ref().and_then(render::read_cluster_cas);
         let mut next =
             in_use.renew_from_same_cas(signers.as_ref(), joined.cas.peer_signer.as_ref(), now)?;
-        // The client certificate stays due until the client Secret has its successor, so a failed write is retried.
-        let rejection = match signers.filter(|_| next.user != in_use.user) {
-            Some(signers) => self.publish_certificates(&next, &signers).await?.rejection,
-            None => None,
-        };
-        if rejection.is_some() {
-            next.user = in_use.user.clone();
+        // The client certificate is renewed last, in a pass of its own. Otherwise a rejected write to either Secret would
+        // block the peer certificates, or make every pass publish another client certificate.
+        let user = std::mem::replace(&mut next.user, in_use.user.clone());
+        if let Some(signers) = signers.filter(|_| next == *in_use && user != in_use.user) {
+            next.user = user;
+            if let Some(why) = self.publish_certificates(&next, &signers).await?.rejection {
+                return Ok((in_use.clone(), Some(why)));
+            }
         }
         if next != *in_use {
             next.changed = now;
@@ -66,6 +67,6 @@ impl CertificateReconciler<'_> {
             self.create_or_patch_object(tls_secret, rendered).await?;
             info!(namespace = identity.namespace, cluster = identity.name, "certificates renewed");
         }
-        Ok((next, rejection))
+        Ok((next, None))
     }
 }

@@ -153,6 +153,10 @@ impl CertificateReconciler<'_> {
             CertificateError::Refused(why.to_owned())
         })?;
         let rendered = render::etcd_user_secret(self.desired, user, &pair, in_use);
-        self.write_secret_if_changed(kept.as_ref(), rendered).await
+        match self.write_secret_if_changed(kept.as_ref(), rendered).await? {
+            // No client uses a Secret that does not exist, so a CA rotation need not wait for it.
+            Err(why) if kept.is_none() => Err(CertificateError::Refused(why)),
+            written => Ok(written),
+        }
     }
 }

@@ -98,7 +98,7 @@ impl ActiveCertificates {
     }
 
     /// Returns the next step while a client's Secret cannot be updated. Certificates are renewed and new CAs become
-    /// trusted, but no CA is removed, and only an expired certificate moves to another CA.
+    /// trusted, but no CA is removed, and only a peer certificate or an expired one moves to another CA.
     pub(crate) fn next_step_without_ca_switch(
         &self,
         desired: &DesiredCertificates<'_>,
@@ -112,6 +112,8 @@ impl ActiveCertificates {
         if !is_renewal && expiry_time(&self.server.certificate)? > desired.now {
             next.server = self.server.clone();
         }
+        let unheld = self.next_rotation_step_with_ca_policy(desired, policy)?;
+        (next.peer, next.peer_client) = (unheld.peer, unheld.peer_client);
         next.changed = self.changed;
         let changed = if next == *self { self.changed } else { desired.now };
         Ok(Self { changed, ..next })

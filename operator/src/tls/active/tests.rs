@@ -299,7 +299,7 @@ fn the_first_expiry_counts_a_ca_that_expires_before_the_server_certificate() {
 }
 
 #[test]
-fn a_held_rotation_renews_certificates_but_does_not_switch_their_ca() {
+fn a_held_rotation_renews_certificates_but_switches_only_the_peer_ca() {
     let (signers, first) = new_cluster_certificates();
     let names = server_names();
     let held_step = |from: &ActiveCertificates, cas: &ClusterCas, now: Timestamp| {
@@ -313,7 +313,9 @@ fn a_held_rotation_renews_certificates_but_does_not_switch_their_ca() {
     let replaced = ClusterCas::new("demo", day(1)).expect("authorities");
     let trusting = step(&first, &replaced, true, day(1));
     let switched = step(&trusting, &replaced, true, day(2));
-    assert_eq!(held_step(&trusting, &replaced, day(2)), trusting);
+    let held = held_step(&trusting, &replaced, day(2));
+    assert!(held.peer.is_signed_by(&replaced.peers.current.certificate));
+    assert_eq!((held.server, held.user), (trusting.server, trusting.user));
     assert_eq!(held_step(&switched, &replaced, day(3)), switched);
 }
 
