@@ -167,3 +167,12 @@ fn the_pvc_of_a_former_member_is_advised_when_no_member_has_data() {
     state.1.status.kept_volumes.push("pv-2".to_owned());
     assert!(waiting_message(&state).contains("status.keptVolumes"));
 }
+
+#[test]
+fn a_member_that_missed_its_promotion_is_not_offered_for_a_quorum_recovery() {
+    let mut state = cluster_in_outage(&format!("{VOTERS_WITHOUT_DATA}\n {ISOLATED_LEARNER}"));
+    state.1.status.members[2].learner = false;
+    let message = waiting_message(&state);
+    assert!(message.contains(RESTORE_FROM_LEARNER), "{message}");
+    assert!(!message.contains("recover-quorum"), "{message}");
+}

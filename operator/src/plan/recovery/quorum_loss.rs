@@ -1,6 +1,7 @@
 //! Classifies the voters of a cluster that has lost quorum as lost, unresponsive or surviving.
 //!
-//! Invariants: a survivor is any voter that runs with its data, whether or not it serves clients.
+//! Invariants: a survivor is any voter that runs with its data, whether or not it serves clients, unless it responds as
+//! a learner.
 
 use std::{cmp::Reverse, fmt};
 
@@ -64,7 +65,8 @@ impl LearnerDataCopy {
         observed: &Observed,
         now: Timestamp,
     ) -> Option<Self> {
-        let learners = observed.status.members.iter().filter(|it| it.learner);
+        let members = observed.status.members.iter();
+        let learners = members.filter(|it| it.learner || has_missed_its_promotion(observed, it));
         let copies = learners.filter_map(|member| {
             let (ordinal, id) =
                 (desired.identity.ordinal_of_name(&member.name)?, parse_member_id(&member.id)?);
@@ -78,6 +80,13 @@ impl LearnerDataCopy {
         });
         copies.max_by_key(|it| (it.revision, Reverse(it.ordinal)))
     }
+}
+
+/// Whether a voter in the status responds as a learner, because it was partitioned before it applied its promotion.
+fn has_missed_its_promotion(observed: &Observed, member: &MemberStatus) -> bool {
+    let report =
+        parse_member_id(&member.id).and_then(|id| observed.status_response_by_member_id(id));
+    !member.learner && report.is_some_and(|it| it.learner)
 }
 
 impl QuorumLoss {
@@ -124,6 +133,9 @@ impl QuorumLoss {
         };
         if let Some(loss) = data_loss::detect_data_loss(observed, ordinal, id, now) {
             return self.lost.push((name, loss));
+        }
+        if has_missed_its_promotion(observed, member) {
+            return;
         }
         let knows = report.map(|report| (Some(report.term), report.raft_index));
         let unserved = observed.unserved.get(&ordinal).map(|index| (None, *index));
