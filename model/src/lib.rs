@@ -13,6 +13,7 @@
 //!
 //! - Networks, the Kubernetes API and the code that executes a plan. The simulator covers those.
 //! - User-approved quorum recovery, alarms, volume expansion and version upgrades.
+//! - Retaining the PersistentVolume of a deleted PVC.
 //! - The individual steps that create the initial members' data directories.
 //! - With five members, the deletion of a mounted PVC, after which the operator adds a sixth member.
 //! - Lagging learners, and configuration files that reach a pod late.

@@ -11,7 +11,10 @@ use operator::{
     api::{MemberStatus, version::EtcdVersion},
     cluster::identity::ClusterIdentity,
     etcd::{self, MemberStatusResponse},
-    observe::{ClaimView, ContainerExit, Membership, Observed, PodView, StatefulSetView},
+    observe::{
+        ClaimView, ContainerExit, DroppedMemberDataRetention, Membership, Observed, PodView,
+        StatefulSetView,
+    },
     report::AVAILABLE,
     resources::member_config,
     validate::Desired,
@@ -342,9 +345,12 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
 
 fn pvc_view_for_ordinal(view: &OperatorView, slot: usize) -> Option<ClaimView> {
     let seen = &view.kube.slots[slot];
+    let terminating = seen.claim == Claim::Going;
     (seen.claim != Claim::None).then(|| ClaimView {
         uid: pvc_uid_for_member_slot(slot),
-        terminating: seen.claim == Claim::Going,
+        terminating,
+        // Makes the planner skip the step that retains the volume. The model still treats the data as lost.
+        kept: terminating.then_some(DroppedMemberDataRetention::Volume),
         bound: true,
         requested: Some(Quantity(VOLUME_SIZE.into())),
         ..ClaimView::default()

@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 use operator::{
     api::EtcdClusterStatus,
     execute::ActionOutcome,
-    observe::{ClaimView, Observed, PodView},
+    observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView},
     plan::{Action, Precondition, RestartReason, Task, audit::audit, plan},
     report,
     tls::CertificatesState,
@@ -434,4 +434,15 @@ fn a_removed_member_that_still_responds_does_not_count_as_a_durable_copy() {
     observed.reports.insert(1, Ok(removed));
     let action = audited_action(&desired, &observed);
     assert!(matches!(action, Some(Action::KeepVolume { ordinal: 1, .. })), "{action:?}");
+}
+
+#[test]
+fn a_voters_volume_is_retained_before_the_pvc_of_a_learner_that_never_answered_is_deleted() {
+    let (desired, mut observed) =
+        read("want 1 on 3.5.21 bootstrapped\n demo-0 leader\n claim 0 gone\n claim 1");
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::KeepVolume { ordinal: 0, .. })), "{action:?}");
+    observed.claims.get_mut(&0).expect("a PVC").kept = Some(DroppedMemberDataRetention::Volume);
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::DeleteClaim { ordinal: 1, .. })), "{action:?}");
 }

@@ -236,5 +236,9 @@ pub(in crate::plan) fn delete_pvc_of_removed_member(
     {
         return PlannerRuleOutcome::Act(recover::retain_volume(ordinal, claim));
     }
-    PlannerRuleOutcome::Act(Action::DeleteClaim { ordinal, uid: claim.uid.clone() })
+    // A learner that never answered may still have received the data. Retain the voters' complete copies instead.
+    let releases_last_copy = may_be_last_copy && claim.bound && claim.kept.is_none();
+    let retain = recover::retain_volume_of_deleted_pvc(cluster.desired, cluster.observed, None);
+    let delete = Action::DeleteClaim { ordinal, uid: claim.uid.clone() };
+    PlannerRuleOutcome::Act(retain.filter(|_| releases_last_copy).unwrap_or(delete))
 }
