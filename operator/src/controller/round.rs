@@ -201,7 +201,7 @@ impl ReconcileRound<'_> {
             return Ok(ActionOutcome::Nothing);
         }
         let (executor, observed) = (self.executor(), &observation.observed);
-        let preconditions = plan.preconditions_for_scaling_to_zero(self.desired, observed);
+        let preconditions = plan.preconditions_for_lowering_replicas(self.desired, observed);
         if executor.check_preconditions(preconditions, Instant::now(), observed).await?.is_err() {
             return Ok(ActionOutcome::Nothing);
         }

@@ -64,6 +64,23 @@ pub struct MemberStatusResponse {
 }
 
 impl MemberStatusResponse {
+    /// Returns the response of a healthy leader of cluster `c`.
+    #[cfg(test)]
+    pub(crate) fn example(member_id: u64) -> Self {
+        Self {
+            member_id,
+            cluster_id: 0xc,
+            leader: Some(member_id),
+            term: 2,
+            raft_index: 9,
+            applied_index: 9,
+            learner: false,
+            version: "3.6.17".into(),
+            db_size: 1,
+            errors: Vec::new(),
+        }
+    }
+
     /// Whether a CORRUPT alarm carries this member's ID. Always `false` before etcd 3.6. The member may still be
     /// intact, because a corrupt leader raises the alarm for a healthy follower (see [`Self::has_any_corrupt_alarm`]).
     #[must_use]

@@ -80,7 +80,7 @@ impl Executor<'_> {
         plan: &Plan,
         observed: &Observed,
     ) -> bool {
-        plan.preconditions_for_scaling_to_zero(self.desired, observed)
+        plan.preconditions_for_lowering_replicas(self.desired, observed)
             .contains(&Precondition::MayStop)
             && self.check_all_pvcs_intact(observed).await.is_err()
     }

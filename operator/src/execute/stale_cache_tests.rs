@@ -1,58 +1,49 @@
-//! Tests that the executor reads from the API server before a step that a stale cache would make unsafe.
+//! Tests that the executor asks the API server before a step that outdated information would make unsafe.
 
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
 
 use http::{Request, Response};
 use kube::{Client, client::Body, runtime::reflector};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{sync::OnceCell, time::Instant};
 
 use super::{ActionDeferralReason, Executor};
 use crate::{
     api::EtcdCluster,
     backend::{Backend, SystemClock, TcpDial},
-    etcd::Member,
+    etcd::{Member, MemberStatusResponse},
     k8s::lease_guard::LeaderLeaseGuard,
     memory::ReconcileMemory,
-    observe::{ClaimView, ConnectionPool, Membership, Observed},
-    plan::Precondition,
-    validate::validate,
+    observe::{ClaimView, ConnectionPool, Membership, Observed, StatefulSetView},
+    plan::{Plan, Precondition},
+    validate::{Desired, validate},
 };
 
-/// Runs the scale-down check for removing member 1 from a two-member cluster. The PVC of member `deleted` is
-/// terminating in the API server, but the cache still shows it as intact.
-async fn may_scale_down(deleted: u32) -> Result<(), ActionDeferralReason> {
-    let object = json!({
+fn cluster_json() -> Value {
+    json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {"size": 1},
         "metadata": {"name": "demo", "namespace": "n", "uid": "5f3e1c00-1111"},
-    });
-    let cluster: EtcdCluster = serde_json::from_value(object.clone()).expect("a cluster");
+    })
+}
+
+fn cluster_and_desired_state() -> (EtcdCluster, Desired) {
+    let cluster = serde_json::from_value(cluster_json()).expect("a cluster");
     let desired = validate(&cluster, "cluster.local").expect("a valid spec");
-    let claims = [0, 1].map(|ordinal| {
-        let deleted_at = (ordinal == deleted).then_some("2026-01-01T00:00:00Z");
-        let name = desired.identity.pvc_name(ordinal);
-        json!({"metadata": {"name": name, "uid": "u", "deletionTimestamp": deleted_at}})
-    });
-    let list = json!({"metadata": {}, "items": claims});
+    (cluster, desired)
+}
+
+/// Runs `step` against an API server that answers each `METHOD PATH` with the status code and body from `respond`.
+async fn with_executor<T>(
+    respond: impl Fn(String) -> (u16, Value) + Send + 'static,
+    step: impl AsyncFnOnce(&Executor<'_>) -> T,
+) -> T {
     let server = tower::service_fn(move |request: Request<Body>| {
-        let is_list = request.uri().path().ends_with("persistentvolumeclaims");
-        let body = if is_list { list.to_string() } else { object.to_string() };
-        std::future::ready(Ok::<_, Infallible>(Response::new(Body::from(body.into_bytes()))))
+        let (code, body) = respond(format!("{} {}", request.method(), request.uri().path()));
+        let response =
+            Response::builder().status(code).body(Body::from(body.to_string().into_bytes()));
+        std::future::ready(Ok::<_, Infallible>(response.expect("a response")))
     });
-    let members = [0, 1].map(|ordinal| Member {
-        id: ordinal.into(),
-        name: desired.identity.member_name(ordinal),
-        peer_urls: vec![desired.identity.peer_url(ordinal)],
-        client_urls: Vec::new(),
-        learner: false,
-    });
-    let cached = ClaimView { uid: "u".to_owned(), ..ClaimView::default() };
-    let observed = Observed {
-        membership: Membership::Known { cluster_id: 1, members: members.into() },
-        claims: [(0, cached.clone()), (1, cached)].into(),
-        ..Observed::default()
-    };
-    let kube = Client::new(server, "n");
+    let ((cluster, desired), kube) = (cluster_and_desired_state(), Client::new(server, "n"));
     let executor = Executor {
         backend: &Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(SystemClock) },
         connections: &ConnectionPool::default(),
@@ -67,13 +58,71 @@ async fn may_scale_down(deleted: u32) -> Result<(), ActionDeferralReason> {
         agent_variables: &BTreeMap::new(),
         taken_out: OnceCell::new(),
     };
-    let answer =
-        executor.check_preconditions([Precondition::IsTooMany(1)], Instant::now(), &observed).await;
-    answer.expect("the API server answers")
+    step(&executor).await
+}
+
+/// Returns an observation of `size` voters, whose IDs are their ordinals, and of two intact PVCs.
+fn observed_voters(size: u32) -> Observed {
+    let identity = cluster_and_desired_state().1.identity;
+    let members = (0..size).map(|ordinal| Member {
+        id: ordinal.into(),
+        name: identity.member_name(ordinal),
+        peer_urls: vec![identity.peer_url(ordinal)],
+        client_urls: Vec::new(),
+        learner: false,
+    });
+    let cached = ClaimView { uid: "u".to_owned(), bound: true, ..ClaimView::default() };
+    Observed {
+        membership: Membership::Known { cluster_id: 1, members: members.collect() },
+        claims: [(0, cached.clone()), (1, cached)].into(),
+        ..Observed::default()
+    }
+}
+
+/// Checks `preconditions` while the PVC of member `deleted` is terminating in the API server.
+async fn check_with_deleted_pvc(
+    preconditions: Vec<Precondition>,
+    observed: &Observed,
+    deleted: u32,
+) -> Result<(), ActionDeferralReason> {
+    let identity = cluster_and_desired_state().1.identity;
+    let claims = [0, 1].map(|ordinal| {
+        let deleted_at = (ordinal == deleted).then_some("2026-01-01T00:00:00Z");
+        let name = identity.pvc_name(ordinal);
+        json!({"metadata": {"name": name, "uid": "u", "deletionTimestamp": deleted_at}})
+    });
+    let respond = move |request: String| match request.rsplit('/').next().unwrap_or_default() {
+        "persistentvolumeclaims" => (200, json!({"metadata": {}, "items": claims})),
+        name if name == identity.pvc_name(0) => (200, claims[0].clone()),
+        _ => (200, cluster_json()),
+    };
+    let check = async |executor: &Executor<'_>| {
+        executor.check_preconditions(preconditions, Instant::now(), observed).await
+    };
+    with_executor(respond, check).await.expect("the API server answers")
 }
 
 #[tokio::test]
 async fn no_member_is_removed_while_the_pvc_of_a_remaining_one_is_terminating() {
-    assert!(matches!(may_scale_down(0).await, Err(ActionDeferralReason::Stale(_))));
-    assert!(may_scale_down(1).await.is_ok());
+    let observed = observed_voters(2);
+    let check =
+        |deleted| check_with_deleted_pvc(vec![Precondition::IsTooMany(1)], &observed, deleted);
+    assert!(matches!(check(0).await, Err(ActionDeferralReason::Stale(_))));
+    assert!(check(1).await.is_ok());
+}
+
+#[tokio::test]
+async fn a_removed_members_volume_is_not_released_while_the_last_voters_pvc_is_terminating() {
+    let mut observed = observed_voters(1);
+    observed.status.cluster_id = Some("1".to_owned());
+    observed.stateful_set = Some(StatefulSetView { replicas: 2, ..StatefulSetView::default() });
+    observed.reports.insert(0, Ok(MemberStatusResponse::example(0)));
+    let released = observed.claims.entry(1).or_default();
+    (released.terminating, released.data_of) = (true, "1/1/u/3.6.17".parse().ok());
+    let plan = Plan { replicas: Some(1), ..Plan::default() };
+    let preconditions =
+        plan.preconditions_for_lowering_replicas(&cluster_and_desired_state().1, &observed);
+    let check = |deleted| check_with_deleted_pvc(preconditions.clone(), &observed, deleted);
+    assert!(matches!(check(0).await, Err(ActionDeferralReason::Stale(_))));
+    assert!(check(1).await.is_ok());
 }

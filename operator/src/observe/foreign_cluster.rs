@@ -80,18 +80,7 @@ mod tests {
     use crate::{etcd::Member, observe::ContainerExit};
 
     fn report(cluster_id: u64) -> MemberStatusResponse {
-        MemberStatusResponse {
-            member_id: 1,
-            cluster_id,
-            leader: Some(1),
-            term: 2,
-            raft_index: 9,
-            applied_index: 9,
-            learner: false,
-            version: "3.6.17".into(),
-            db_size: 1,
-            errors: Vec::new(),
-        }
+        MemberStatusResponse { cluster_id, ..MemberStatusResponse::example(1) }
     }
 
     fn exited_pod(message: &str) -> PodView {

@@ -66,8 +66,8 @@ impl fmt::Display for Precondition {
 }
 
 impl Plan {
-    /// Returns all preconditions for scaling the StatefulSet to 0, if the plan does that.
-    pub(crate) fn preconditions_for_scaling_to_zero(
+    /// Returns the preconditions for lowering the StatefulSet's replicas, if the plan does that.
+    pub(crate) fn preconditions_for_lowering_replicas(
         &self,
         desired: &Desired,
         observed: &Observed,
@@ -76,7 +76,13 @@ impl Plan {
         let stops_for_restore = self.replicas == Some(0)
             && matches!(self.waiting, Some(Waiting::Restoring { .. }))
             && (observed.stateful_set_replicas() > 0 || observed.membership.is_quorum_confirmed());
-        general.into_iter().chain(stops_for_restore.then_some(Precondition::MayStop)).collect()
+        let deleted_pods =
+            self.replicas.into_iter().flat_map(|it| it..observed.stateful_set_replicas());
+        let voters =
+            deleted_pods.filter_map(|it| last_copy::voter_making_pod_deletion_safe(observed, it));
+        let stopping =
+            general.into_iter().chain(stops_for_restore.then_some(Precondition::MayStop));
+        stopping.chain(voters.map(Precondition::KeepsVolume)).collect()
     }
 
     /// Returns the precondition for stopping all pods at once, if the plan does that.

@@ -266,18 +266,7 @@ mod tests {
 
     /// Returns an observation in which pod 0 responds as member 1, which has no leader.
     fn leaderless_member() -> Observed {
-        let report = MemberStatusResponse {
-            member_id: 1,
-            cluster_id: 0xc,
-            leader: None,
-            term: 2,
-            raft_index: 9,
-            applied_index: 9,
-            learner: false,
-            version: "3.6.17".into(),
-            db_size: 1,
-            errors: Vec::new(),
-        };
+        let report = MemberStatusResponse { leader: None, ..MemberStatusResponse::example(1) };
         Observed {
             pods: [(0, PodView::default())].into(),
             reports: [(0, Ok(report))].into(),
