@@ -10,7 +10,10 @@ use kube::{
     runtime::reflector::{ObjectRef, Store},
 };
 
-use super::backups::restores::reject_restore_request_from_before_adoption;
+use super::{
+    backups::restores::reject_restore_request_from_before_adoption,
+    volume_topology::verify_volume_retention,
+};
 use crate::{
     api::{EtcdCluster, MemberStatus, PeerConnections, version::EtcdVersion},
     backend::Backend,
@@ -111,6 +114,7 @@ impl KubernetesObserver<'_> {
                 members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
         }
         observe_volume_reachability(kube, observed).await;
+        verify_volume_retention(kube, observed).await;
         forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
         Ok(is_admitted)
     }

@@ -1,4 +1,4 @@
-//! Checks whether any existing node matches a PersistentVolume's node affinity.
+//! Reads PersistentVolumes: whether they exist, are retained, and have a node affinity that an existing node matches.
 //!
 //! Invariants: a volume is `Gone` only if it was deleted or is tied to nodes that no longer exist. An empty zone does
 //! not make its volumes `Gone`, as it may get a new node. The result is `Unknown` if volumes or nodes cannot be read.
@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{
 };
 use kube::{Api, Client, ResourceExt, api::ListParams, core::PartialObjectMeta};
 
-use super::{AgentState, ClaimView, Observed, VolumeReachability};
+use super::{AgentState, ClaimView, DroppedMemberDataRetention, Observed, VolumeReachability};
 
 impl ClaimView {
     /// Whether a PersistentVolume was assigned to the PVC. Until then no pod can have mounted it.
@@ -60,6 +60,22 @@ pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
         }
     }
     *names = existing;
+}
+
+/// Ignores a terminating PVC's record that its volume is retained, if the volume's reclaim policy says otherwise. The
+/// user may have reset the policy after an abandoned quorum recovery.
+pub(super) async fn verify_volume_retention(kube: &Client, observed: &mut Observed) {
+    let volumes: Api<PersistentVolume> = Api::all(kube.clone());
+    for claim in observed.claims.values_mut().filter(|it| it.terminating) {
+        if claim.kept == Some(DroppedMemberDataRetention::Volume)
+            && let Some(name) = &claim.volume
+            && let Ok(Some(PersistentVolume { spec: Some(spec), .. })) =
+                find_by_name(&volumes, name).await
+            && spec.persistent_volume_reclaim_policy.is_some_and(|it| it != "Retain")
+        {
+            claim.kept = None;
+        }
+    }
 }
 
 /// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
@@ -194,5 +210,25 @@ mod tests {
         terms.extend(affinity_terms("kubernetes.io/hostname", "b"));
         assert_eq!(volume_reachability(&terms, &[node("b", "2")]), VolumeReachability::There);
         assert_eq!(volume_reachability(&terms, &[node("a", "1")]), VolumeReachability::Gone);
+    }
+
+    #[tokio::test]
+    async fn a_volume_counts_as_retained_only_while_its_reclaim_policy_is_retain() {
+        let server = tower::service_fn(|request: Request<Body>| async move {
+            let policy = if request.uri().path().ends_with("/reset") { "Delete" } else { "Retain" };
+            let volume = json!({"metadata": {}, "spec": {"persistentVolumeReclaimPolicy": policy}});
+            Ok::<_, Infallible>(Response::new(Body::from(volume.to_string().into_bytes())))
+        });
+        let kept = Some(DroppedMemberDataRetention::Volume);
+        let claim = |volume: &str| ClaimView {
+            kept,
+            terminating: true,
+            volume: Some(volume.into()),
+            ..ClaimView::default()
+        };
+        let claims = [(0, claim("retained")), (1, claim("reset"))].into();
+        let mut observed = Observed { claims, ..Observed::default() };
+        verify_volume_retention(&Client::new(server, "n"), &mut observed).await;
+        assert_eq!((observed.claims[&0].kept, observed.claims[&1].kept), (kept, None));
     }
 }
