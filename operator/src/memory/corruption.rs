@@ -18,12 +18,14 @@ pub enum CorruptionVerdict {
     /// There is no alarm, or the hashes have not been compared yet.
     #[default]
     NotAsked,
-    /// Inconclusive: no trustworthy majority has the same hash, or not all voters responded.
+    /// Inconclusive, because too few hashes could be compared.
     Unclear,
     /// All voters have the same hash: the corrupt member was removed, or the alarm was false.
     Nobody,
     /// The IDs of the members whose data differs from the majority's.
     Of(BTreeSet<u64>),
+    /// The data of the members with these IDs is not all the same, and no trustworthy majority shows which is correct.
+    Disputed(BTreeSet<u64>),
 }
 
 impl CorruptionVerdict {
@@ -36,6 +38,12 @@ impl CorruptionVerdict {
 pub(super) struct CachedCorruptionVerdict {
     corruption: CorruptionVerdict,
     since: Instant,
+    /// The number of members at the time. Fewer members may make an inconclusive comparison conclusive.
+    members: usize,
+}
+
+fn member_count(cluster: &EtcdCluster) -> usize {
+    cluster.status.as_ref().map_or(0, |it| it.members.len())
 }
 
 impl ReconcileMemory {
@@ -43,7 +51,11 @@ impl ReconcileMemory {
     #[must_use]
     pub fn cached_corruption_verdict(&self, cluster: &EtcdCluster) -> CorruptionVerdict {
         self.with_cluster_memory(cluster, |state| {
-            state.corruption.take_if(|it| it.since.elapsed() >= CORRUPTION_VERDICT_TTL);
+            state.corruption.take_if(|it| {
+                it.since.elapsed() >= CORRUPTION_VERDICT_TTL
+                    || it.corruption == CorruptionVerdict::Unclear
+                        && member_count(cluster) < it.members
+            });
             let cached = state.corruption.as_ref();
             cached.map_or(CorruptionVerdict::NotAsked, |it| it.corruption.clone())
         })
@@ -59,7 +71,11 @@ impl ReconcileMemory {
                 let cached = cached.filter(|it| it.corruption == *corruption);
                 state.corruption = cached.or_else(|| {
                     let (corruption, since) = (corruption.clone(), Instant::now());
-                    Some(Box::new(CachedCorruptionVerdict { corruption, since }))
+                    Some(Box::new(CachedCorruptionVerdict {
+                        corruption,
+                        since,
+                        members: member_count(cluster),
+                    }))
                 });
             }
         });
@@ -82,5 +98,15 @@ mod tests {
             }
             assert_eq!(memory.cached_corruption_verdict(&demo), CorruptionVerdict::NotAsked);
         }
+    }
+
+    #[tokio::test]
+    async fn an_inconclusive_comparison_is_repeated_after_a_member_has_left() {
+        let (memory, mut demo) = demo_memory();
+        demo.status.get_or_insert_default().members.resize(3, Default::default());
+        memory.store_corruption_verdict(&demo, &CorruptionVerdict::Unclear);
+        assert_eq!(memory.cached_corruption_verdict(&demo), CorruptionVerdict::Unclear);
+        demo.status.get_or_insert_default().members.pop();
+        assert_eq!(memory.cached_corruption_verdict(&demo), CorruptionVerdict::NotAsked);
     }
 }

@@ -38,8 +38,16 @@ struct KeyspaceHash {
     hash: u32,
 }
 
+impl KeyspaceHash {
+    /// Whether the hashes are comparable and show different data. A different revision also counts: a member that lost
+    /// or duplicated a write stays at one permanently.
+    fn differs_from(&self, other: &Self) -> bool {
+        self != other && self.compact_revision == other.compact_revision
+    }
+}
+
 /// Finds the corrupt members during a CORRUPT alarm, by comparing the members' data hashes. Reuses the previous verdict
-/// in `observed` if it was inconclusive, or if a member that it found corrupt is still a voter.
+/// in `observed` until the members that it concerns have left the cluster.
 pub(super) async fn identify_corrupt_members(
     observed: &Observed,
     dial: &dyn Dial,
@@ -54,6 +62,9 @@ pub(super) async fn identify_corrupt_members(
     let voters: Vec<u64> = members.iter().filter(|it| !it.learner).map(|it| it.id).collect();
     match &observed.corruption {
         CorruptionVerdict::Unclear => return CorruptionVerdict::Unclear,
+        CorruptionVerdict::Disputed(compared) if compared.iter().all(|id| voters.contains(id)) => {
+            return observed.corruption.clone();
+        }
         CorruptionVerdict::Of(known) if known.iter().any(|id| voters.contains(id)) => {
             let remaining = voters.into_iter().filter(|id| known.contains(id));
             return CorruptionVerdict::Of(remaining.collect());
@@ -92,7 +103,7 @@ pub(super) async fn identify_corrupt_members(
         CorruptionVerdict::Of(minority)
             if is_majority_possibly_corrupt(&minority, voters.len(), &still, joined_after) =>
         {
-            CorruptionVerdict::Unclear
+            inconclusive_verdict(&voters, &still)
         }
         verdict => verdict,
     }
@@ -131,18 +142,29 @@ async fn read_keyspace_hash(member: &MemberClient) -> Option<KeyspaceHash> {
     is_same.then_some(KeyspaceHash { revision, compact_revision, hash })
 }
 
-fn find_corrupt_members(voters: &[u64], found: &[(u64, KeyspaceHash)]) -> CorruptionVerdict {
-    let found = || found.iter().filter(|(id, _)| voters.contains(id));
+/// Returns the verdict if no trustworthy majority agrees. It depends on whether any two voters are known to differ.
+fn inconclusive_verdict(voters: &[u64], hashes: &[(u64, KeyspaceHash)]) -> CorruptionVerdict {
+    let found = || hashes.iter().filter(|(id, _)| voters.contains(id));
+    let disputed = found().filter(|(_, own)| found().any(|(_, other)| own.differs_from(other)));
+    let disputed: BTreeSet<u64> = disputed.map(|(id, _)| *id).collect();
+    if disputed.is_empty() {
+        CorruptionVerdict::Unclear
+    } else {
+        CorruptionVerdict::Disputed(disputed)
+    }
+}
+
+fn find_corrupt_members(voters: &[u64], hashes: &[(u64, KeyspaceHash)]) -> CorruptionVerdict {
+    let found = || hashes.iter().filter(|(id, _)| voters.contains(id));
     let agree = |with: &KeyspaceHash| found().filter(|(_, it)| it == with).count();
     let Some((_, sound)) = found().find(|(_, it)| agree(it) >= quorum_size(voters.len())) else {
-        return CorruptionVerdict::Unclear;
+        return inconclusive_verdict(voters, hashes);
     };
     if agree(sound) == voters.len() {
         return CorruptionVerdict::Nobody;
     }
-    // A different revision also counts: a member that lost or duplicated a write stays at one permanently.
-    let differs = |it: &KeyspaceHash| it != sound && it.compact_revision == sound.compact_revision;
-    let wrong: BTreeSet<u64> = found().filter(|(_, it)| differs(it)).map(|(id, _)| *id).collect();
+    let wrong: BTreeSet<u64> =
+        found().filter(|(_, it)| it.differs_from(sound)).map(|(id, _)| *id).collect();
     if wrong.is_empty() { CorruptionVerdict::Unclear } else { CorruptionVerdict::Of(wrong) }
 }
 
@@ -199,14 +221,16 @@ mod tests {
 
     #[test]
     fn ambiguous_hashes_are_inconclusive() {
-        for hashes in [
-            &[(1, 5), (2, 5)][..],
-            &[(1, 5), (2, 5), (3, 5)],
-            &[(1, 5), (2, 5), (0, 0)],
-            &[(1, 5), (1, 5), (0, 0)],
-            &[(1, 5), (1, 5), (2, 4)],
+        use CorruptionVerdict::{Disputed, Unclear};
+        for (hashes, verdict) in [
+            (&[(1, 5), (2, 5)][..], Disputed([1, 2].into())),
+            (&[(1, 5), (2, 5), (3, 5)], Disputed([1, 2, 3].into())),
+            (&[(1, 5), (2, 5), (0, 0)], Disputed([1, 2].into())),
+            (&[(1, 5), (2, 4)], Unclear),
+            (&[(1, 5), (1, 5), (0, 0)], Unclear),
+            (&[(1, 5), (1, 5), (2, 4)], Unclear),
         ] {
-            assert_eq!(verdict_for(hashes), CorruptionVerdict::Unclear, "{hashes:?}");
+            assert_eq!(verdict_for(hashes), verdict, "{hashes:?}");
         }
     }
 }

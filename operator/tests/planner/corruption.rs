@@ -110,3 +110,23 @@ fn the_volume_of_a_single_differing_member_is_retained_whatever_its_age() {
         assert!(matches!(action, Action::KeepVolume { ordinal: 1, .. }), "{action}");
     }
 }
+
+#[test]
+fn the_alarm_of_a_removed_member_stays_while_the_remaining_voters_could_differ() {
+    use CorruptionVerdict::{Disputed, Nobody, Unclear};
+    for (followers, verdict, is_disarmed) in [
+        (&[""][..], Nobody, true),
+        (&[""], Disputed([0x10, 0x11].into()), false),
+        (&[""], Unclear, false),
+        (&["", "", "down"], Unclear, true),
+        (&["", "", "down"], Disputed([0x10, 0x11].into()), false),
+    ] {
+        let (desired, mut observed) = with_followers(followers);
+        for report in observed.reports.values_mut().flatten() {
+            report.errors = vec!["memberID:3054 alarm:CORRUPT ".to_owned()];
+        }
+        observed.corruption = verdict.clone();
+        let expected = is_disarmed.then_some(Action::DisarmAlarm { id: 3054 });
+        assert_eq!(audited_action(&desired, &observed), expected, "{followers:?} {verdict:?}");
+    }
+}

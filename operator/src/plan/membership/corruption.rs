@@ -63,23 +63,39 @@ pub(super) fn retain_next_diverged_member_volume(
 /// Disarms a stale `CORRUPT` alarm, because the alarm blocks writes on the whole cluster. An alarm is stale if the
 /// member that it names was removed, or if no member is corrupt.
 ///
-/// Does nothing while any current member is known to be corrupt.
+/// Does nothing while the voters' data could differ. A new member would copy the leader's data, and could then
+/// outvote the only intact copy.
 pub(in crate::plan) fn clear_corrupt_alarm(
     cluster: &ClusterWithKnownMembers<'_>,
 ) -> PlannerRuleOutcome {
-    if !corrupt_ordinals(cluster).is_empty() {
+    if could_voters_differ(cluster) {
         return PlannerRuleOutcome::Settled;
     }
     let reports = cluster.observed.all_reports();
-    let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
+    let are_all_intact = cluster.observed.corruption == CorruptionVerdict::Nobody;
     let members = cluster.members.values().chain(&cluster.external_members);
     let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
     let mut alarmed = reports.flat_map(MemberStatusResponse::corrupt_alarm_member_ids);
-    let gone = alarmed.find(|id| nobody_is || is_gone(*id));
+    let gone = alarmed.find(|id| are_all_intact || is_gone(*id));
     let Some(id) = gone else { return PlannerRuleOutcome::Settled };
     PlannerRuleOutcome::Act(
         remove_possibly_corrupt_learner(cluster).unwrap_or(Action::DisarmAlarm { id }),
     )
+}
+
+/// Whether the voters' data is known to differ, or a comparison that could rule that out has failed. No comparison can
+/// while a voter is down or external.
+fn could_voters_differ(cluster: &ClusterWithKnownMembers<'_>) -> bool {
+    let responds = |id| cluster.observed.status_response_by_member_id(id).is_some();
+    match cluster.observed.corruption {
+        CorruptionVerdict::Disputed(_) => true,
+        CorruptionVerdict::Unclear => {
+            cluster.gate.voter_count() > 1
+                && cluster.external_voters().next().is_none()
+                && cluster.voters().all(|(_, voter)| responds(voter.id))
+        }
+        _ => !corrupt_ordinals(cluster).is_empty(),
+    }
 }
 
 /// Returns the next step in removing a learner, if there is one, before a `CORRUPT` alarm is disarmed. The learner may

@@ -498,8 +498,8 @@ fn degraded_condition_during_bootstrap(
 
 /// Whether a `CORRUPT` alarm is raised, but the operator cannot tell which member is corrupt and so cannot replace it.
 fn is_corrupt_member_unidentified(observed: &Observed) -> bool {
-    let is_unclear =
-        matches!(observed.corruption, CorruptionVerdict::NotAsked | CorruptionVerdict::Unclear);
+    use CorruptionVerdict::{Disputed, NotAsked, Unclear};
+    let is_unclear = matches!(observed.corruption, NotAsked | Unclear | Disputed(_));
     is_unclear && observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm)
 }
 
