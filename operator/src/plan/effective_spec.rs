@@ -58,11 +58,22 @@ pub(crate) fn choose_effective_spec(
     } else {
         observed.pods.values().any(|pod| is_outdated(&pod.template))
     };
-    let waits = is_outside_window && has_pending_edit || held.is_some();
+    let waits_for_window =
+        is_outside_window && has_pending_edit && !is_minor_upgrade_reverted(desired, observed);
+    let waits = waits_for_window || held.is_some();
     if waits && is_applied && !could_edited_spec_repair_cluster(desired, observed, now) {
         return SpecSourceForNewPods::Applied;
     }
     held.map_or(SpecSourceForNewPods::Pending, SpecSourceForNewPods::PendingOn)
+}
+
+/// Whether the user has reverted an unfinished minor upgrade that is still in the pod template. Evictions would complete
+/// that upgrade, and going back would then take a full downgrade.
+fn is_minor_upgrade_reverted(desired: &Desired, observed: &Observed) -> bool {
+    let image = observed.stateful_set.as_ref().and_then(|set| set.image.as_deref());
+    let is_later = |version: EtcdVersion| version.is_later_minor_than(desired.version);
+    image.and_then(version_from_image).is_some_and(is_later)
+        && !own_member_versions_from_status(desired, observed).into_iter().all(is_later)
 }
 
 /// Whether the StatefulSet's pod template must stay unchanged, because a spec edit is postponed.

@@ -308,3 +308,16 @@ fn an_edit_that_was_reverted_before_any_restart_leaves_the_template_outside_the_
     }
     assert!(!keeps_template(&cluster));
 }
+
+#[test]
+fn a_reverted_minor_upgrade_leaves_the_template_before_the_window_opens() {
+    let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
+    for (member, version) in cluster.1.status.members.iter_mut().zip(["3.5.21", "3.5.21", "3.6.16"])
+    {
+        member.version = Some(version.to_owned());
+    }
+    cluster.1.stateful_set.as_mut().expect("a StatefulSet").image = Some("etcd:v3.6.16".to_owned());
+    let plan = plan(&cluster.0, &cluster.1, NOW);
+    assert!(!plan.keeps_template, "evicted members would complete the upgrade");
+    assert_eq!(plan.action, None, "restarts still wait for the window");
+}
