@@ -274,6 +274,7 @@ pub fn default_desired_state(version: EtcdVersion) -> Desired {
         storage_class: None,
         retention: operator::api::RetentionPolicy::Retain,
         version_refused: None,
+        is_rollback_rejected: false,
         refused: None,
         downgrade: None,
         resources: Default::default(),

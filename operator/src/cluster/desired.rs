@@ -24,6 +24,8 @@ pub struct Desired {
     pub version: EtcdVersion,
     /// Why the operator rejected `spec.version`, if it did. In that case, [`Self::version`] differs from the spec.
     pub version_refused: Option<VersionChangeError>,
+    /// Whether the spec asks for an earlier minor release than [`Self::version`], and the operator rejected that.
+    pub is_rollback_rejected: bool,
     /// A message that says which spec fields the operator rejected, and why. For `spec.version`, see `version_refused`.
     pub refused: Option<String>,
     /// The earlier minor release to downgrade to. Set only once etcd has converted the members' databases for it.

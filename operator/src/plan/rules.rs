@@ -221,11 +221,9 @@ pub(super) fn evaluate_grow_volumes_rule(
 /// Reports a spec that cannot be applied, or an object of another owner that has a name that this cluster needs. The
 /// planner reaches this rule only if no other rule has work to do.
 fn report_rejected_spec(desired: &Desired, observed: &Observed) -> PlannerRuleOutcome {
-    let version = desired.version_refused.map(Waiting::VersionRefused);
-    let why = desired.refused.clone();
-    let version = version.or(why.map(|why| Waiting::SpecRefused { why }));
     let unowned = || observed.strangers.first().cloned().map(Waiting::NotOurs);
-    let waiting = version.or_else(|| volumes::find_unsupported_storage_edit(desired, observed));
+    let waiting = Waiting::for_rejected_spec(desired)
+        .or_else(|| volumes::find_unsupported_storage_edit(desired, observed));
     waiting.or_else(unowned).map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
 }
 

@@ -23,6 +23,7 @@ use crate::{
     cluster::identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     etcd::LOGIN_REQUIRED_MESSAGE,
     observe::{DeletedClusterWithRetainedPvcs, UnownedObject},
+    validate::Desired,
 };
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.
@@ -266,6 +267,12 @@ enum WaitCategory {
 }
 
 impl Waiting {
+    /// Returns why validation rejected the spec's version or another of its fields, if it did.
+    pub(super) fn for_rejected_spec(desired: &Desired) -> Option<Self> {
+        let other_field = || desired.refused.clone().map(|why| Self::SpecRefused { why });
+        desired.version_refused.map(Self::VersionRefused).or_else(other_field)
+    }
+
     /// Returns the stable reason used in conditions and metrics.
     #[must_use]
     pub fn reason(&self) -> &'static str {

@@ -185,6 +185,7 @@ fn validate_for_running_versions(
         size: spec.size,
         version,
         version_refused,
+        is_rollback_rejected: version.is_later_minor_than(target) && downgrade.is_none(),
         refused,
         downgrade,
         image,

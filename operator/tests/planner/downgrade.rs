@@ -1,12 +1,14 @@
 //! Tests planning a downgrade to the previous etcd minor release.
 
 use operator::{
+    api::MemberStatus,
     cluster::desired::DowngradeTarget,
     etcd::DatabaseStatus,
     observe::Observed,
     plan::{audit::audit, plan},
-    validate::Desired,
+    validate::{Desired, validate},
 };
+use serde_json::json;
 
 use super::sketch::{NOW, read};
 
@@ -106,4 +108,40 @@ fn a_full_database_does_not_start_a_downgrade_outside_the_window() {
     }
     let step = describe_next_step(&desired, &observed);
     assert!(step.starts_with("disarm the NOSPACE alarm"), "{step}");
+}
+
+/// Plans the next step of an upgrade from 3.5.26 to 3.6.17 that has reached only the leader, for this `spec`.
+fn next_step_of_unfinished_upgrade(
+    spec: serde_json::Value,
+) -> (Option<&'static str>, Option<&'static str>) {
+    let members = ["3.6.17", "3.5.26", "3.5.26"]
+        .map(|it| MemberStatus { version: Some(it.to_owned()), ..MemberStatus::default() });
+    let cluster = json!({
+        "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": spec,
+        "metadata": {"name": "demo", "namespace": "default", "uid": "5f3e1c00-1111"},
+        "status": {"clusterID": "c", "version": "3.6.17", "members": members},
+    });
+    let cluster = serde_json::from_value(cluster).expect("a cluster");
+    let (sketched, mut observed) = read(&HEALTHY_CLUSTER.replace("voter", "voter outdated"));
+    let validated = validate(&cluster, "cluster.local").expect("a spec");
+    let desired = Desired { template_hash: sketched.template_hash, ..validated };
+    for report in observed.reports.values_mut().flatten().skip(1) {
+        report.version = "3.5.26".to_owned();
+    }
+    let plan = plan(&desired, &observed, NOW);
+    (plan.action.map(|it| it.name()), plan.waiting.map(|it| it.reason()))
+}
+
+#[test]
+fn a_rejected_rollback_stops_an_unfinished_upgrade() {
+    for (version, image, expected) in [
+        ("3.6.17", "etcd", (Some("RestartPod"), None)),
+        ("3.7.1", "etcd", (Some("RestartPod"), None)),
+        ("3.5.25", "etcd", (None, Some("DowngradeRefused"))),
+        ("3.5.26", "etcd:v3.6.17", (None, Some("InvalidSpec"))),
+    ] {
+        let spec =
+            json!({"size": 3, "version": version, "image": image, "storage": {"size": "1Gi"}});
+        assert_eq!(next_step_of_unfinished_upgrade(spec), expected, "{version} {image}");
+    }
 }

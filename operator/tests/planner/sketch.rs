@@ -386,6 +386,7 @@ pub fn desired() -> Desired {
         storage_class: None,
         retention: operator::api::RetentionPolicy::Retain,
         version_refused: None,
+        is_rollback_rejected: false,
         refused: None,
         downgrade: None,
         resources: Default::default(),

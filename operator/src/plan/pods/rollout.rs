@@ -206,6 +206,10 @@ fn restart_healthy_member(
     });
     let has_superseded_template =
         kept.is_some_and(|set| set.template.as_ref() != Some(&desired.template_hash));
+    if let Some(rejection) = wait_for_rejected_rollback(cluster, member).filter(|_| !keeps_version)
+    {
+        return PlannerRuleOutcome::Wait(rejection);
+    }
     if asked.is_none() || has_superseded_template && !keeps_version {
         if let Some(waiting) = reason_to_delay_rollout(cluster, now) {
             return PlannerRuleOutcome::Wait(waiting);
@@ -243,6 +247,18 @@ fn restart_healthy_member(
             || wait("another voter can take over leadership".to_owned()),
             PlannerRuleOutcome::Act,
         )
+}
+
+/// Returns the rejection of the user's rollback, if restarting `member` would continue the upgrade that they tried to
+/// stop.
+fn wait_for_rejected_rollback(
+    cluster: &ClusterWithKnownMembers<'_>,
+    member: &Member,
+) -> Option<Waiting> {
+    let desired = cluster.desired;
+    let running = cluster.observed.status_response_by_member_id(member.id)?.version.parse().ok()?;
+    let is_held = desired.is_rollback_rejected && desired.version.is_later_minor_than(running);
+    Waiting::for_rejected_spec(desired).filter(|_| is_held)
 }
 
 /// Returns why a rollout cannot start: external members must be removed first, or the maintenance window is closed.
