@@ -19,8 +19,7 @@ use crate::{
     api::{EtcdClusterStatus, MemberStatus},
     error::error_chain_to_string,
     execute::{
-        ActionDeferralReason, ActionOutcome, BackupTaskResult, Executor, WriteFailed,
-        with_task_results,
+        ActionDeferralReason, ActionOutcome, BackupTaskResult, WriteFailed, with_task_results,
     },
     observe::{ClusterObjects, LiveObjects, Observed},
     plan::{Action, Plan, Waiting, audit::audit, plan},
@@ -244,22 +243,42 @@ impl ReconcileRound<'_> {
             }
             return Ok(ActionOutcome::Nothing);
         }
-        let outcome = self.execute_action(&executor, plan, observed).await?;
+        let outcome = self.execute_action_with_fallback(plan, observed).await?;
         match refused.filter(|_| matches!(outcome, ActionOutcome::Nothing)) {
             Some(failed) => Err(failed.into()),
             None => Ok(outcome),
         }
     }
 
-    async fn execute_action(
+    /// Executes the plan's action, and also its fallback if the action may stay blocked. Returns the outcome of the
+    /// action, so that the status keeps saying what blocks it.
+    async fn execute_action_with_fallback(
         &self,
-        executor: &Executor<'_>,
+        plan: &Plan,
+        observed: &Observed,
+    ) -> Result<ActionOutcome, WriteFailed> {
+        let outcome = self.execute_and_record(plan.action.clone(), plan, observed).await;
+        let may_stay_blocked = match &outcome {
+            Ok(ActionOutcome::NotNow { why, .. }) => !why.is_brief(),
+            Ok(_) => false,
+            Err(failed) => failed.request_and_message_if_not_transient().is_some(),
+        };
+        let fallback = plan.fallback_action.clone().filter(|_| may_stay_blocked);
+        let fallback = self.execute_and_record(fallback, plan, observed).await;
+        let outcome = outcome?;
+        fallback?;
+        Ok(outcome)
+    }
+
+    async fn execute_and_record(
+        &self,
+        action: Option<Action>,
         plan: &Plan,
         observed: &Observed,
     ) -> Result<ActionOutcome, WriteFailed> {
         let Self { context, cluster, desired, .. } = *self;
         let (began, metrics) = (Instant::now(), &context.options.metrics);
-        let outcome = executor.execute_action(plan, observed).await?;
+        let outcome = self.executor().execute_action_of_plan(action, plan, observed).await?;
         match &outcome {
             ActionOutcome::Nothing
             | ActionOutcome::NotNow { why: ActionDeferralReason::Draining { .. }, .. } => {}

@@ -96,7 +96,17 @@ impl Executor<'_> {
         plan: &Plan,
         observed: &Observed,
     ) -> Result<ActionOutcome, WriteFailed> {
-        let Some(action) = plan.action.clone() else { return Ok(ActionOutcome::Nothing) };
+        self.execute_action_of_plan(plan.action.clone(), plan, observed).await
+    }
+
+    /// Executes `action`, which is the action of `plan` or its fallback.
+    pub(crate) async fn execute_action_of_plan(
+        &self,
+        action: Option<Action>,
+        plan: &Plan,
+        observed: &Observed,
+    ) -> Result<ActionOutcome, WriteFailed> {
+        let Some(action) = action else { return Ok(ActionOutcome::Nothing) };
         if !self.is_spec_current().await? {
             let why = ActionDeferralReason::Stale("the EtcdCluster");
             return Ok(ActionOutcome::NotNow { action, why });

@@ -78,6 +78,11 @@ pub enum ActionDeferralReason {
 }
 
 impl ActionDeferralReason {
+    /// Whether the reason ends by itself within seconds.
+    pub(crate) fn is_brief(&self) -> bool {
+        matches!(self, Self::Draining { .. } | Self::Stale(_) | Self::NotLeading(_))
+    }
+
     /// A stable label for conditions and metrics.
     #[must_use]
     pub fn label(&self) -> &'static str {

@@ -91,6 +91,8 @@ pub struct Plan {
     pub protected_voters: u32,
     /// The one change to make, if any.
     pub action: Option<Action>,
+    /// A volume expansion to request if [`Self::action`] cannot proceed, for example because a node is cordoned.
+    pub fallback_action: Option<Action>,
     /// Whether the StatefulSet's pod template must stay unchanged, because a spec edit is postponed.
     pub keeps_template: bool,
     /// Whether the volumes are being shrunk: new PVCs get the size in the spec instead of the larger existing size.
@@ -134,7 +136,9 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
         refresh.or_else(|| recovery::recover::task_to_refresh_survivor_config(desired, observed)),
     );
     let keeps_template = effective_spec::must_keep_current_pod_template(desired, observed, now);
-    let mut plan = Plan { tasks, keeps_template, ..plan };
+    let fallback_action =
+        storage::volumes::expansion_if_blocked(desired, observed, plan.action.as_ref());
+    let mut plan = Plan { tasks, keeps_template, fallback_action, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
         // Pods with the old template must keep getting settings that work with it.
         plan.config = plan.config.map(|files| member_config::with_live_settings(files, live));

@@ -173,6 +173,18 @@ fn a_full_disk_is_expanded_although_a_new_member_or_storage_class_is_pending() {
         if let Some(template) = template {
             template.created_for = Some("fast/2Gi".to_owned());
         }
-        assert_step(&state, "grow the volume of member 0 to 2Gi");
+        let plan = plan(&state.0, &state.1, NOW);
+        let expansion = plan.fallback_action.or(plan.action).expect("an action");
+        assert_eq!(expansion.to_string(), "grow the volume of member 0 to 2Gi");
     }
+}
+
+#[test]
+fn a_full_disk_is_expanded_before_the_other_volumes() {
+    let (mut desired, mut observed) =
+        read(&THREE.replace("demo-1 voter", "demo-1 voter down crashes 1"));
+    let exit = observed.pods.get_mut(&1).and_then(|pod| pod.last_exit.as_mut());
+    exit.expect("a crash").message = "write: no space left on device".to_owned();
+    desired.storage_size = Quantity("2Gi".into());
+    assert_step(&(desired, observed), "grow the volume of member 1 to 2Gi");
 }

@@ -10,12 +10,9 @@ use crate::{
     api::version::EtcdVersion,
     etcd::Member,
     plan::{
-        Action, ClusterWithKnownMembers, RemovalReason, Waiting,
-        bootstrap::join,
-        cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER,
-        outcome::PlannerRuleOutcome,
-        pods::fence,
-        storage::{database_format, volumes},
+        Action, ClusterWithKnownMembers, RemovalReason, Waiting, bootstrap::join,
+        cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER, outcome::PlannerRuleOutcome, pods::fence,
+        storage::database_format,
     },
     validate::Desired,
 };
@@ -275,12 +272,6 @@ pub(in crate::plan) fn add_next_member(
             trouble: None,
             advice: None,
         });
-    }
-    // etcd rejects new members while a voter is down, and volumes are expanded only if no rule has an action.
-    if volumes::is_member_down_with_full_disk(cluster.observed)
-        && volumes::expand_next_volume(desired, cluster.observed).is_some()
-    {
-        return PlannerRuleOutcome::Settled;
     }
     steps::plan_adding_learner(cluster)
 }

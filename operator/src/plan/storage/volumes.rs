@@ -9,7 +9,7 @@ use super::outdated_volumes;
 use crate::{
     etcd::{MemberStatusResponse, exit_cause::ExitCause},
     k8s::quantity,
-    observe::{ClaimView, Observed},
+    observe::{ClaimView, Observed, PodView},
     plan::{Action, Waiting, membership::data_loss::last_exit_cause},
     resources::stateful_set::LARGEST_SPEC_SIZE_ANNOTATION,
     validate::Desired,
@@ -29,8 +29,13 @@ pub(in crate::plan) fn expand_next_volume(
         let has_less = claim.capacity.as_ref().is_some_and(|size| quantity::is_less(size, wanted));
         larger || (asked_too_much && has_less)
     };
-    let mut claims = expandable_claims(desired, observed).filter(|(_, it)| !it.terminating);
-    claims.find_map(|(&ordinal, claim)| {
+    let mut claims: Vec<_> =
+        expandable_claims(desired, observed).filter(|(_, it)| !it.terminating).collect();
+    // Full disks come first, because a PVC whose expansion is rejected holds up those after it.
+    claims.sort_by_key(|(ordinal, _)| {
+        !observed.pods.get(ordinal).is_some_and(is_down_with_full_disk)
+    });
+    claims.into_iter().find_map(|(&ordinal, claim)| {
         // A PVC that was already enlarged by hand keeps its size. The patch only clears the record of its first size.
         let enlarged = claim.requested.as_ref();
         let enlarged =
@@ -40,9 +45,19 @@ pub(in crate::plan) fn expand_next_volume(
     })
 }
 
-pub(in crate::plan) fn is_member_down_with_full_disk(observed: &Observed) -> bool {
-    let mut pods = observed.pods.values();
-    pods.any(|pod| !pod.ready && last_exit_cause(pod) == Some(ExitCause::DiskFull))
+/// Returns the expansion that must not wait for the planned `action`. That action may be blocked for a long time, even
+/// by the full disk itself: etcd rejects new members while a voter is down.
+pub(in crate::plan) fn expansion_if_blocked(
+    desired: &Desired,
+    observed: &Observed,
+    action: Option<&Action>,
+) -> Option<Action> {
+    action.filter(|it| !matches!(it, Action::GrowVolume { .. }))?;
+    expand_next_volume(desired, observed)
+}
+
+fn is_down_with_full_disk(pod: &PodView) -> bool {
+    !pod.ready && last_exit_cause(pod) == Some(ExitCause::DiskFull)
 }
 
 pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> bool {
@@ -57,7 +72,7 @@ fn expandable_claims<'a>(
     observed: &'a Observed,
 ) -> impl Iterator<Item = (&'a u32, &'a ClaimView)> {
     let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
-        || is_member_down_with_full_disk(observed);
+        || observed.pods.values().any(is_down_with_full_disk);
     let stays = move |claim| {
         is_full
             || !outdated_volumes::needs_pvc_replacement(desired, claim)
