@@ -1,6 +1,10 @@
 //! Tests that the executor asks the API server before a step that outdated information would make unsafe.
 
-use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    sync::{Arc, Mutex},
+};
 
 use http::{Request, Response};
 use kube::{Client, client::Body, runtime::reflector};
@@ -32,16 +36,15 @@ fn cluster_and_desired_state() -> (EtcdCluster, Desired) {
     (cluster, desired)
 }
 
-/// Runs `step` against an API server that answers each `METHOD PATH` with the status code and body from `respond`.
+/// Runs `step` against an API server that answers each `METHOD PATH` with the object from `respond`.
 async fn with_executor<T>(
-    respond: impl Fn(String) -> (u16, Value) + Send + 'static,
+    respond: impl Fn(String) -> Value + Send + 'static,
     step: impl AsyncFnOnce(&Executor<'_>) -> T,
 ) -> T {
     let server = tower::service_fn(move |request: Request<Body>| {
-        let (code, body) = respond(format!("{} {}", request.method(), request.uri().path()));
-        let response =
-            Response::builder().status(code).body(Body::from(body.to_string().into_bytes()));
-        std::future::ready(Ok::<_, Infallible>(response.expect("a response")))
+        let body = respond(format!("{} {}", request.method(), request.uri().path()));
+        let response = Response::new(Body::from(body.to_string().into_bytes()));
+        std::future::ready(Ok::<_, Infallible>(response))
     });
     let ((cluster, desired), kube) = (cluster_and_desired_state(), Client::new(server, "n"));
     let executor = Executor {
@@ -92,9 +95,9 @@ async fn check_with_deleted_pvc(
         json!({"metadata": {"name": name, "uid": "u", "deletionTimestamp": deleted_at}})
     });
     let respond = move |request: String| match request.rsplit('/').next().unwrap_or_default() {
-        "persistentvolumeclaims" => (200, json!({"metadata": {}, "items": claims})),
-        name if name == identity.pvc_name(0) => (200, claims[0].clone()),
-        _ => (200, cluster_json()),
+        "persistentvolumeclaims" => json!({"metadata": {}, "items": claims}),
+        name if name == identity.pvc_name(0) => claims[0].clone(),
+        _ => cluster_json(),
     };
     let check = async |executor: &Executor<'_>| {
         executor.check_preconditions(preconditions, Instant::now(), observed).await
@@ -125,4 +128,23 @@ async fn a_removed_members_volume_is_not_released_while_the_last_voters_pvc_is_t
     let check = |deleted| check_with_deleted_pvc(preconditions.clone(), &observed, deleted);
     assert!(matches!(check(0).await, Err(ActionDeferralReason::Stale(_))));
     assert!(check(1).await.is_ok());
+}
+
+#[tokio::test]
+async fn restored_data_is_discarded_only_under_the_observed_configuration() {
+    let config = Some([("demo-0.yaml".to_owned(), "old member".to_owned())].into());
+    let observed = Observed { config, ..observed_voters(1) };
+    for (live_file, expected) in [("old member", true), ("restored member", false)] {
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let received = Arc::clone(&requests);
+        let respond = move |request| {
+            received.lock().expect("the requests").push(request);
+            json!({"metadata": {}, "data": {"demo-0.yaml": live_file}})
+        };
+        let discard = async |it: &Executor<'_>| it.discard_restored_data("u", &observed).await;
+        with_executor(respond, discard).await.expect("the API server answers");
+        let is_patched =
+            requests.lock().expect("the requests").iter().any(|it| it.starts_with("PATCH"));
+        assert_eq!(is_patched, expected, "{live_file}");
+    }
 }

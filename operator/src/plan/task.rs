@@ -27,13 +27,13 @@ pub enum Task {
         uid: String,
         is_lost: bool,
     },
-    /// Delete the restore pod of a restore that is no longer requested.
+    /// Delete the restore pod of a restore that was cancelled, or whose download is outdated.
     StopRestore {
         pod: String,
         uid: String,
     },
     /// Mark the restored data on member 0's PVC as unusable, so that the next restore downloads the backup again. Used
-    /// if the data is damaged, or if the user cancelled the `@latest` restore that wrote it.
+    /// if the data is damaged, or if the user cancelled the restore that wrote it.
     DiscardRestoredData {
         /// UID of the PVC.
         claim: String,
@@ -102,7 +102,10 @@ impl fmt::Display for Task {
                 )
             }
             Self::StopRestore { pod, .. } => {
-                write!(f, "delete pod {pod}: the restore is no longer requested")
+                write!(
+                    f,
+                    "delete pod {pod}: the restore was cancelled, or must download the backup again"
+                )
             }
             Self::BeginDrill { cluster, backup, .. } => write!(
                 f,

@@ -75,6 +75,19 @@ impl RestoreFixture {
     }
 }
 
+fn succeeded_restore_pod(message: &str) -> AgentPod {
+    AgentPod {
+        name: "demo-restore".into(),
+        uid: "r".into(),
+        revision: "1".into(),
+        created: Some(NOW),
+        terminating: false,
+        gone_by: None,
+        node: None,
+        state: AgentState::Succeeded { message: message.into() },
+    }
+}
+
 #[test]
 fn future_restore_target_is_rejected_permanently() {
     for to in
@@ -313,16 +326,7 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
         None,
         PreRestoreBackupProgress::Done,
     );
-    cluster.restore_view_mut().pod = Some(AgentPod {
-        name: "demo-restore".into(),
-        uid: "r".into(),
-        revision: "1".into(),
-        created: Some(NOW),
-        terminating: false,
-        gone_by: None,
-        node: None,
-        state: AgentState::Succeeded { message: message.into() },
-    });
+    cluster.restore_view_mut().pod = Some(succeeded_restore_pod(message));
     cluster.reconcile(0);
     cluster.restore_view_mut().pod = None;
     let claim = cluster.observed.claims.get_mut(&0).expect("a claim");
@@ -398,4 +402,28 @@ fn the_data_of_any_cancelled_restore_is_discarded_once() {
         assert!(matches!(tasks(restored)[..], [Task::DiscardRestoredData { .. }]), "{restored}");
     }
     assert_eq!(tasks("@withdrawn"), []);
+}
+
+#[test]
+fn a_restore_pod_is_deleted_while_the_old_members_serve_again() {
+    let first = PreRestoreBackupProgress::Make("safety".into());
+    let mut cluster = RestoreFixture::new(THREE_VOTERS, None, first);
+    cluster.restore_view_mut().pod = Some(succeeded_restore_pod(""));
+    let stop = Task::StopRestore { pod: "demo-restore".into(), uid: "r".into() };
+    assert!(cluster.reconcile(0).tasks.contains(&stop), "its data lacks the writes from now on");
+}
+
+#[test]
+fn the_data_of_a_cancelled_restore_is_discarded_without_quorum() {
+    let (desired, mut observed) = read(&format!("{THREE_VOTERS}\n membership unknown"));
+    observed.config = Some(super::sketch::files(&desired, &[0, 1, 2]));
+    let claim = observed.claims.get_mut(&0).expect("a PVC");
+    (claim.restored, claim.replaces) = (Some("@latest".into()), Some("c".into()));
+    let tasks = plan(&desired, &observed, NOW).tasks;
+    assert!(matches!(tasks[..], [Task::DiscardRestoredData { .. }]), "{tasks:?}");
+    let without_config = Observed { config: None, ..observed.clone() };
+    observed.reports.insert(0, Err("timed out".to_owned()));
+    for state in [without_config, observed] {
+        assert_eq!(plan(&desired, &state, NOW).tasks, [], "member 0 may run on the restored data");
+    }
 }

@@ -5,7 +5,7 @@
 //! - The EtcdCluster still has the observed cluster ID.
 //! - The PVC, if it exists, still has the observed `resourceVersion`. A conditional patch checks this.
 
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::{
     ResourceExt,
     api::{Patch, PatchParams},
@@ -75,12 +75,18 @@ impl Executor<'_> {
     }
 
     /// Annotates member 0's PVC to mark its restored data as discarded, so that no later restore reuses that data.
-    /// Fails if the PVC has changed since it was observed.
+    /// Fails if the PVC has changed since it was observed. Does nothing if the ConfigMap has changed, because
+    /// member 0 may then be starting on that data.
     pub(in crate::execute) async fn discard_restored_data(
         &self,
         uid: &str,
         observed: &Observed,
     ) -> kube::Result<()> {
+        let config_maps = self.namespaced_api::<ConfigMap>();
+        let config = config_maps.get_opt(&self.desired.identity.config_map_name()).await?;
+        if config.map(|it| it.data.unwrap_or_default()) != observed.config {
+            return Ok(());
+        }
         let version = observed.claims.get(&0).map(|it| it.revision.as_str());
         let change =
             Patch::Merge(patch_to_mark_restore_discarded(uid, version.unwrap_or_default()));

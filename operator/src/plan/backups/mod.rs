@@ -46,7 +46,7 @@ pub(super) fn plan_backup_tasks(
     };
     let all = [
         next_restore_drill_task(desired, observed, plan, now),
-        task_to_stop_restore(observed),
+        task_to_stop_restore(observed, is_restoring),
         task_to_discard_restored_data(desired, observed),
         pre_restore_backup_task(desired, observed, plan),
         removal_backup::pre_removal_backup_task(desired, observed),
@@ -67,9 +67,12 @@ fn is_repeat_premature(backups: &ObservedBackupState, observed: &Observed) -> bo
     backups.is_upgrade_backup_repeated && !observed.status.members.iter().all(|it| it.healthy)
 }
 
-/// Returns the task that stops the restore pod, if the user has withdrawn the restore request.
-fn task_to_stop_restore(observed: &Observed) -> Option<Task> {
-    let pod = observed.unwanted_restore.as_ref().filter(|pod| !pod.terminating)?;
+/// Returns the task that stops the restore pod, if the user has withdrawn the restore request, or if an in-place restore
+/// has returned to `Pending`. The old members then accept writes, so the pod's download is outdated.
+fn task_to_stop_restore(observed: &Observed, is_restoring: bool) -> Option<Task> {
+    let is_pending = observed.restore_request.is_some() && !is_restoring;
+    let outdated = observed.restore.as_ref().filter(|_| is_pending).and_then(|it| it.pod.as_ref());
+    let pod = observed.unwanted_restore.as_ref().or(outdated).filter(|pod| !pod.terminating)?;
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
@@ -77,15 +80,31 @@ fn task_to_stop_restore(observed: &Observed) -> Option<Task> {
 /// is unusable if it is damaged, or if it is left over from a cancelled restore.
 fn task_to_discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
+    let is_unused_replacement_of = |cluster_id: Option<&String>| {
+        claim.restored.as_deref().is_some_and(|it| it != BACKUP_NAME_OF_DISCARDED_RESTORE)
+            && claim.replaces.as_ref().is_some_and(|it| Some(it) == cluster_id)
+            && !has_member_0_been_restored(&desired.identity, observed)
+    };
     let is_useless = match &observed.membership {
         Membership::Known { cluster_id, .. } => {
-            claim.restored.as_deref().is_some_and(|it| it != BACKUP_NAME_OF_DISCARDED_RESTORE)
-                && claim.replaces == Some(format!("{cluster_id:x}"))
-                && !has_member_0_been_restored(&desired.identity, observed)
+            is_unused_replacement_of(Some(&format!("{cluster_id:x}")))
+        }
+        _ if observed.restore.is_none() => {
+            is_unused_replacement_of(observed.status.cluster_id.as_ref())
+                && !could_member_0_run_on_restored_data(desired, observed)
         }
         _ => !desired.paused && lost_data::is_restore_retry_approved(desired, observed),
     };
     is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
+}
+
+/// Whether member 0 may have started on the restored data. Its configuration file may have been lost since.
+fn could_member_0_run_on_restored_data(desired: &Desired, observed: &Observed) -> bool {
+    let reported = observed.status_response_by_ordinal(0).map(|it| format!("{:x}", it.cluster_id));
+    let is_running = observed.pods.get(&0).is_some_and(|pod| pod.running);
+    observed.config.is_none()
+        || lost_data::restored_cluster_and_member_id_in_config(desired, observed).is_some()
+        || is_running && reported != observed.status.cluster_id
 }
 
 /// Returns the task that backs up the current data before an in-place restore. The new backup goes to the store that
