@@ -70,7 +70,7 @@ pub(crate) use backups::{
     latest_backup::cluster_name_of_backup_pod,
     pre_restore_backup::{ParsedBeforeRestoreAnnotation, annotation_value_for_pre_restore_backup},
     restore_annotation::OUTAGE_START_TIME_PREFIX,
-    restores::{first_member_data_dir, has_member_0_been_restored},
+    restores::{describe_restore_rejection, first_member_data_dir, has_member_0_been_restored},
 };
 pub(crate) use caches::fetch_uncached_objects;
 pub use caches::{CachesClosed, CachesSynced, ClusterObjects, ObjectCaches};

@@ -1,11 +1,12 @@
 //! The advice after a quorum loss recommends the copy with the highest revision.
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::{
-    api::{Continuous, MemberStatus},
+    api::{Continuous, MemberStatus, Phase, RestorePhase},
+    cluster::desired::RestoreSource,
     execute::ActionOutcome,
-    observe::Observed,
+    observe::{InPlaceRestoreRequest, Observed, PreRestoreBackupProgress, RestoreView},
     plan::plan,
     report,
     validate::Desired,
@@ -148,4 +149,48 @@ fn advice_for_a_survivor_on_a_deleted_pvc_offers_to_delete_its_pod() {
     );
     assert!(message.contains("loses the writes that only demo-0 has"), "{message}");
     assert_eq!(message.matches("spec.bootstrap.restore.file").count(), 1, "{message}");
+}
+
+/// Plans and updates the status after the user has requested a restore without a safety backup, for the given `outage`.
+fn request_restore(
+    survivor_revision: u64,
+    outage: Option<Timestamp>,
+) -> (Desired, Observed, Option<u32>) {
+    let (desired, mut observed) = cluster_with_lost_volumes("demo-0 voter alone\n unavailable 0s");
+    observed.revisions.insert(0, survivor_revision);
+    observed.status.phase = Phase::Failed;
+    let (backup, replaces) = ("@latest".to_owned(), Some("c".to_owned()));
+    let source = Ok(RestoreSource { backup, replaces, ..RestoreSource::default() });
+    observed.restore =
+        Some(RestoreView { source, pod: None, first: PreRestoreBackupProgress::Done });
+    let value = RESTORE_APPROVAL.replace("etcd.etcd.io/restore=", "");
+    observed.restore_request = Some(InPlaceRestoreRequest { value, outage, ..Default::default() });
+    let plan = plan(&desired, &observed, NOW);
+    observed.status =
+        report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
+    (desired, observed, plan.replicas)
+}
+
+#[test]
+fn an_advised_restore_is_rejected_once_a_voter_with_newer_data_is_back() {
+    for (survivor_revision, outage, expected) in [
+        (900, Some(NOW), (RestorePhase::Rejected, Some(3))),
+        (7, Some(NOW), (RestorePhase::Restoring, Some(0))),
+        (900, None, (RestorePhase::Restoring, Some(0))),
+    ] {
+        let (_, observed, replicas) = request_restore(survivor_revision, outage);
+        assert_eq!((observed.status.restore.expect("a restore").phase, replicas), expected);
+    }
+}
+
+#[test]
+fn a_restore_that_was_rejected_during_an_outage_is_reported_and_can_be_requested_again() {
+    let (desired, mut observed, _) = request_restore(900, Some(NOW));
+    let reason_of = |kind| {
+        observed.status.conditions.iter().find(|it| it.type_ == kind).map(|it| it.reason.as_str())
+    };
+    assert_eq!(["Ready", "Degraded"].map(reason_of), [Some("RestoreRejected"), Some("QuorumLost")]);
+    observed.revisions.insert(0, 2);
+    let advised = message_and_approvals(&desired, &observed).1.remove(0);
+    assert_eq!(advised, RESTORE_APPROVAL.replace("080000Z", "080001Z"));
 }

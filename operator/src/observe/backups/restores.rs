@@ -59,15 +59,23 @@ pub(in crate::observe) fn reject_restore_request_from_before_adoption(
         observed.status.restore = Some(RestoreStatus {
             request: Some(value.clone()),
             phase: RestorePhase::Rejected,
-            message: Some(format!(
-                "the restore request {value} is rejected. It was made before this EtcdCluster \
-                 adopted its PVCs, so restoring now could erase newer writes. Remove the \
-                 annotation {RESTORE_ANNOTATION}, and wait for this rejection to clear before you \
-                 request another restore"
+            message: Some(describe_restore_rejection(
+                value,
+                "It was made before this EtcdCluster adopted its PVCs, so restoring now could erase \
+                 newer writes",
             )),
             ..RestoreStatus::default()
         });
     }
+}
+
+/// Returns the message that rejects the `restore` annotation's `value`. `why` is a sentence without its full stop.
+pub(crate) fn describe_restore_rejection(value: &str, why: &str) -> String {
+    format!(
+        "the restore request {value} is rejected. {why}. Remove the annotation \
+         {RESTORE_ANNOTATION}, and wait for this rejection to clear before you request another \
+         restore"
+    )
 }
 
 /// Returns the path of member 0's data directory, relative to the root of its volume. The directory is named after the

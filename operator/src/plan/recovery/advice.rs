@@ -3,7 +3,7 @@
 //!
 //! The first command in the advice is the one that reaches the highest revision.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::quorum_loss::{LearnerDataCopy, outage_start};
 use crate::{
@@ -483,6 +483,17 @@ fn compare_survivor_with_backup(
     }
 }
 
+/// Returns a surviving voter whose revision is higher than any that is known to be in the backup store.
+pub(in crate::plan) fn survivor_ahead_of_backup_store(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Survivor> {
+    let stored = highest_revision_in_backup_store(observed);
+    let mut survivors = QuorumLoss::from_observed(desired, observed, now).survivors.into_iter();
+    survivors.find(|it| observed.revision_from_metrics(it.ordinal) > stored)
+}
+
 fn highest_revision_in_backup_store(observed: &Observed) -> Option<i64> {
     RestorableRevisions::from_backups_and_volumes(etcd_revisions_in_backup_store(observed))
         .highest_revision_in_store()
@@ -528,7 +539,15 @@ fn restore_request_for_current_outage(
     observed: &Observed,
     now: Timestamp,
 ) -> Approval {
-    build_restore_approval_for_outage(backup, observed, outage_start(observed).unwrap_or(now))
+    let start = outage_start(observed).unwrap_or(now);
+    let request = build_restore_approval_for_outage(backup, observed, start);
+    let rejected = observed.status.restore.as_ref().filter(|it| it.phase == RestorePhase::Rejected);
+    if rejected.is_none_or(|it| it.request.as_ref() != Some(&request.value)) {
+        return request;
+    }
+    // A rejected value never runs, so name a later moment of the same outage.
+    let later = start.checked_add(SignedDuration::from_secs(1)).unwrap_or(start);
+    build_restore_approval_for_outage(backup, observed, later)
 }
 
 /// Builds a `restore` annotation that requests a restore from `backup`. The request is valid only during the outage

@@ -12,9 +12,11 @@ use crate::{
         BackupWaitReason, PAUSED_ANNOTATION, REASON_RESTORE_REJECTED, RestorePhase, RestoreStatus,
         restore_target::RestoreTarget,
     },
-    cluster::identity::RESTORE_ANNOTATION,
-    observe::{Observed, has_member_0_been_restored},
-    plan::{Waiting, recovery::quorum_loss::outage_start},
+    observe::{Observed, describe_restore_rejection, has_member_0_been_restored},
+    plan::{
+        Waiting,
+        recovery::{advice, quorum_loss::outage_start},
+    },
     validate::Desired,
 };
 
@@ -68,6 +70,13 @@ pub(crate) fn why_restore_request_is_rejected(
              writes"
                 .to_owned()
         }
+        Some(_) if runs && !has_restore_started(observed) => {
+            let member = advice::survivor_ahead_of_backup_store(desired, observed, now)?.member;
+            format!(
+                "Member {member} may have newer data than the backup store, so restoring now could erase \
+                 writes. The condition Degraded lists your options"
+            )
+        }
         // A recorded request has been checked, so one failed call must not reject it.
         _ if serves && recorded.is_none() && is_target_revision_unverifiable(observed) => {
             "The operator needs an answer from one of this EtcdCluster's own pods to check that \
@@ -78,11 +87,11 @@ pub(crate) fn why_restore_request_is_rejected(
             .or_else(|| why_restore_request_expired(recorded?, now))?,
         _ => return None,
     };
-    Some(format!(
-        "the restore request {value} is rejected. {why}. Remove the annotation \
-         {RESTORE_ANNOTATION}, and wait for this rejection to clear before you request another \
-         restore"
-    ))
+    Some(describe_restore_rejection(value, &why))
+}
+
+fn has_restore_started(observed: &Observed) -> bool {
+    observed.status.restore.as_ref().is_some_and(|it| it.phase == RestorePhase::Restoring)
 }
 
 /// Returns the message of the status condition that rejected the restore request `annotation_value`. This is a fallback

@@ -52,7 +52,10 @@ pub(super) fn compute_conditions(
     let refusal = change_rejection_reason_and_message(desired, observed, plan, outcome, now);
     let problem = refusal.or_else(|| deleted_pvc_reason_and_message(desired, observed));
     let problem = problem.or_else(|| missing_certificate_reason_and_message(observed));
-    let ready = match problem.filter(|_| is_running) {
+    // During an outage, `Degraded` has the recovery advice and cannot report a rejected restore.
+    let is_shown =
+        |reason: &str| is_running || phase == Phase::Failed && reason == REASON_RESTORE_REJECTED;
+    let ready = match problem.filter(|(reason, _)| is_shown(reason)) {
         Some((reason, message)) => new_condition(READY, false, reason, message),
         None if is_running && plan::are_volumes_expanding(desired, observed) => {
             let is_held = matches!(plan.on_hold, Some(Action::GrowVolume { .. }));
