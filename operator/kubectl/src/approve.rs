@@ -72,6 +72,7 @@ fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalReques
     let rest = command.strip_prefix("kubectl annotate etcdcluster ")?;
     let (_, written) = rest.split_once("--overwrite ")?;
     let (annotation, value) = written.trim().split_once('=')?;
+    let value = value.trim_matches('\'');
     let (_, word) = annotation.split_once('/')?;
     // Skip values with an upper-case placeholder, which the user must fill in manually.
     let is_placeholder = |it: &str| it.len() > 1 && it.bytes().all(|it| it.is_ascii_uppercase());
@@ -245,5 +246,13 @@ mod tests {
         let offers: Vec<_> =
             pending_approvals(&status).into_iter().map(|it| (it.word, it.value, it.says)).collect();
         assert_eq!(offers, [("use-volumes".into(), Some("5f1c".into()), "any text".into())]);
+    }
+
+    #[test]
+    fn a_quoted_value_is_offered_without_its_quotes() {
+        let status = status_with_message(
+            "run `kubectl annotate etcdcluster demo -n shop --overwrite etcd.etcd.io/restore='c/@2026-12-20 10:03:00Z'`",
+        );
+        assert_eq!(pending_approvals(&status)[0].value.as_deref(), Some("c/@2026-12-20 10:03:00Z"));
     }
 }

@@ -20,10 +20,19 @@ impl Approval {
     pub(super) fn kubectl_command(&self, identity: &ClusterIdentity) -> String {
         let (Self { annotation, value }, ClusterIdentity { name, namespace, .. }) =
             (self, identity);
+        // A restore target repeats the user's input, such as a time with spaces.
+        let value = quote_for_shell(value);
         format!(
             "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {annotation}={value}`"
         )
     }
+}
+
+fn quote_for_shell(word: &str) -> String {
+    if word.chars().all(|it| it.is_ascii_alphanumeric() || "/@:+-_.,".contains(it)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// The approvals that the plan waits for, the recommended one first.
@@ -53,4 +62,22 @@ pub(crate) fn pending_approvals(plan: &Plan) -> Vec<PendingApproval> {
         reason: waiting.reason().to_owned(),
     };
     annotations.into_iter().map(pending).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_one_shell_word() {
+        for (value, word) in [
+            ("c/@2026-12-20T10:03:00+01:00/anyway", "c/@2026-12-20T10:03:00+01:00/anyway"),
+            ("c/@2026-12-20 10:03:00 UTC/anyway", "'c/@2026-12-20 10:03:00 UTC/anyway'"),
+            ("c/it's;$HOME", r"'c/it'\''s;$HOME'"),
+        ] {
+            let approval = Approval { annotation: "key", value: value.to_owned() };
+            let command = approval.kubectl_command(&ClusterIdentity::example());
+            assert!(command.ends_with(&format!(" key={word}`")), "{command}");
+        }
+    }
 }
