@@ -16,7 +16,9 @@ use kube::{
 use operator::{EtcdCluster, cluster::identity::RESTORE_ANNOTATION, error::error_chain_to_string};
 use tokio::time::{Instant, timeout_at};
 
-use super::verdict::{RestoreRequestState, is_restoring, verdict_on_restore_request};
+use super::verdict::{
+    RestoreRequestState, is_about_other_request, is_restoring, verdict_on_restore_request,
+};
 use crate::{
     PluginError, PluginResult, Session, annotate_if_unchanged, backup::is_permanent_watch_error,
 };
@@ -59,9 +61,8 @@ enum RestoreRequestError {
     )]
     NotWithdrawn { cause: ClusterAccessError, withdraw: String },
     #[error(
-        "another client of the Kubernetes API removed or replaced the annotation with your restore \
-         request, so your restore may not run. To see whether a restore is running, run \
-         {status_command}"
+        "your restore request was removed or replaced, so it may not run. To see whether a restore \
+         is running, run {status_command}"
     )]
     Superseded { status_command: String },
     #[error(
@@ -180,6 +181,12 @@ impl RestoreRequest<'_> {
             let annotation = cluster.annotations().get(RESTORE_ANNOTATION);
             if annotation.is_some_and(|value| value != self.value) {
                 return Err(self.superseded_error());
+            }
+            if is_about_other_request(&status, self.value, &self.cluster_id) {
+                if annotation.is_none() || status.cluster_id.as_ref() != Some(&self.cluster_id) {
+                    return Err(self.superseded_error());
+                }
+                continue;
             }
             match verdict_on_restore_request(&status, &self.cluster_id) {
                 RestoreRequestState::Accepted => return Ok(()),

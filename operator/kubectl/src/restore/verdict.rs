@@ -53,6 +53,20 @@ pub(super) fn verdict_on_restore_request<'a>(
     pending.map_or(Absent, |it| Pending(&it.message))
 }
 
+/// Whether `status` reports on another restore request than `value`. The operator may still store its verdict on an
+/// earlier request after the plugin has replaced that request.
+pub(super) fn is_about_other_request(
+    status: &EtcdClusterStatus,
+    value: &str,
+    cluster_id: &str,
+) -> bool {
+    let is_replaced = status.cluster_id.as_ref().is_some_and(|id| id != cluster_id);
+    // A completed restore stays in the status, and matters only if it has just replaced the cluster.
+    let restore =
+        status.restore.as_ref().filter(|it| it.phase != RestorePhase::Completed || is_replaced);
+    restore.and_then(|it| it.request.as_ref()).is_some_and(|it| it != value)
+}
+
 /// Whether the `Progressing` or `Degraded` condition has the reason `Restoring`. Both are checked, because
 /// `Progressing` has a different reason during some steps of a restore.
 pub(crate) fn is_restoring(status: &EtcdClusterStatus) -> bool {
@@ -126,5 +140,24 @@ mod tests {
         status.restore =
             Some(operator::api::RestoreStatus { phase, message, ..Default::default() });
         assert_eq!(verdict_on_restore_request(&status, "a"), Rejected("too late"));
+    }
+
+    #[test]
+    fn the_verdict_on_an_earlier_request_is_recognized() {
+        use RestorePhase::{Completed, Rejected, Restoring};
+        for (id, phase, request, expected) in [
+            ("a", Rejected, "a/old", true),
+            ("a", Restoring, "a/old", true),
+            ("b", Completed, "a/old", true),
+            ("a", Completed, "earlier/old", false),
+            ("a", Rejected, "a/new", false),
+            ("b", Completed, "a/new", false),
+        ] {
+            let mut status = status_with(Some(id), "UpToDate", ("False", "AllHealthy"));
+            let request = Some(request.to_owned());
+            status.restore =
+                Some(operator::api::RestoreStatus { phase, request, ..Default::default() });
+            assert_eq!(is_about_other_request(&status, "a/new", "a"), expected, "{status:?}");
+        }
     }
 }

@@ -109,7 +109,7 @@ async fn the_request_of_another_client_is_left_alone() {
     };
     tokio::join!(mock.run_plugin(RESTORE_COMMAND), other_client)
         .0
-        .assert_failed(&["another client"]);
+        .assert_failed(&["removed or replaced"]);
     assert_eq!(mock.annotation("restore"), Some(format!("{CLUSTER_ID}/other")));
 }
 
