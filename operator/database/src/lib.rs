@@ -24,7 +24,7 @@ pub use hash::{HashKvResult, KeyHasher, hash_kv};
 pub use pages::{ReadError, Row};
 pub use read::{Bucket, Database, RowCursor};
 pub use rewrite::{
-    ChangeToReplay, DatabaseRewriteError, DatabaseRewriteOutcome, ReplayStreamFactory,
-    RewriteOptions, rewrite, rewrite_and_replay_later_writes,
+    ChangeToReplay, DatabaseRewriteError, DatabaseRewriteOutcome, FALLBACK_REVISION_BUMP,
+    ReplayStreamFactory, RewriteOptions, rewrite, rewrite_and_replay_later_writes,
 };
 pub use write::{DEFAULT_PAGE_SIZE, DatabaseWriter};

@@ -32,7 +32,7 @@ const MAX_TRACKED_LEASES: usize = 4 << 20;
 /// many revisions after that revision.
 ///
 /// `begin_at` can be too low because it is derived from the clock, which may be wrong.
-const FALLBACK_REVISION_BUMP: i64 = 1_000_000_000;
+pub const FALLBACK_REVISION_BUMP: i64 = 1_000_000_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RewriteOptions {

@@ -1,11 +1,8 @@
 //! Lists and reads a cluster's backups in a store. Clusters that had the same name are kept apart by UID.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
+use chrono::{DateTime, Utc};
 use futures::TryStreamExt;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 use tracing::warn;
@@ -110,14 +107,19 @@ pub(super) struct ClusterBackupFiles {
     pub(super) manifests: Vec<Path>,
     /// The change log files, sorted by first revision. Each restore or quorum recovery starts a separate list.
     pub(super) log: BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>>,
-    all: BTreeSet<Path>,
+    /// When the store last wrote each file.
+    modified: BTreeMap<Path, DateTime<Utc>>,
 }
 
 impl ClusterBackupFiles {
     /// Whether the store has the snapshot file of `backup`. In a replicated bucket, the snapshot may arrive hours after
     /// the backup's manifest.
     pub(super) fn has_snapshot(&self, backup: &StoredBackup) -> bool {
-        self.all.contains(&backup.snapshot_path())
+        self.modified.contains_key(&backup.snapshot_path())
+    }
+
+    pub(super) fn was_uploaded_after(&self, backup: &StoredBackup, other: &StoredBackup) -> bool {
+        self.modified.get(&backup.file) > self.modified.get(&other.file)
     }
 }
 
@@ -141,21 +143,22 @@ pub(super) async fn list_files_by_uid(
     cluster: &ClusterPathInStore,
     prefix: &str,
 ) -> Result<BTreeMap<String, ClusterBackupFiles>, CatalogError> {
-    let mut files: BTreeMap<String, Vec<Path>> = BTreeMap::new();
-    for file in list_cluster_files(store, cluster, prefix).await? {
-        let file = file.location;
+    let mut files: BTreeMap<String, BTreeMap<Path, DateTime<Utc>>> = BTreeMap::new();
+    for ObjectMeta { location: file, last_modified, .. } in
+        list_cluster_files(store, cluster, prefix).await?
+    {
         let uid = file.parts().nth_back(if is_log_file(&file) { 3 } else { 1 });
         if let Some(uid) = uid.map(|it| it.as_ref().to_owned()) {
-            files.entry(uid).or_default().push(file);
+            files.entry(uid).or_default().insert(file, last_modified);
         }
     }
-    let of_cluster = |files: Vec<Path>| {
-        let log = group_log_files_by_history(&files);
-        let manifests = files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX));
+    let of_cluster = |modified: BTreeMap<Path, _>| {
+        let log = group_log_files_by_history(modified.keys());
+        let manifests = modified.keys().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX));
         let mut manifests: Vec<Path> = manifests.cloned().collect();
         // File names start with the timestamp, so this sorts the newest first.
         manifests.sort_by(|one, other| other.filename().cmp(&one.filename()));
-        ClusterBackupFiles { manifests, log, all: files.into_iter().collect() }
+        ClusterBackupFiles { manifests, log, modified }
     };
     let found = files.into_iter().map(|(uid, files)| (uid, of_cluster(files)));
     Ok(found.filter(|(_, it)| !it.manifests.is_empty() || !it.log.is_empty()).collect())

@@ -71,6 +71,13 @@ pub enum BackupFetchError {
     /// The store lacks a snapshot or log file that is needed to restore the latest state.
     #[error(transparent)]
     Incomplete(#[from] LatestStateNotRestorableError),
+    /// The backups' times and revisions disagree about which of them were taken after an in-place restore.
+    #[error(
+        "it is unclear which backup is the latest. Backup {newest} has a later time, but backup \
+         {highest} has a higher revision, and a restore took place between them. Restore a backup \
+         name or a revision instead"
+    )]
+    AmbiguousLatest { newest: String, highest: String },
     #[error("failed to read change log file {0}")]
     Log(String, #[source] ChangeLogReadError),
     /// The backup was taken by a newer minor version of etcd than the one that would restore it.

@@ -2,15 +2,14 @@
 //! since the cluster's last restore or quorum recovery. If a file needed to reach that revision is missing, the search
 //! fails instead of falling back to an older state.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use object_store::ObjectStore;
 
 use super::{
     ArchiveChangeLogJob,
     catalog::{
-        CatalogError, ClusterBackupFiles, StoredBackup, list_files_by_uid, read_manifest,
-        read_manifest_if_valid,
+        ClusterBackupFiles, StoredBackup, list_files_by_uid, read_manifest, read_manifest_if_valid,
     },
     fetch_error::{BackupFetchError, LatestStateNotRestorableError},
     log::RevisionHistoryId,
@@ -53,13 +52,29 @@ pub(super) async fn highest_restorable_revision(
 async fn read_backups(
     store: &Arc<dyn ObjectStore>,
     files: &ClusterBackupFiles,
-) -> Result<Vec<StoredBackup>, CatalogError> {
+) -> Result<Vec<StoredBackup>, BackupFetchError> {
     let Some((newest, older)) = files.manifests.split_first() else { return Ok(Vec::new()) };
     let mut backups = vec![read_manifest(store, newest).await?];
     for file in older {
         backups.extend(read_manifest_if_valid(store, file).await?);
     }
+    check_order_of_restores(&backups, files)?;
     Ok(backups)
+}
+
+/// Fails if the backup with the highest revision belongs to another etcd cluster than the newest backup, unless it was
+/// uploaded later. Earlier builds did not always raise the revision above those of earlier restores.
+fn check_order_of_restores(
+    backups: &[StoredBackup],
+    files: &ClusterBackupFiles,
+) -> Result<(), BackupFetchError> {
+    let (newest, highest) = (&backups[0], newest_backup_since_last_recovery(backups));
+    let cluster_id = |backup| history_id_of(backup).map(|it| it.cluster);
+    if cluster_id(newest) == cluster_id(highest) || files.was_uploaded_after(highest, newest) {
+        return Ok(());
+    }
+    let (newest, highest) = (newest.manifest.name.clone(), highest.manifest.name.clone());
+    Err(BackupFetchError::AmbiguousLatest { newest, highest })
 }
 
 /// Selects the backup and log files that reach the highest revision. `backups` must be non-empty and newest first.
@@ -109,13 +124,17 @@ fn select_latest_state(
     }
 }
 
-/// Returns the backup that was taken after the most quorum recoveries; among several, the one requested last. Request
-/// time alone is not enough, because a backup that was requested before a recovery may have been taken after the
-/// recovery.
+/// Returns the last requested backup since the cluster's last restore and quorum recovery.
+///
+/// A backup's time does not show its history: it is the time of the request, and the clock may have been wrong. Instead,
+/// each restore raises the revision, and each recovery raises a counter.
 fn newest_backup_since_last_recovery(backups: &[StoredBackup]) -> &StoredBackup {
-    let Some(RevisionHistoryId { cluster, .. }) = history_id_of(&backups[0]) else {
-        return &backups[0];
-    };
+    let histories =
+        backups.iter().rev().filter_map(|it| Some((it.manifest.revision, history_id_of(it)?)));
+    let highest = histories
+        .max_by_key(|(revision, _)| *revision)
+        .filter(|_| history_id_of(&backups[0]).is_some());
+    let Some((_, RevisionHistoryId { cluster, .. })) = highest else { return &backups[0] };
     let recoveries = |it: &&StoredBackup| {
         history_id_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
     };
@@ -123,7 +142,8 @@ fn newest_backup_since_last_recovery(backups: &[StoredBackup]) -> &StoredBackup 
 }
 
 /// Returns the highest revision in the orphaned change log files. A file is orphaned if there is no full backup to
-/// replay it onto. Ignores files that end before the newest backup was taken.
+/// replay it onto. Ignores files that end before the newest backup was taken, unless their cluster ID and revision show
+/// that they follow a later restore.
 fn last_revision_in_orphaned_log_files(
     backups: &[StoredBackup],
     files: &ClusterBackupFiles,
@@ -131,8 +151,17 @@ fn last_revision_in_orphaned_log_files(
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));
     let orphans = files.log.iter().filter(|(history, _)| has_no_backup(**history));
-    let spans = orphans.flat_map(|(_, files)| files).map(|(span, _)| span);
-    spans.filter(|span| span.until > newest).map(|span| span.last).max()
+    let highest = backups.iter().map(|it| it.manifest.revision).max()?;
+    let clusters: BTreeSet<u64> =
+        backups.iter().filter_map(history_id_of).map(|it| it.cluster).collect();
+    let is_restored =
+        |history: &RevisionHistoryId| !clusters.is_empty() && !clusters.contains(&history.cluster);
+    let spans =
+        orphans.flat_map(|(history, files)| files.iter().map(move |(span, _)| (history, span)));
+    let later = spans.filter(|(history, span)| {
+        span.until > newest || span.last > highest && is_restored(history)
+    });
+    later.map(|(_, span)| span.last).max()
 }
 
 #[cfg(test)]
@@ -156,6 +185,8 @@ mod tests {
         Log(u32, i64, i64),
         /// A quorum recovery: the objects after it belong to the next history.
         Recovery,
+        /// An in-place restore: the objects after it belong to a new etcd cluster.
+        Restore,
     }
     use StoreFixture::*;
 
@@ -178,6 +209,7 @@ mod tests {
                     put_text_file(&store, &span.file_path(&cluster_dir(), history), "").await;
                 }
                 Recovery => history.recoveries += 1,
+                Restore => history.cluster += 1,
             }
         }
         store
@@ -252,5 +284,27 @@ mod tests {
         let revision = async |objects| latest_state(objects).await.map(|it| it.revision);
         assert_eq!(revision(&[Backup(2, 54), Backup(1, 68)]).await, Ok(68));
         assert_eq!(revision(&[Backup(2, 54), Recovery, Backup(1, 40)]).await, Ok(40));
+    }
+
+    #[tokio::test]
+    async fn a_backup_from_before_a_restore_is_not_the_latest_whatever_its_time() {
+        let revision = async |objects| latest_state(objects).await.map(|it| it.revision);
+        assert_eq!(revision(&[Backup(23, 10), Restore, Backup(2, 1000)]).await, Ok(1000));
+        let with_log = [Backup(23, 10), Restore, Backup(2, 1000), Log(3, 1001, 1005)];
+        assert_eq!(revision(&with_log).await, Ok(1005));
+        let recovered = [Backup(23, 10), Restore, Backup(2, 1000), Recovery, Backup(3, 900)];
+        assert_eq!(revision(&recovered).await, Ok(900));
+    }
+
+    #[tokio::test]
+    async fn a_restore_that_lowered_the_revision_makes_the_latest_state_ambiguous() {
+        let error = latest_state(&[Backup(1, 1000), Restore, Backup(3, 10)]).await;
+        assert!(error.as_ref().is_err_and(|it| it.contains("b3 has a later time")), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn a_log_without_a_backup_is_reported_although_an_earlier_backup_has_a_later_time() {
+        let error = latest_state(&[Backup(23, 10), Restore, Log(3, 1001, 1005)]).await;
+        assert!(error.as_ref().is_err_and(|it| it.contains("1005")), "{error:?}");
     }
 }

@@ -127,6 +127,8 @@ pub struct RestoreSource {
     pub by_name: bool,
     /// The point-in-time recovery target, or `None` to restore the backup as it is.
     pub to: Option<RestoreTarget>,
+    /// The highest revision that is known to be backed up from the cluster that this restore replaces.
+    pub old_cluster_revision: Option<i64>,
     /// The size of the backup in bytes, if known.
     pub size: Option<i64>,
     /// The newest etcd version that may have written the backup, if known.

@@ -118,8 +118,12 @@ impl Executor<'_> {
             return Ok(claimed);
         }
         let now = self.backend.clock.now();
-        let source =
-            RestoreSource { size: expected_database_bytes(source, observed), ..source.clone() };
+        let backed_up = observed.status.backup.as_ref().and_then(|it| it.revision);
+        let source = RestoreSource {
+            size: expected_database_bytes(source, observed),
+            old_cluster_revision: backed_up.max(observed.status.logged_revision),
+            ..source.clone()
+        };
         let pod = restore_pod(self.desired, image, self.agent_variables, &source, now);
         let pod = with_pull_policy(pod, self.agent_pull_policy);
         let name = restore_pod_name(&self.desired.identity);

@@ -18,6 +18,7 @@ use crate::{
         desired::{Desired, RestoreSource},
         identity::{ClusterIdentity, DATA_MOUNT, data_dir},
     },
+    database::FALLBACK_REVISION_BUMP,
     resources::{
         backup::{
             agent_keys::mount_decryption_keys,
@@ -249,14 +250,24 @@ fn agent_fetch_arguments(
     if source.through_log {
         arguments.extend(to_strings(["--named", &source.backup]));
     }
-    // Start above any revision that clients may have seen, even after earlier restores: no etcd sustains 10,000 writes
-    // per second. The value has 14 digits because Lua's JSON rounds longer ones, and a watch from a rounded revision
-    // misses events. Drills keep the exact revision, because they compare it.
+    // Drills keep the exact revision, because they compare it.
     if !source.exact {
-        let begin_at = (now.as_microsecond() / 100).to_string();
+        let begin_at = first_revision_after_restore(source.old_cluster_revision, now).to_string();
         arguments.extend(to_strings(["--begin-at", &begin_at]));
     }
     arguments
+}
+
+/// Returns a revision above any that clients may have seen, even after earlier restores. The search for the latest
+/// backup relies on that too.
+///
+/// It is derived from the clock, because no etcd sustains 10,000 writes per second. The value has 14 digits because Lua's
+/// JSON rounds longer ones, and a watch from a rounded revision misses events.
+fn first_revision_after_restore(old_cluster_revision: Option<i64>, now: Timestamp) -> i64 {
+    let from_clock = now.as_microsecond() / 100;
+    // The clock is behind now, or was ahead during an earlier restore.
+    let ahead_of_clock = old_cluster_revision.filter(|it| *it >= from_clock);
+    ahead_of_clock.map_or(from_clock, |it| it.saturating_add(FALLBACK_REVISION_BUMP))
 }
 
 fn etcdutl_restore_arguments(
@@ -272,4 +283,18 @@ fn etcdutl_restore_arguments(
     arguments.extend(to_strings(["--initial-cluster-token", &token]));
     arguments.extend(to_strings(["--initial-advertise-peer-urls", &url]));
     arguments
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_raises_the_revision_although_the_clock_was_set_back() {
+        let now = Timestamp::constant(1_800_000_000, 0);
+        let first = first_revision_after_restore(Some(500), now);
+        assert_eq!(first, 18_000_000_000_000);
+        let earlier = Timestamp::constant(1_700_000_000, 0);
+        assert!(first_revision_after_restore(Some(first + 500), earlier) > first + 1_000_000);
+    }
 }
