@@ -122,7 +122,9 @@ async fn find_matching_backups(
 ) -> Result<Vec<BackupAndLogToRestore>, BackupFetchError> {
     let is_named = query.is_for_named_backup();
     if !is_named && query.to.is_none() && !query.through_log {
-        let found = latest::find_latest_state(store, files).await?;
+        let found =
+            latest::find_latest_state(store, files, |it| query.is_etcd_version_compatible(it))
+                .await?;
         return Ok(found.into_iter().collect());
     }
     let mut backups = Vec::new();

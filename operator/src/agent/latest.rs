@@ -24,9 +24,12 @@ use crate::restorable::{RestorableRevisions, RevisionGap, RevisionsInBackupsAndV
 pub(super) async fn find_latest_state(
     store: &Arc<dyn ObjectStore>,
     files: &ClusterBackupFiles,
+    is_readable: impl Fn(&StoredBackup) -> bool,
 ) -> Result<Option<BackupAndLogToRestore>, BackupFetchError> {
     let backups = read_backups(store, files).await?;
-    Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
+    Ok((!backups.is_empty())
+        .then(|| select_latest_state(backups, files, is_readable))
+        .transpose()?)
 }
 
 /// Returns the highest revision that can be restored from the backup store for `job.cluster`.
@@ -43,7 +46,7 @@ pub(super) async fn highest_restorable_revision(
     backups.first()?;
     history_id_of(newest_backup_since_last_recovery(&backups))
         .filter(|it| it.recoveries == job.recoveries)?;
-    select_latest_state(backups, &files)
+    select_latest_state(backups, &files, |_| true)
         .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_revision_and_time().revision))
 }
 
@@ -81,6 +84,7 @@ fn check_order_of_restores(
 fn select_latest_state(
     mut backups: Vec<StoredBackup>,
     files: &ClusterBackupFiles,
+    is_readable: impl Fn(&StoredBackup) -> bool,
 ) -> Result<BackupAndLogToRestore, LatestStateNotRestorableError> {
     let newest = newest_backup_since_last_recovery(&backups).clone();
     if let Some(known) = last_revision_in_orphaned_log_files(&backups, files) {
@@ -107,7 +111,9 @@ fn select_latest_state(
         let later = missing.iter().filter(move |it| Some(it.manifest.revision) > revision);
         later.map(|it| it.manifest.name.clone())
     };
-    let base = complete.into_iter().max_by_key(|it| (it.manifest.revision, it.manifest.time));
+    let last_range_start = restorable.ranges.last().map_or(0, |it| *it.start());
+    let reaching = complete.into_iter().filter(|it| it.manifest.revision >= last_range_start);
+    let base = choose_base_backup(reaching.collect(), is_readable);
     match (restorable.gap_after_newest_restorable_revision(), base) {
         (None, Some(base)) => {
             let skipped = missing_after(Some(base.manifest.revision)).collect();
@@ -122,6 +128,20 @@ fn select_latest_state(
             Err(LatestStateNotRestorableError { gap, backup: missing_after(gap.restorable).next() })
         }
     }
+}
+
+/// Returns the backup with the highest revision. If etcd cannot read that one, as after a downgrade, prefers an earlier
+/// one that `is_readable`. Both must agree on authentication, because the log does not record that it was enabled.
+fn choose_base_backup(
+    mut backups: Vec<StoredBackup>,
+    is_readable: impl Fn(&StoredBackup) -> bool,
+) -> Option<StoredBackup> {
+    backups.sort_by_key(|it| (it.manifest.revision, it.manifest.time));
+    let last = backups.last()?;
+    let can_replace_last = |it: &&StoredBackup| {
+        is_readable(it) && it.manifest.authentication == last.manifest.authentication
+    };
+    Some(backups.iter().rfind(can_replace_last).unwrap_or(last).clone())
 }
 
 /// Returns the last requested backup since the cluster's last restore and quorum recovery.
@@ -219,7 +239,7 @@ mod tests {
         let store = store_with(objects).await;
         let cluster = "shop/demo/u".parse().expect("a name");
         let clusters = list_files_by_uid(&store, &cluster, "").await.expect("a listing");
-        let found = find_latest_state(&store, &clusters["u"]).await;
+        let found = find_latest_state(&store, &clusters["u"], |_| true).await;
         Ok(found.map_err(|why| why.to_string())?.expect("a backup").restored_revision_and_time())
     }
 
@@ -306,5 +326,33 @@ mod tests {
     async fn a_log_without_a_backup_is_reported_although_an_earlier_backup_has_a_later_time() {
         let error = latest_state(&[Backup(23, 10), Restore, Log(3, 1001, 1005)]).await;
         assert!(error.as_ref().is_err_and(|it| it.contains("1005")), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn after_a_downgrade_the_log_is_replayed_onto_a_backup_that_etcd_can_read() {
+        for (log_end, authentication, expected) in
+            [(25, None, ("older", 25)), (15, None, ("b3", 20)), (25, Some(false), ("b3", 25))]
+        {
+            let store = store_with(&[Backup(1, 10), Log(2, 11, log_end), Backup(3, 20)]).await;
+            let mut manifest = manifest_json("older", time_at_hour(1), 10, TEST_HISTORY_ID);
+            manifest["etcdVersion"] = "3.5.26".into();
+            manifest["authentication"] = authentication.into();
+            put_text_file(&store, &cluster_dir().join("20261220T010000Z-10-b.json"), manifest)
+                .await;
+            let query = crate::agent::find::BackupQuery {
+                from: crate::agent::LATEST_BACKUP,
+                by_name: false,
+                to: None,
+                prefix: "",
+                reader: "3.5.26".parse().ok(),
+                through_log: false,
+                keys: &Default::default(),
+            };
+            let cluster = "shop/demo/u".parse().expect("a name");
+            let found = crate::agent::find::select_backup(&store, &query, &cluster).await;
+            let found = found.expect("a backup");
+            let revision = found.restored_revision_and_time().revision;
+            assert_eq!((found.stored.manifest.name.as_str(), revision), expected);
+        }
     }
 }
