@@ -118,6 +118,11 @@ pub(super) fn backup_file_stem(time: Timestamp, revision: i64, name: &str) -> St
     format!("{time}-{revision:019}-{}", hash_backup_name(name))
 }
 
+/// Returns the revision in the name of a backup's snapshot or manifest.
+pub(super) fn revision_in_file_name(file: &Path) -> Option<i64> {
+    file.filename()?.split('-').nth(1)?.parse().ok()
+}
+
 fn hash_backup_name(name: &str) -> String {
     hex::encode(&Sha256::digest(name)[..4])
 }

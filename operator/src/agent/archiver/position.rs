@@ -1,7 +1,7 @@
 //! Finds the revision from which the log archiver resumes. That revision is read from the store, so each run continues
 //! where the previous one ended.
 
-use std::sync::Arc;
+use std::{cmp::Reverse, sync::Arc};
 
 use futures::TryStreamExt;
 use jiff::Timestamp;
@@ -15,8 +15,9 @@ use crate::{
         log::{
             BackupLogEntry, LogFileRange, RevisionHistoryId, RevisionPutsFingerprint, read_entries,
         },
-        manifest::MANIFEST_SUFFIX,
+        manifest::{MANIFEST_SUFFIX, revision_in_file_name},
         packing::stream_raw_file,
+        selection::history_id_of,
     },
     restorable::{RestorableRevisions, RevisionsInBackupsAndVolumes},
 };
@@ -130,6 +131,7 @@ pub(super) async fn newest_backup_revision(
     Ok(position_of_newest_backup(store, &files, history).await?.map(|it| it.last))
 }
 
+/// Returns the position of the backup with the highest revision in `history`, among those that have their snapshot.
 async fn position_of_newest_backup(
     store: &Arc<dyn ObjectStore>,
     files: &[Path],
@@ -137,12 +139,12 @@ async fn position_of_newest_backup(
 ) -> Result<Option<ResumePosition>, ArchiverError> {
     let mut manifests: Vec<&Path> =
         files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)).collect();
-    // File names start with the timestamp, so this sorts the newest first.
-    manifests.sort_by(|one, other| other.filename().cmp(&one.filename()));
+    // A backup's time is that of its request, and may come from a wrong clock.
+    manifests.sort_by_key(|it| Reverse((revision_in_file_name(it), it.filename())));
     for file in manifests {
         let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
-        let backup = stored.manifest;
-        if backup.history == Some(history.to_string()) {
+        if history_id_of(&stored) == Some(history) && files.contains(&stored.snapshot_path()) {
+            let backup = stored.manifest;
             let position =
                 ResumePosition::new(backup.revision, backup.time, ArchiverResumeMode::Backup);
             return Ok(Some(ResumePosition { made_by: Some(backup.etcd_version), ..position }));
@@ -171,9 +173,28 @@ async fn read_writes_at_revision(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::fixtures::{
-        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
+    use crate::agent::{
+        fixtures::{
+            TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
+            time_at_hour,
+        },
+        manifest::backup_file_stem,
     };
+
+    async fn put_backup(
+        store: &Arc<dyn ObjectStore>,
+        hour: u32,
+        revision: i64,
+        has_snapshot: bool,
+    ) {
+        let time = time_at_hour(hour);
+        let stem = backup_file_stem(time, revision, "b");
+        let manifest = manifest_json("b", time, revision, TEST_HISTORY_ID);
+        put_text_file(store, &cluster_dir().join(format!("{stem}.json")), manifest).await;
+        if has_snapshot {
+            put_text_file(store, &cluster_dir().join(format!("{stem}.db")), "x").await;
+        }
+    }
 
     /// The position in a store with one backup and these log files, none of which can be read.
     async fn position_in_store(
@@ -181,8 +202,7 @@ mod tests {
         log: &[(i64, i64)],
     ) -> Result<(i64, ArchiverResumeMode), ArchiverError> {
         let (store, until) = (memory_store(), Timestamp::UNIX_EPOCH);
-        let file = cluster_dir().join("19700101T000000Z-1-b.json");
-        put_text_file(&store, &file, manifest_json("b", until, backup, TEST_HISTORY_ID)).await;
+        put_backup(&store, 0, backup, true).await;
         for &(first, last) in log {
             let span = LogFileRange { first, last, until };
             let file = span.file_path(&cluster_dir(), TEST_HISTORY_ID);
@@ -209,5 +229,16 @@ mod tests {
         assert!(position_in_store(10, &log).await.expect_err("unreadable").needs_full_backup());
         let replaced = position_in_store(25, &log).await.expect("found");
         assert_eq!(replaced, (25, ArchiverResumeMode::Backup));
+    }
+
+    #[tokio::test]
+    async fn the_newest_backup_is_the_complete_one_with_the_highest_revision() {
+        let (store, folder) = (memory_store(), cluster_dir());
+        let newest = async || newest_backup_revision(&store, &folder, TEST_HISTORY_ID).await;
+        put_backup(&store, 3, 90, false).await;
+        assert_eq!(newest().await.expect("a listing"), None, "the snapshot is missing");
+        put_backup(&store, 23, 10, true).await;
+        put_backup(&store, 2, 60, true).await;
+        assert_eq!(newest().await.expect("a listing"), Some(60));
     }
 }
