@@ -13,9 +13,16 @@ use croner::{
     parser::{CronParser, Seconds, Year},
     time::days_in_month,
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 const MAX_SCHEDULE_CHARS: usize = 255;
+
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_hours(1);
+
+/// Whether `recorded` is so far after `now` that the clock must have jumped.
+pub(crate) fn is_from_clock_jump(recorded: Timestamp, now: Timestamp) -> bool {
+    recorded.duration_since(now) > MAX_CLOCK_SKEW
+}
 
 /// A parsed five-field cron schedule.
 #[derive(Clone, Debug)]

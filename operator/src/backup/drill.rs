@@ -6,9 +6,9 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Schedule, schedule::is_from_clock_jump};
+use super::Schedule;
 use crate::{
-    api::DrillStatus,
+    api::{DrillStatus, schedule::is_from_clock_jump},
     observe::{DrillCluster, ObservedBackupState},
 };
 

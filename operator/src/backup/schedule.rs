@@ -1,19 +1,12 @@
 //! Determines when a scheduled backup is due.
 
-use jiff::{SignedDuration, Timestamp, tz::TimeZone};
+use jiff::{Timestamp, tz::TimeZone};
 
 pub use crate::api::schedule::Schedule;
-use crate::observe::ObservedBackupState;
+use crate::{api::schedule::is_from_clock_jump, observe::ObservedBackupState};
 
 /// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
 pub(crate) const SCHEDULED_BACKUP_ANNOTATION: &str = "etcd.etcd.io/scheduled";
-
-const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_hours(1);
-
-/// Whether `recorded` is so far after `now` that the clock must have jumped.
-pub(super) fn is_from_clock_jump(recorded: Timestamp, now: Timestamp) -> bool {
-    recorded.duration_since(now) > MAX_CLOCK_SKEW
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueBackup {

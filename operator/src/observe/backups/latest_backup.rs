@@ -14,7 +14,7 @@ use kube::{ResourceExt, runtime::watcher::Event};
 
 use super::{agents::is_agent_running, pre_restore_backup::PRE_RESTORE_BACKUP_ANNOTATION};
 use crate::{
-    api::EtcdBackup,
+    api::{BackupStatus, EtcdBackup, schedule::is_from_clock_jump},
     cluster::identity::ClusterIdentity,
     k8s::indexed_store::IndexedStore,
     observe::LogArchiverPodView,
@@ -136,6 +136,35 @@ impl LatestBackupTracker {
         let since = earlier.map(|(_, since)| since).or(pod.and_then(|it| it.silent_since))?;
         stalls.insert(key, (identity.uid.clone(), since));
         Some(since)
+    }
+
+    /// Corrects the time of the cluster's latest backup if it is in the future, because no later backup could replace
+    /// it. The first correction uses `now`. It is needed again after each relist, and then uses the time in `status`.
+    pub(super) fn correct_backup_time_after_clock_jump(
+        &self,
+        identity: &ClusterIdentity,
+        status: Option<&BackupStatus>,
+        now: Timestamp,
+    ) {
+        let key = (identity.namespace.clone(), identity.name.clone());
+        let mut known = self.lock();
+        let is_in_future = |time| is_from_clock_jump(time, now);
+        let Some(latest) =
+            known.clusters.get_mut(&key).filter(|it| it.completed.is_some_and(is_in_future))
+        else {
+            return;
+        };
+        let recorded = status
+            .and_then(|it| Some((&it.last, it.time.as_ref()?.0)))
+            .filter(|(_, time)| !is_in_future(*time));
+        latest.time = match recorded {
+            // Without a time, the later backup in the status takes precedence.
+            Some((name, time)) => Some(time).filter(|_| *name == latest.name),
+            None => Timestamp::from_second(now.as_second()).ok(),
+        };
+        (latest.completed, latest.last_other) = (latest.time, latest.time);
+        latest.for_log.retain(|it| !is_in_future(*it));
+        latest.failing.take_if(|(created, _)| is_in_future(*created));
     }
 
     fn lock(&self) -> MutexGuard<'_, BackupStateByCluster> {
@@ -459,5 +488,36 @@ mod tests {
                 known.correct_request_time_for_clock_skew(&identity, reported.map(at), at(now));
             assert_eq!(clamped, expected.map(at));
         }
+    }
+
+    #[test]
+    fn a_backup_from_a_clock_jump_does_not_hide_later_ones() {
+        let (identity, tracker) = (ClusterIdentity::example(), LatestBackupTracker::default());
+        let record = |name, time: &str| {
+            let mut completed = backup(name, time, json!({"completed": time}));
+            completed.metadata.namespace = Some(identity.namespace.clone());
+            tracker.record_backup(&completed);
+        };
+        let now = "2026-12-20T05:00:00Z".parse().expect("a time");
+        let latest = |status: Option<(&str, &str)>| {
+            let status = status.map(|(last, time)| json!({"last": last, "time": time}));
+            let status =
+                status.map(|it| serde_json::from_value::<BackupStatus>(it).expect("a status"));
+            tracker.correct_backup_time_after_clock_jump(&identity, status.as_ref(), now);
+            let latest = tracker.latest_for_cluster(&identity).expect("a backup");
+            Some(format!("{} {}", latest.name?, latest.time?.strftime("%R")))
+        };
+        let (future, corrected, later) =
+            ("2030-01-01T00:00:00Z", "2026-12-20T04:00:00Z", "2026-12-20T04:30:00Z");
+        for (status, expected) in [
+            (("jumped", future), Some("jumped 05:00")),
+            (("next", later), None),
+            (("jumped", corrected), Some("jumped 04:00")),
+        ] {
+            record("jumped", future);
+            assert_eq!(latest(Some(status)).as_deref(), expected, "{status:?}");
+        }
+        record("next", later);
+        assert_eq!(latest(None).as_deref(), Some("next 04:30"));
     }
 }

@@ -17,7 +17,10 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{ContinuousBackupView, LatestBackup, ObjectCaches};
 use crate::{
-    api::{BackupOptions, DrillStatus, EtcdCluster, EtcdClusterStatus, version::EtcdVersion},
+    api::{
+        BackupOptions, BackupStatus, DrillStatus, EtcdCluster, EtcdClusterStatus,
+        schedule::is_from_clock_jump, version::EtcdVersion,
+    },
     cluster::{desired::Desired, identity::ClusterIdentity},
 };
 
@@ -74,19 +77,8 @@ impl ObservedBackupState {
         let options = cluster.spec.backup.clone()?;
         let created = cluster.metadata.creation_timestamp.as_ref();
         let known = status.backup.as_ref();
-        let mut latest = stores.latest_backups.latest_for_cluster(&desired.identity);
-        // The status still records a backup whose EtcdBackup was deleted.
-        if let Some((known, time)) = known.and_then(|it| Some((it, it.time.as_ref()?.0)))
-            && latest.as_ref().and_then(|it| it.time).is_none_or(|it| it < time)
-        {
-            let latest = latest.get_or_insert_default();
-            latest.name = known.last.clone();
-            latest.time = Some(time);
-            latest.revision = known.revision;
-            latest.has_own_store = false;
-            latest.store_url = None;
-            latest.before_restore = None;
-        }
+        tracker.correct_backup_time_after_clock_jump(identity, known, now);
+        let latest = with_backup_from_status(tracker.latest_for_cluster(identity), known, now);
         let before_upgrade =
             backup_required_before_version_change(desired, status, latest.as_ref(), now);
         Some(Self {
@@ -100,6 +92,32 @@ impl ObservedBackupState {
             drill: known.and_then(|it| it.drill.clone()).unwrap_or_default(),
         })
     }
+}
+
+/// Replaces `latest` with the backup in the status if that is later. The status still records a backup whose EtcdBackup
+/// was deleted. A time from a clock jump counts as `now`, so that the next backup is later.
+fn with_backup_from_status(
+    latest: Option<LatestBackup>,
+    status: Option<&BackupStatus>,
+    now: Timestamp,
+) -> Option<LatestBackup> {
+    let Some((status, time)) = status.and_then(|it| Some((it, it.time.as_ref()?.0))) else {
+        return latest;
+    };
+    let latest = latest.unwrap_or_default();
+    let is_in_future = is_from_clock_jump(time, now);
+    if latest.time.is_some_and(|it| it >= time || is_in_future) {
+        return Some(latest);
+    }
+    Some(LatestBackup {
+        name: status.last.clone(),
+        time: if is_in_future { Timestamp::from_second(now.as_second()).ok() } else { Some(time) },
+        revision: status.revision,
+        has_own_store: false,
+        store_url: None,
+        before_restore: None,
+        ..latest
+    })
 }
 
 /// A backup that must complete before the cluster changes to another etcd version.
@@ -277,5 +295,18 @@ mod tests {
             let pending = pending_pre_upgrade_backup(&identity, target, &latest, true);
             assert_eq!(pending.map(|it| it.is_repeat), Some(is_repeat), "{existing}");
         }
+    }
+
+    #[test]
+    fn a_recorded_time_from_a_clock_jump_does_not_outlast_the_next_backup() {
+        let at = |time: &str| time.parse::<Timestamp>().ok();
+        let status = serde_json::json!({"last": "jumped", "time": "2030-01-01T00:00:00Z"});
+        let status: BackupStatus = serde_json::from_value(status).expect("a status");
+        let now = at("2026-12-20T07:00:00Z").expect("a time");
+        let alone = with_backup_from_status(None, Some(&status), now).expect("a backup");
+        assert_eq!((alone.name.as_deref(), alone.time), (Some("jumped"), Some(now)));
+        let next =
+            Some(LatestBackup { time: at("2026-12-20T06:00:00Z"), ..LatestBackup::default() });
+        assert_eq!(with_backup_from_status(next.clone(), Some(&status), now), next);
     }
 }
