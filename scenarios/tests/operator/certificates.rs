@@ -10,7 +10,10 @@ use kube::{
 use operator::{
     api::EtcdUser,
     explain::explain,
-    tls::{ActiveCertificates, ClusterCas, DesiredCertificates, TlsClient},
+    tls::{
+        ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates, ExternalCertificate,
+        TlsClient, split_pem_bundle,
+    },
 };
 use serde_json::{Value, json};
 use simulator::{determinism::simulate, world::CallCounter};
@@ -245,6 +248,40 @@ fn immutable_user_secret_holds_back_only_the_ca_rotation() {
         secrets.delete("billing-etcd", &DeleteParams::default()).await.expect("deleted");
         stage.wait_for_certificates_condition("True", "").await;
         assert!(active().await != before, "the rotation must continue");
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn dns_names_stay_while_an_etcd_user_keeps_tls_enabled() {
+    let run = simulate(26, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let _operator = stage.operator("only");
+        stage.create("demo", 1).await;
+        stage.edit(json!({"tls": {"dnsNames": ["etcd.example.com"]}})).await;
+        stage.until("demo", |status| status["tls"]["peers"] == "Secure").await;
+        stage.until_ready(1).await;
+        stage.create_billing_user().await;
+        let secrets: Api<Secret> = Api::default_namespaced(stage.user.clone());
+        let pem = async |key: &str| {
+            let mut data = secrets.get("demo-tls").await.expect("a Secret").data.expect("data");
+            String::from_utf8(data.remove(key).expect("the key").0).expect("PEM")
+        };
+        let before = pem("tls.crt").await;
+
+        stage.edit(json!({"tls": null})).await;
+        stage.wait_for_certificates_condition("False", "first delete the EtcdUser").await;
+        secrets.delete("demo-ca", &DeleteParams::default()).await.expect("deleted");
+        let started = Instant::now();
+        while pem("tls.crt").await == before {
+            assert!(started.elapsed().as_secs() < 1800, "the certificate must be reissued");
+            sleep(std::time::Duration::from_secs(10)).await;
+        }
+        let server = CertKeyPair { certificate: pem("tls.crt").await, key: pem("tls.key").await };
+        let authorities = split_pem_bundle(&pem("ca.crt").await);
+        let reissued = ExternalCertificate { server, authorities };
+        let names = ["etcd.example.com".to_owned()];
+        reissued.validate_for_names(&names, stage.sim.world.clock().now()).expect("the name");
     });
     run.expect("a simulation");
 }

@@ -49,7 +49,7 @@ impl CertificateReconciler<'_> {
         Ok(ExternalCertificateState { own, problem, is_awaited })
     }
 
-    fn is_tls_disabled_in_spec(&self) -> bool {
+    pub(super) fn is_tls_disabled_in_spec(&self) -> bool {
         self.cluster.spec.tls.as_ref().is_none_or(|it| it.mode == TlsMode::Disabled)
     }
 

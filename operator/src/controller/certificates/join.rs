@@ -32,7 +32,7 @@ pub(super) struct JoinSecretSettings<'a> {
     /// The name in `spec.bootstrap.join.secretRef`.
     pub(super) secret: Option<&'a str>,
     pub(super) is_bootstrapped: bool,
-    is_guest: bool,
+    has_joined: bool,
     has_external_members: bool,
     /// Whether the operator assumes that there are external members (ones that it does not run), but has not seen any.
     /// This is the case after the cluster adopts existing PVCs, until it has quorum and the member list can be read.
@@ -45,16 +45,16 @@ pub(super) struct JoinSecretSettings<'a> {
 impl<'a> JoinSecretSettings<'a> {
     pub(super) fn new(cluster: &'a EtcdCluster, has_others: bool) -> Self {
         // An older CRD prunes `status.guest`.
-        let is_guest = cluster.status.as_ref().is_some_and(|it| it.guest)
+        let has_joined = cluster.status.as_ref().is_some_and(|it| it.guest)
             || has_others && cluster.join_secret_name().is_some() && was_pruned_by_old_crd(cluster);
         let tls = cluster.status.as_ref().and_then(|it| it.tls.as_ref());
         Self {
             has_peer_tls: tls.is_some_and(|it| it.peers == PeerConnections::Secure),
             secret: cluster.join_secret_name(),
             is_bootstrapped: cluster.is_bootstrapped(),
-            is_guest,
-            has_external_members: has_others || is_guest,
-            is_membership_unknown: is_guest && !has_others,
+            has_joined,
+            has_external_members: has_others || has_joined,
+            is_membership_unknown: has_joined && !has_others,
             trusts_clients: cluster.spec.tls.as_ref().and_then(|it| it.trust_joined_ca_for_clients),
         }
     }
@@ -67,7 +67,7 @@ impl<'a> JoinSecretSettings<'a> {
 
     /// Whether `credentials` lacks the peer CAs that this cluster's members need to talk to the external members.
     fn lacks_peer_cas(&self, credentials: &JoinCredentials) -> bool {
-        let needs_them = self.is_bootstrapped && self.is_guest && self.has_peer_tls;
+        let needs_them = self.is_bootstrapped && self.has_joined && self.has_peer_tls;
         needs_them && credentials.cas.peers.is_empty()
     }
 
@@ -111,7 +111,7 @@ impl<'a> JoinSecretSettings<'a> {
             return *target;
         }
         // External members that were added to this cluster have server certificates from its old CA.
-        let members_show = target.members_show && self.is_guest;
+        let members_show = target.members_show && self.has_joined;
         DesiredCertificates { members_know: false, members_show, ..*target }
     }
 
@@ -137,15 +137,17 @@ impl<'a> JoinSecretSettings<'a> {
     }
 
     /// Returns the external cluster's CAs from `credentials`. Omits the client CAs if
-    /// `spec.tls.trustJoinedCAForClients` is false.
+    /// `spec.tls.trustJoinedCAForClients` is false, and those that `to_preserve` no longer accepts.
     pub(super) fn external_cas_to_trust(
         &self,
         credentials: &JoinCredentials,
+        to_preserve: Option<&ActiveCertificates>,
     ) -> CaCertsOfJoinedCluster {
         let mut cas = credentials.cas.clone();
-        if self.trusts_clients == Some(false) {
-            cas.clients.clear();
-        }
+        cas.clients.retain(|ca| {
+            self.trusts_clients != Some(false)
+                && to_preserve.is_none_or(|it| it.accepted.contains(ca))
+        });
         cas
     }
 
@@ -159,7 +161,9 @@ impl<'a> JoinSecretSettings<'a> {
     ) -> Option<String> {
         let is_postponed = self.must_postpone_ca_rotation(active, target);
         let postponed = is_postponed.then(|| ROTATION_POSTPONED_MESSAGE.to_owned());
-        let warnings = postponed.into_iter().chain(self.external_client_ca_warning(credentials));
+        let is_trusted = target.joined.is_some_and(|it| !it.clients.is_empty());
+        let trusted = self.external_client_ca_warning(credentials).filter(|_| is_trusted);
+        let warnings = postponed.into_iter().chain(trusted);
         warnings.reduce(|a, b| format!("{a}. Also, {b}"))
     }
 
@@ -193,7 +197,7 @@ impl CertificateReconciler<'_> {
         let (next, problem) = match provided {
             Some(Ok(provided)) if join.can_replace_cas_without_rotation(stored) => (provided, None),
             // The TLS Secret was deleted, and the copy with it.
-            Some(Ok(provided)) if active.is_none() && join.is_guest => (provided, None),
+            Some(Ok(provided)) if active.is_none() && join.has_joined => (provided, None),
             Some(Ok(provided)) if active.is_none() => {
                 (provided.without_keys_and_password(&[]).merged_with_edited_secret(provided), None)
             }
@@ -237,23 +241,50 @@ impl CertificateReconciler<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tls::ClusterCas;
 
     #[test]
-    fn only_a_guest_with_peer_tls_needs_the_joined_peer_cas() {
-        let guest = JoinSecretSettings {
+    fn only_a_joined_cluster_with_peer_tls_needs_the_joined_peer_cas() {
+        let joined = JoinSecretSettings {
             secret: None,
             is_bootstrapped: true,
-            is_guest: true,
+            has_joined: true,
             has_external_members: true,
             is_membership_unknown: false,
             has_peer_tls: true,
             trusts_clients: None,
         };
         let mut credentials = JoinCredentials::default();
-        assert!(guest.lacks_peer_cas(&credentials));
-        assert!(!JoinSecretSettings { is_guest: false, ..guest }.lacks_peer_cas(&credentials));
-        assert!(!JoinSecretSettings { has_peer_tls: false, ..guest }.lacks_peer_cas(&credentials));
+        assert!(joined.lacks_peer_cas(&credentials));
+        assert!(!JoinSecretSettings { has_joined: false, ..joined }.lacks_peer_cas(&credentials));
+        assert!(!JoinSecretSettings { has_peer_tls: false, ..joined }.lacks_peer_cas(&credentials));
         credentials.cas.peers.push("a CA".to_owned());
-        assert!(!guest.lacks_peer_cas(&credentials));
+        assert!(!joined.lacks_peer_cas(&credentials));
+    }
+
+    #[test]
+    fn a_retired_client_ca_stays_retired_while_the_tls_settings_are_removed() {
+        let now = jiff::Timestamp::constant(1_800_000_000, 0);
+        let (signers, names) = (ClusterCas::new("demo", now).expect("CAs"), ["demo".to_owned()]);
+        let mut active = ActiveCertificates::issue_for_new_cluster(&DesiredCertificates {
+            signers: &signers,
+            own: None,
+            joined: None,
+            names: &names,
+            peer_names: &names,
+            members_know: true,
+            members_show: true,
+            now,
+        })
+        .expect("certificates");
+        let mut credentials = JoinCredentials::default();
+        credentials.cas.clients.push("the old CA".to_owned());
+        let cluster = EtcdCluster::new("demo", serde_json::from_str("{}").expect("a spec"));
+        let settings = JoinSecretSettings::new(&cluster, false);
+        let trusted =
+            |active: Option<&_>| settings.external_cas_to_trust(&credentials, active).clients.len();
+        assert_eq!((trusted(None), trusted(Some(&active))), (1, 0));
+        active.accepted.push("the old CA".to_owned());
+        assert_eq!(trusted(Some(&active)), 1);
     }
 }

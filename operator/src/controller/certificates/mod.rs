@@ -256,8 +256,8 @@ impl CertificateReconciler<'_> {
         let ExternalCertificateState { own, problem, is_awaited } =
             self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
         let policy = self.external_ca_policy(before.as_ref(), &joined, &signers);
-        let (names, peer_names) = (self.server_certificate_names(), identity.member_dns_names());
-        let joined_cas = self.join.external_cas_to_trust(&joined);
+        let (names, joined_cas) = self.server_names_and_joined_cas(before.as_ref(), &joined)?;
+        let peer_names = identity.member_dns_names();
         let target = DesiredCertificates {
             signers: &signers,
             own: own.as_ref(),
@@ -295,6 +295,21 @@ impl CertificateReconciler<'_> {
         let settled = settled && published.without.is_empty() && published.rejection.is_none();
         published.report_problems(&mut certificates);
         Ok((certificates, self.decide_how_soon_to_recheck(settled, &next, &target, policy)))
+    }
+
+    /// Returns the names for the server certificate, and the CAs to trust from a joined cluster. A refused edit that turns
+    /// off TLS has removed the settings for both, so they are then taken from the `active` certificates.
+    fn server_names_and_joined_cas(
+        &self,
+        active: Option<&ActiveCertificates>,
+        joined: &JoinCredentials,
+    ) -> Result<(Vec<String>, CaCertsOfJoinedCluster), TlsError> {
+        let to_preserve = active.filter(|_| self.is_tls_disabled_in_spec());
+        let names = match to_preserve {
+            Some(active) => active.server_names()?,
+            None => self.server_certificate_names(),
+        };
+        Ok((names, self.join.external_cas_to_trust(joined, to_preserve)))
     }
 
     fn decide_how_soon_to_recheck(

@@ -55,6 +55,10 @@ impl ActiveCertificates {
         pairs.chain(gateway).all(CertKeyPair::is_well_formed) && !self.accepted.is_empty()
     }
 
+    pub(crate) fn server_names(&self) -> Result<Vec<String>, TlsError> {
+        Ok(subject_alt_names(&self.server.certificate)?.into_iter().collect())
+    }
+
     /// Builds the operator's TLS client, which expects the first of `preferred_names` that the server certificate
     /// covers. Falls back to the certificate's own names, because members still serve it after those have left the spec.
     pub(crate) fn build_operator_client(

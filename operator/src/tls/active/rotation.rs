@@ -160,7 +160,7 @@ impl ActiveCertificates {
             let joined = joined_peer_signer.filter(|ca| pair.is_signed_by(&ca.certificate));
             renew_if_due(pair, joined.or(own), subject, now)
         };
-        let names: Vec<String> = subject_alt_names(&self.server.certificate)?.into_iter().collect();
+        let names = self.server_names()?;
         let peer_names: Vec<String> =
             subject_alt_names(&self.peer.certificate)?.into_iter().collect();
         Ok(Self {
