@@ -12,6 +12,7 @@ use super::reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextReconcileTiming, Rec
 use crate::{
     etcd::EtcdCallError,
     execute::{ActionDeferralReason, ActionOutcome},
+    memory::MIN_SERVING_LABEL_REWRITE_INTERVAL,
     observe::Observed,
     plan::{EmptyClusterBootstrapStep, Plan},
     report,
@@ -76,8 +77,16 @@ impl ReconcileRound<'_> {
             NextReconcileTiming::In(pause) if self.progress.status_is_due => {
                 NextReconcileTiming::In(pause.min(MIN_STATUS_WRITE_INTERVAL))
             }
+            // If the label is reverted, the rate limit may block the rewrite. Requeue for when the limit ends.
+            NextReconcileTiming::In(pause) if self.has_just_returned_pod_to_service() => {
+                NextReconcileTiming::In(pause.min(MIN_SERVING_LABEL_REWRITE_INTERVAL))
+            }
             again => again,
         }
+    }
+
+    fn has_just_returned_pod_to_service(&self) -> bool {
+        !self.context.memory.recently_labelled_pods(self.cluster, true).is_empty()
     }
 
     fn next_round_timing_with_backoff(

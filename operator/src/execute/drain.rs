@@ -113,13 +113,21 @@ impl Executor<'_> {
         observed_pod: &PodView,
         is_serving: bool,
     ) -> ExecutionStepResult {
+        if self.memory.recently_labelled_pods(self.cluster, is_serving).contains(&observed_pod.uid)
+        {
+            return Ok(Err(ActionDeferralReason::Stale("the pod")));
+        }
         if !self.is_spec_current().await? {
             return Ok(Err(ActionDeferralReason::Stale("the EtcdCluster")));
         }
         let change =
             pod::patch_to_set_serving_label(&observed_pod.uid, &observed_pod.revision, is_serving);
         let name = self.desired.identity.member_name(ordinal);
-        self.strategic_patch::<Pod>(name, change, "the pod").await
+        let written = self.strategic_patch::<Pod>(name, change, "the pod").await?;
+        if written.is_ok() {
+            self.memory.record_serving_label_write(self.cluster, &observed_pod.uid, is_serving);
+        }
+        Ok(written)
     }
 
     /// Whether the client Service may still list one of these pods as ready. Returns `false` if RBAC forbids listing

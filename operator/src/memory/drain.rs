@@ -1,11 +1,21 @@
 //! Tracks the removal of members from the client Service (a drain). If this state is lost, the wait starts over.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::Instant;
 
 use super::ReconcileMemory;
 use crate::api::EtcdCluster;
+
+/// Minimum time before the operator sets a pod's serving label to the same value again. A second operator or another
+/// controller may keep reverting the label, and each change triggers a reconcile.
+pub(crate) const MIN_SERVING_LABEL_REWRITE_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct ServingLabelWrite {
+    pod_uid: String,
+    is_serving: bool,
+    at: Instant,
+}
 
 #[derive(Clone)]
 pub(crate) struct DrainProgress {
@@ -17,6 +27,32 @@ pub(crate) struct DrainProgress {
 }
 
 impl ReconcileMemory {
+    pub(crate) fn record_serving_label_write(
+        &self,
+        cluster: &EtcdCluster,
+        pod_uid: &str,
+        is_serving: bool,
+    ) {
+        let write =
+            ServingLabelWrite { pod_uid: pod_uid.to_owned(), is_serving, at: Instant::now() };
+        self.with_cluster_memory(cluster, |state| state.serving_label_writes.push(write));
+    }
+
+    /// Returns the UIDs of the pods whose serving label was set to `is_serving` too recently to do that again.
+    pub(crate) fn recently_labelled_pods(
+        &self,
+        cluster: &EtcdCluster,
+        is_serving: bool,
+    ) -> Vec<String> {
+        self.with_cluster_memory(cluster, |state| {
+            let writes = &mut state.serving_label_writes;
+            writes.retain(|it| it.at.elapsed() < MIN_SERVING_LABEL_REWRITE_INTERVAL);
+            writes.shrink_to_fit();
+            let same = writes.iter().filter(|it| it.is_serving == is_serving);
+            same.map(|it| it.pod_uid.clone()).collect()
+        })
+    }
+
     /// Returns the progress of the drain (the removal of pods from the client Service) that includes the pod
     /// `target_uid`. If there is no such drain, starts tracking a new one for all of `pod_uids`.
     pub(crate) fn get_or_start_drain_progress(

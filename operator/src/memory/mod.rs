@@ -35,6 +35,7 @@ mod status;
 mod users;
 
 pub use corruption::CorruptionVerdict;
+pub(crate) use drain::MIN_SERVING_LABEL_REWRITE_INTERVAL;
 pub use fleet_rollout::RolloutLimits;
 pub(crate) use fleet_rollout::{FleetRolloutLimiter, RestartedMemberAwaitingHealth};
 pub use users::UserSyncOutcome;
@@ -78,6 +79,7 @@ struct ClusterReconcileMemory {
     corruption: Option<Box<corruption::CachedCorruptionVerdict>>,
     rejected: Option<Box<rejected_write::RejectedKubernetesWrite>>,
     drain: Option<Box<drain::DrainProgress>>,
+    serving_label_writes: Vec<drain::ServingLabelWrite>,
     pods_with_rejected_annotation: BTreeSet<String>,
 }
 

@@ -6,6 +6,7 @@ mod backups;
 mod blocked_backups;
 mod bootstrap;
 mod certificates;
+mod contested_labels;
 mod deferred_actions;
 mod encrypted;
 mod expired_certificates;
