@@ -12,7 +12,7 @@ use kube::{
 
 use super::{
     backups::restores::reject_restore_request_from_before_adoption,
-    volume_topology::verify_volume_retention,
+    live_claims::refresh_possibly_stale_pvcs, volume_topology::verify_volume_retention,
 };
 use crate::{
     api::{EtcdCluster, MemberStatus, PeerConnections, version::EtcdVersion},
@@ -73,6 +73,7 @@ impl KubernetesObserver<'_> {
         reject_restore_request_from_before_adoption(self.cluster, observed);
         let recovery_token = self.desired.recovery_token.as_deref();
         rebuild_member_statuses_from_pvcs(identity, live, observed, recovery_token);
+        refresh_possibly_stale_pvcs(kube, identity, observed).await;
         let (stores, status) = (self.stores, &observed.status);
         observed.backups =
             ObservedBackupState::from_caches(stores, self.cluster, self.desired, status, now);

@@ -16,6 +16,7 @@ mod join_access;
 mod join_permission;
 mod join_target;
 mod kubernetes;
+mod live_claims;
 mod live_pods;
 mod members;
 mod packed;
