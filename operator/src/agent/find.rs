@@ -163,7 +163,7 @@ async fn find_matching_backups(
     // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
     let (backups, missing): (Vec<_>, Vec<_>) =
         backups.into_iter().partition(|it| is_named || files.has_snapshot(it));
-    let found = select_backup_for_revision(backups.clone(), &files.log, to, nearest).pop();
+    let found = select_backup_for_revision(backups.clone(), &files.log, to, nearest);
     let Some(found) = found else { return Ok(Vec::new()) };
     let found = break_revision_tie(store, query, files, backups, found).await?;
     let better = found.stored.manifest.revision + 1..=to;
@@ -263,7 +263,7 @@ fn select_backup_for_revision(
     log: &ChangeLogFilesByHistoryId,
     to: i64,
     nearest: &mut NearestRestorableRevisions,
-) -> Vec<BackupAndLogToRestore> {
+) -> Option<BackupAndLogToRestore> {
     drop_superseded_backups(&mut backups, to);
     backups.sort_by_key(|it| it.manifest.revision);
     let mut found: BTreeMap<Option<RevisionHistoryId>, BackupAndLogToRestore> = BTreeMap::new();
@@ -283,17 +283,17 @@ fn select_backup_for_revision(
     }
     // A quorum recovery reuses the revision numbers of lost writes, so the most recent history wins.
     if let Some(latest) = found.into_values().max_by_key(|it| it.stored.manifest.time) {
-        return vec![latest];
+        return Some(latest);
     }
     for backup in backups {
         let first = backup.manifest.compact_revision.max(1);
         if backup.manifest.revision >= to && first <= to {
             // Roll back the first backup after the target.
-            return vec![BackupAndLogToRestore { to: Some(to), time: None, ..backup.into() }];
+            return Some(BackupAndLogToRestore { to: Some(to), time: None, ..backup.into() });
         }
         nearest.record_revision_if_nearer(first, to);
     }
-    Vec::new()
+    None
 }
 
 /// Removes the backups taken before a quorum recovery from `backups`, if a backup taken after the recovery contains the

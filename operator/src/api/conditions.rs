@@ -13,6 +13,8 @@ pub const DEGRADED: &str = "Degraded";
 pub const BACKED_UP: &str = "BackedUp";
 /// Condition type: the members' server certificates match the spec and have not expired. Set only on clusters with TLS.
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
+/// Condition type: the external members have bootstrapped a second cluster. Absent unless that is suspected or confirmed.
+pub(crate) const SPLIT_BRAIN: &str = "SplitBrain";
 
 /// Reason for `Available=False`: the cluster had quorum and has lost it.
 pub(crate) const REASON_QUORUM_LOST: &str = "QuorumLost";

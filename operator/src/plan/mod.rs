@@ -42,9 +42,7 @@ pub(crate) use membership::{
     evacuate::deleted_pvc_wait_reason,
     grow::LEARNER_NO_PROGRESS_TIMEOUT,
     removal_backup::is_pre_removal_backup_due,
-    split_brain::{
-        SPLIT_BRAIN, SplitBrainVerdict, detect_split_brain, recorded_split_brain_condition,
-    },
+    split_brain::{SplitBrainVerdict, detect_split_brain, recorded_split_brain_condition},
 };
 use membership::{evacuate, external_members, external_removal, last_copy, split_brain};
 use outcome::PlannerRuleOutcome;

@@ -128,6 +128,7 @@ fn status_with_only_recovery_fields(
     let recoveries =
         quorum_recovery_count(desired, previous, observed.membership.members().unwrap_or_default());
     let has_recovered = recoveries > previous.recoveries;
+    let is_approval_expired = is_recovery_approval_expired(desired, observed, now);
     EtcdClusterStatus {
         recoveries,
         // Earlier builds did not record the time, so only backups from now on are known to be newer.
@@ -135,9 +136,8 @@ fn status_with_only_recovery_fields(
             .then(|| Time(truncate_to_seconds(now)))
             .or(previous.recovered_at.clone()),
         settled_recoveries: if has_recovered { recoveries } else { previous.settled_recoveries },
-        unused_approvals: previous.unused_approvals
-            + u32::from(is_recovery_approval_expired(desired, observed, now)),
-        lost_at_index: commit_index_at_quorum_loss(desired, observed, now),
+        unused_approvals: previous.unused_approvals + u32::from(is_approval_expired),
+        lost_at_index: commit_index_at_quorum_loss(observed, is_approval_expired),
         // A recovery or restore starts a new history of revisions.
         logged_revision: observed.logged_revision.filter(|_| {
             !has_recovered && unrecorded_cluster_id_after_restore(desired, observed).is_none()
@@ -377,19 +377,14 @@ fn quorum_recovery_count(
 ///
 /// At first the value follows the members' reports, because failing members may still commit an entry. It is frozen
 /// once the status asks the user to approve a quorum recovery, and is updated again only if that approval expires.
-fn commit_index_at_quorum_loss(
-    desired: &Desired,
-    observed: &Observed,
-    now: Timestamp,
-) -> Option<u64> {
+fn commit_index_at_quorum_loss(observed: &Observed, is_approval_expired: bool) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
     let is_offered = match observed.status.pending_approvals.as_slice() {
         [] => legacy_messages::mentions_recover_quorum_annotation(&observed.status),
         approvals => approvals.iter().any(|it| it.annotation == RECOVER_QUORUM_ANNOTATION),
     };
-    let known =
-        known.filter(|_| is_offered && !is_recovery_approval_expired(desired, observed, now));
+    let known = known.filter(|_| is_offered && !is_approval_expired);
     known.or_else(|| highest_commit_index(observed)).filter(|_| silent)
 }
 

@@ -82,8 +82,9 @@ fn quorum_unknown_status(previous: &EtcdClusterStatus, now: Timestamp) -> EtcdCl
         trouble: None,
         advice: Some("check the logs of the members and of the operator".to_owned()),
     };
-    let mut available = conditions::condition_from_wait_reason(AVAILABLE, false, &waiting);
-    "Unknown".clone_into(&mut available.status);
+    let available = conditions::with_unknown_status(conditions::condition_from_wait_reason(
+        AVAILABLE, false, &waiting,
+    ));
     let ready = conditions::condition_from_wait_reason(READY, false, &waiting);
     let conditions = outage_conditions(previous, available, ready, &waiting, now);
     EtcdClusterStatus { conditions, ..previous.clone() }

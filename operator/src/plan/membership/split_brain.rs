@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
-    api::EtcdClusterStatus,
+    api::{EtcdClusterStatus, SPLIT_BRAIN},
     cluster::identity::ClusterIdentity,
     etcd::{Member, MemberStatusResponse},
     observe::Observed,
@@ -19,9 +19,6 @@ pub(in crate::plan) fn external_members_formed_new_cluster(
     !unlisted_members_with_newer_data(observed, members).is_empty()
         || detect_split_brain(identity, observed).is_some()
 }
-
-/// The type of the condition that remembers a [`SplitBrainVerdict`]. It is absent if there is none.
-pub(crate) const SPLIT_BRAIN: &str = "SplitBrain";
 
 /// How certain it is that the external members have bootstrapped a new cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -30,21 +30,16 @@ pub(in crate::plan) fn is_force_new_cluster_set(observed: &Observed) -> bool {
 
 /// Returns the annotation value that would approve the next recovery: `CLUSTER_ID/NUMBER`.
 pub(in crate::plan) fn next_recovery_approval_value(status: &EtcdClusterStatus) -> Option<String> {
-    approval_value(status, 0)
+    recovery_approval_value_to_offer(status, false)
 }
 
-/// Returns the annotation value to offer to the user. It skips a value that expires with this observation.
+/// Returns the annotation value to offer to the user. It skips the next value if that has just expired.
 pub(super) fn recovery_approval_value_to_offer(
-    desired: &Desired,
-    observed: &Observed,
-    now: Timestamp,
+    status: &EtcdClusterStatus,
+    is_next_expired: bool,
 ) -> Option<String> {
-    approval_value(&observed.status, is_recovery_approval_expired(desired, observed, now).into())
-}
-
-fn approval_value(status: &EtcdClusterStatus, skipped: u32) -> Option<String> {
     let cluster = status.cluster_id.as_deref()?;
-    let number = status.recoveries + status.unused_approvals + skipped + 1;
+    let number = status.recoveries + status.unused_approvals + u32::from(is_next_expired) + 1;
     Some(format!("{cluster}/{number}"))
 }
 

@@ -77,9 +77,9 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
         !led && (loss.is_permanent() || is_outage_long_enough_for_recovery(observed, now));
     let may_act =
         needs_recovery && elsewhere.is_none() && observed.others.reports().next().is_none();
-    let expected = recovery_approval_value_to_offer(desired, observed, now);
-    let is_given =
-        desired.recovery_token == expected && !is_recovery_approval_expired(desired, observed, now);
+    let is_expired = is_recovery_approval_expired(desired, observed, now);
+    let expected = recovery_approval_value_to_offer(&observed.status, is_expired);
+    let is_given = desired.recovery_token == expected && !is_expired;
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
         let (ordinal, id) = (survivor.ordinal, survivor.id);
         let unserved = observed.status_response_by_member_id(id).is_none();

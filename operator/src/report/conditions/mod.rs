@@ -16,7 +16,8 @@ use crate::{
     api::{
         BACKED_UP, PAUSED_ANNOTATION, Phase, REASON_BOOTSTRAPPING, REASON_JOINING,
         REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING,
-        REASON_RESUMING, REASON_STOPPED, RestorePhase, legacy_messages::SPEC_ERROR_SEPARATOR,
+        REASON_RESUMING, REASON_STOPPED, RestorePhase, SPLIT_BRAIN,
+        legacy_messages::SPEC_ERROR_SEPARATOR,
     },
     backup,
     error::abbreviate,
@@ -25,7 +26,7 @@ use crate::{
     k8s::quantity,
     observe::{CorruptionVerdict, Observed, PodView},
     plan,
-    plan::{Action, Plan, QuorumSafetyChecker, SPLIT_BRAIN, SplitBrainVerdict, Waiting},
+    plan::{Action, Plan, QuorumSafetyChecker, SplitBrainVerdict, Waiting},
     validate::Desired,
 };
 use certificates::{certificates_condition, missing_certificate_reason_and_message};
@@ -120,11 +121,12 @@ fn split_brain_condition(desired: &Desired, observed: &Observed) -> Option<Condi
     let verdict = plan::detect_split_brain(&desired.identity, observed)?;
     // The plugin finds an approval's advice by its reason, so this condition must not share one.
     let message = Waiting::ExternalClusterRecreated.to_string();
-    let mut condition = new_condition(SPLIT_BRAIN, true, "ExternalClusterRecreated", message);
-    if verdict == SplitBrainVerdict::Suspected {
-        "Unknown".clone_into(&mut condition.status);
-    }
-    Some(condition)
+    let condition = new_condition(SPLIT_BRAIN, true, "ExternalClusterRecreated", message);
+    Some(if verdict == SplitBrainVerdict::Suspected {
+        with_unknown_status(condition)
+    } else {
+        condition
+    })
 }
 
 /// Adds the spec's error to `degraded` if that reports a more urgent fault instead. The advice for that fault may be to
@@ -542,6 +544,10 @@ pub(crate) fn new_condition(
         last_transition_time: Time(Timestamp::UNIX_EPOCH),
         observed_generation: None,
     }
+}
+
+pub(super) fn with_unknown_status(condition: Condition) -> Condition {
+    Condition { status: "Unknown".to_owned(), ..condition }
 }
 
 /// Sets `observedGeneration` and `lastTransitionTime` on the conditions. The time is kept from `previous` unless the
