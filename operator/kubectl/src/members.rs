@@ -35,7 +35,7 @@ fn member_table_row(member: &MemberStatus, node: Option<&String>) -> [String; 8]
     [
         member.name.clone(),
         member.id.clone(),
-        format!("{:?}", member.role),
+        member.role.to_string(),
         member.healthy.to_string(),
         member.version.clone().unwrap_or_default(),
         member.db_size.map(format_size).unwrap_or_default(),

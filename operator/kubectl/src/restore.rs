@@ -167,7 +167,7 @@ async fn prompt_for_backup(
     let other = if Some(of) == cluster.metadata.name.as_ref() { "" } else { &other };
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
-        let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
+        let (phase, why) = (status.phase, status.message.unwrap_or_default());
         let separator = if why.is_empty() { "" } else { ": " };
         return fail_with_message(format!(
             "EtcdBackup {backup} is not complete (its phase is {phase}){separator}{why}"

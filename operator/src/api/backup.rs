@@ -3,7 +3,7 @@
 //! Invariants: deleting an EtcdBackup deletes no data from the store. Deleting a cluster keeps its EtcdBackups, because
 //! they are needed most when the cluster is lost.
 
-use std::sync::LazyLock;
+use std::{fmt, sync::LazyLock};
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -201,6 +201,13 @@ pub enum BackupPhase {
     Completed,
     /// The backup failed and will not be retried. Create a new EtcdBackup to try again.
     Failed,
+}
+
+/// Writes the value as it appears in the status.
+impl fmt::Display for BackupPhase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
 }
 
 impl BackupPhase {

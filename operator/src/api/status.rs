@@ -1,5 +1,7 @@
 //! The status of an `EtcdCluster` and of its members.
 
+use std::fmt;
+
 use k8s_openapi::apimachinery::pkg::{
     api::resource::Quantity,
     apis::meta::v1::{Condition, Time},
@@ -249,6 +251,13 @@ pub enum MemberRole {
     Unknown,
 }
 
+/// Writes the value as it appears in the status.
+impl fmt::Display for MemberRole {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
 /// Summary of the cluster's state.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Phase {
@@ -267,4 +276,11 @@ pub enum Phase {
     Deleting,
     /// The cluster is scaled to 0. Its volumes are kept.
     Stopped,
+}
+
+/// Writes the value as it appears in the status.
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
 }

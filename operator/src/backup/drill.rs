@@ -89,7 +89,7 @@ fn drill_verdict_if_finished(
     let given_up = match &cluster.trouble {
         Some(error) => (age >= DRILL_ERROR_GRACE_PERIOD).then(|| Err(error.clone())),
         None => (age >= DRILL_TIMEOUT).then(|| {
-            Err(format!("the backup was not restored and verified within {DRILL_TIMEOUT:?}"))
+            Err(format!("the backup was not restored and verified within {DRILL_TIMEOUT:#}"))
         }),
     };
     cluster.compared.clone().or(given_up)

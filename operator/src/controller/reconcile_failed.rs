@@ -42,7 +42,7 @@ pub enum ReconcileFailed {
     #[error("failed to write the status")]
     Status(#[source] kube::Error),
     /// The reconcile exceeded its deadline and was cancelled.
-    #[error("the reconcile did not finish within {0:?}")]
+    #[error("the reconcile did not finish within {} minutes", .0.as_secs() / 60)]
     TimedOut(Duration),
 }
 

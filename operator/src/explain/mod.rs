@@ -128,7 +128,7 @@ impl Explanation {
             cluster: format!("{}/{}", identity.namespace, identity.name),
             size: desired.size,
             version: desired.version.to_string(),
-            phase: format!("{:?}", observed.status.phase),
+            phase: observed.status.phase.to_string(),
             cluster_id: match &observed.membership {
                 Membership::Known { cluster_id, .. } => Some(format!("{cluster_id:x}")),
                 Membership::Unknown { .. } | Membership::NotAsked | Membership::Withheld => None,
@@ -392,7 +392,7 @@ fn describe_skipped_checks(
 /// Formats the status that the operator last wrote, for use when no member is reachable.
 fn describe_last_written_status(status: &EtcdClusterStatus) -> Vec<String> {
     let mut notes = vec![format!(
-        "last status written by the operator: phase {:?}, {} healthy {}",
+        "last status written by the operator: phase {}, {} healthy {}",
         status.phase,
         status.ready_replicas,
         if status.ready_replicas == 1 { "voter" } else { "voters" }

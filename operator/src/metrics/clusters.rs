@@ -152,14 +152,14 @@ impl ClusterGauges {
     ) -> Self {
         let mut members = BTreeMap::new();
         for member in &status.members {
-            let role = format!("{:?}", member.role).to_lowercase();
+            let role = member.role.to_string().to_lowercase();
             *members.entry((role, member.healthy)).or_default() += 1;
         }
         let (backup, tls) = (status.backup.as_ref(), status.tls.as_ref());
         let waiting = plan.waiting.as_ref().map(|waiting| waiting.reason());
         Self {
             desired_size: desired.size,
-            phase: format!("{:?}", status.phase),
+            phase: status.phase.to_string(),
             waiting: if desired.paused { Some("Paused") } else { waiting },
             quorum_margin: tolerable_voter_failures(desired, observed, status),
             members,

@@ -193,7 +193,7 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
         Phase::Deleting => "the cluster is being deleted",
     };
     let holds = phase == Phase::Stopped || phase == Phase::Running && available;
-    new_condition(READY, holds, &format!("{phase:?}"), message)
+    new_condition(READY, holds, &phase.to_string(), message)
 }
 
 /// Returns the `Ready` message for a cluster that is paused or being restored. The usual message describes only the
