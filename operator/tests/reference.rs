@@ -109,10 +109,11 @@ fn reasons_in_file(file: &str) -> Vec<String> {
 fn every_reason_is_listed() {
     let page = fs::read_to_string(page_path(CONDITIONS_PAGE)).expect("the reference");
     let files = [
-        "plan/waiting.rs",
+        "plan/waiting/message.rs",
         "plan/action.rs",
         "api/version.rs",
         "report/conditions/certificates.rs",
+        "report/conditions/degraded.rs",
         "report/conditions/mod.rs",
         "execute/outcome.rs",
     ];

@@ -64,7 +64,8 @@ pub use backups::{
         PRE_UPGRADE_BACKUP_ANNOTATION, PreUpgradeBackup,
     },
     pre_restore_backup::{PRE_RESTORE_BACKUP_ANNOTATION, PreRestoreBackupProgress},
-    restores::{InPlaceRestoreRequest, RestoreRequestResolver, RestoreView},
+    restore_source::RestoreRequestResolver,
+    restores::{InPlaceRestoreRequest, RestoreView},
 };
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,

@@ -10,6 +10,7 @@ mod freshness;
 pub(super) mod latest_backup;
 pub(super) mod pre_restore_backup;
 pub(super) mod restore_annotation;
+pub(super) mod restore_source;
 pub(super) mod restores;
 mod skip_backup;
 

@@ -5,7 +5,13 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::quorum_loss::{LearnerDataCopy, outage_start};
+use super::{
+    quorum_loss::{LearnerDataCopy, outage_start},
+    stored_revisions::{
+        etcd_revisions_in_backup_store, highest_revision_in_backup_store,
+        is_newest_archived_revision_known,
+    },
+};
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
     api::RestorePhase,
@@ -481,43 +487,6 @@ fn compare_survivor_with_backup(
         }
         (_, None) => String::new(),
     }
-}
-
-/// Returns a surviving voter whose revision is higher than any that is known to be in the backup store.
-pub(in crate::plan) fn survivor_ahead_of_backup_store(
-    desired: &Desired,
-    observed: &Observed,
-    now: Timestamp,
-) -> Option<Survivor> {
-    let stored = highest_revision_in_backup_store(observed);
-    let mut survivors = QuorumLoss::from_observed(desired, observed, now).survivors.into_iter();
-    survivors.find(|it| observed.revision_from_metrics(it.ordinal) > stored)
-}
-
-fn highest_revision_in_backup_store(observed: &Observed) -> Option<i64> {
-    RestorableRevisions::from_backups_and_volumes(etcd_revisions_in_backup_store(observed))
-        .highest_revision_in_store()
-}
-
-/// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.
-fn etcd_revisions_in_backup_store(observed: &Observed) -> RevisionsInBackupsAndVolumes {
-    let (status, latest) =
-        (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
-    // A backup from before the last recovery may have a higher revision, but lacks every write since.
-    let is_current =
-        |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
-    let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
-    // The agent reports how far it can restore from the store, so that revision counts like a snapshot.
-    RevisionsInBackupsAndVolumes {
-        snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
-        ..RevisionsInBackupsAndVolumes::default()
-    }
-}
-
-/// Whether the operator knows the newest revision in the continuous backup. Also true if continuous backup is off.
-fn is_newest_archived_revision_known(observed: &Observed) -> bool {
-    observed.logged_revision.is_some()
-        || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
 }
 
 fn restore_request_for_latest_backup(observed: &Observed, now: Timestamp) -> Option<Approval> {

@@ -4,3 +4,4 @@ pub(super) mod advice;
 pub(super) mod approval;
 pub(super) mod quorum_loss;
 pub(super) mod recover;
+pub(super) mod stored_revisions;

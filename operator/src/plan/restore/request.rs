@@ -15,7 +15,7 @@ use crate::{
     observe::{Observed, describe_restore_rejection, has_member_0_been_restored},
     plan::{
         Waiting,
-        recovery::{advice, quorum_loss::outage_start},
+        recovery::{quorum_loss::outage_start, stored_revisions::survivor_ahead_of_backup_store},
     },
     validate::Desired,
 };
@@ -71,7 +71,7 @@ pub(crate) fn why_restore_request_is_rejected(
                 .to_owned()
         }
         Some(_) if runs && !has_restore_started(observed) => {
-            let member = advice::survivor_ahead_of_backup_store(desired, observed, now)?.member;
+            let member = survivor_ahead_of_backup_store(desired, observed, now)?.member;
             format!(
                 "Member {member} may have newer data than the backup store, so restoring now could erase \
                  writes. The condition Degraded lists your options"
