@@ -112,13 +112,13 @@ mod tests {
 
     #[test]
     fn only_a_long_archiver_stall_is_reported() {
-        let follows = backups(LogArchiverPodView::default(), ContinuousStatus::default());
-        let known = continuous_backup_status(&follows).expect("continuous backup is enabled");
+        let archiving = backups(LogArchiverPodView::default(), ContinuousStatus::default());
+        let known = continuous_backup_status(&archiving).expect("continuous backup is enabled");
         assert_eq!((known.following, known.since.as_ref()), (true, Some(&Time(at("06:00:00")))));
         let condition = |backups: &ObservedBackupState, now| {
             backed_up_condition(backups, at(now)).map(|(holds, reason, _)| (holds, reason))
         };
-        assert_eq!(condition(&follows, "07:00:00"), Some((true, "Continuous")));
+        assert_eq!(condition(&archiving, "07:00:00"), Some((true, "Continuous")));
         let away = backups(stalled_archiver("07:00:00"), known);
         assert_eq!(condition(&away, "07:04:59"), Some((true, "Continuous")));
         assert_eq!(condition(&away, "07:05:00"), Some((false, "FallingBehind")));

@@ -101,9 +101,9 @@ pub(crate) fn detect_other_operator(
     claims: &Store<CompressedObject<PersistentVolumeClaim>>,
 ) -> Option<ResourcesOfOtherOperator> {
     let uid = cluster.metadata.uid.as_ref()?;
-    let is_others =
+    let has_other_owner =
         |set: &StatefulSet| is_owned_by(set, uid) && !set.labels().contains_key(CLUSTER_UID_LABEL);
-    if set.is_some_and(is_others) {
+    if set.is_some_and(has_other_owner) {
         return Some(ResourcesOfOtherOperator::Members);
     }
     let prefix = ResourcesOfOtherOperator::pvc_name_prefix(&cluster.name_any());

@@ -85,8 +85,8 @@ pub(super) fn report_startup_instead_of_outage(
     if !is_silent || !observed.status.is_awaiting_first_members() {
         return plan;
     }
-    let wanted = u32::try_from(observed.status.members.len()).unwrap_or(MAX_CLUSTER_SIZE);
-    Plan { waiting: Some(waiting_for_initial_members(desired, observed, wanted)), ..plan }
+    let initial_size = u32::try_from(observed.status.members.len()).unwrap_or(MAX_CLUSTER_SIZE);
+    Plan { waiting: Some(waiting_for_initial_members(desired, observed, initial_size)), ..plan }
         .with_rule(names::BEGIN)
 }
 

@@ -116,7 +116,7 @@ pub(in crate::plan) fn plan_next_bootstrap_step(
     let (wanted, seeded) = (first.cluster.members, first.seed_pods_with_data().count());
     let progress = format!("{seeded} of {wanted} volumes are initialized");
     let trouble = Some(match first.find_volume_init_problem() {
-        Some(trouble) => format!("{progress}. {trouble}"),
+        Some(problem) => format!("{progress}. {problem}"),
         None => progress,
     });
     let waiting = Waiting::FirstMembers { answering: 0, wanted, trouble };
@@ -270,12 +270,12 @@ impl InitialDataDirectoryPlanner<'_> {
         if pod.terminating {
             return Some(format!("Pod {name} is being deleted"));
         }
-        let (why, wanted) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
+        let (why, desired_class) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
         Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
-            Some(class) if may_be_wrong_storage_class(class, wanted, why) => format!(
+            Some(class) if may_be_wrong_storage_class(class, desired_class, why) => format!(
                 "PVC {claim_name} is not bound and has the StorageClass {class}, but the spec \
                  asks for {}. If {class} is wrong, delete the PVC. Pod {name} reports \"{why}\"",
-                display_storage_class(wanted.unwrap_or_default()),
+                display_storage_class(desired_class.unwrap_or_default()),
                 class = display_storage_class(class)
             ),
             _ => describe_unbound_pvc(&claim_name, claim.class.as_deref(), why)

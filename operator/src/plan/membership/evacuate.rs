@@ -214,7 +214,7 @@ fn why_pod_needs_restart(
     ordinal: u32,
     pod: &PodView,
 ) -> Option<&'static str> {
-    if lost_ca::pod_trusts_only_lost_authorities(observed, pod) {
+    if lost_ca::pod_trusts_only_lost_cas(observed, pod) {
         return Some("it trusts only a CA whose private key was lost");
     }
     let keeps_exiting = !pod.running

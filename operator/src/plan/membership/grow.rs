@@ -153,7 +153,7 @@ fn has_learner_timed_out(
 ) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
-    let waits = waits.is_some_and(|trouble| trouble.starts_with("Unschedulable"));
+    let waits = waits.is_some_and(|problem| problem.starts_with("Unschedulable"));
     let since = learner_added_at(cluster, id).or_else(|| pod?.created);
     let long = since.is_some_and(|since| now.duration_since(since) > LEARNER_NO_PROGRESS_TIMEOUT);
     long && !waits && !cluster.observed.receiving.contains(&ordinal)

@@ -12,13 +12,10 @@ use crate::{
 };
 
 pub(in crate::plan) fn has_member_trusting_only_lost_cas(observed: &Observed) -> bool {
-    observed.pods.values().any(|pod| pod_trusts_only_lost_authorities(observed, pod))
+    observed.pods.values().any(|pod| pod_trusts_only_lost_cas(observed, pod))
 }
 
-pub(in crate::plan) fn pod_trusts_only_lost_authorities(
-    observed: &Observed,
-    pod: &PodView,
-) -> bool {
+pub(in crate::plan) fn pod_trusts_only_lost_cas(observed: &Observed, pod: &PodView) -> bool {
     let mut useless = observed.certificates.iter().flat_map(|it| &it.useless);
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
@@ -33,14 +30,13 @@ pub(super) fn is_restart_left_to_user(
     desired.withholds_lost_ca_restarts
         && pod.running
         && !pod.restart_asked
-        && pod_trusts_only_lost_authorities(observed, pod)
+        && pod_trusts_only_lost_cas(observed, pod)
 }
 
 /// Returns the members that need a restart because they trust only lost CAs, but cannot be restarted: their PVCs would
 /// be deleted with their pods.
 fn lost_ca_members_unsafe_to_restart(desired: &Desired, observed: &Observed) -> Vec<u32> {
-    let locked =
-        observed.pods.iter().filter(|(_, pod)| pod_trusts_only_lost_authorities(observed, pod));
+    let locked = observed.pods.iter().filter(|(_, pod)| pod_trusts_only_lost_cas(observed, pod));
     locked
         .map(|(ordinal, _)| *ordinal)
         .filter(|it| deleted_claim::would_pod_deletion_lose_data(desired, observed, *it))
@@ -73,7 +69,7 @@ pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
     };
     let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
         let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
-        pod_trusts_only_lost_authorities(observed, pod)
+        pod_trusts_only_lost_cas(observed, pod)
             && !pinned.contains(ordinal)
             && others.all(can_be_left)
     })?;

@@ -109,14 +109,14 @@ pub(super) fn plan_waiting_for_next_attempt(
     step: Option<RestoreStep>,
     observed: &Observed,
 ) -> Plan {
-    let trouble = match &observed.status.restore {
+    let problem = match &observed.status.restore {
         Some(restore) => {
             restore.message.clone().filter(|_| restore.phase == RestorePhase::Restoring)
         }
         None => legacy_messages::restore_failure_message_from_conditions(&observed.status),
     };
-    let lasts = trouble.is_some();
-    plan_for_restore_in_progress(step, trouble, lasts)
+    let lasts = problem.is_some();
+    plan_for_restore_in_progress(step, problem, lasts)
 }
 
 /// Returns an error message if the backup exceeds the database quota or does not fit on the first member's volume.
@@ -227,12 +227,12 @@ const POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 fn plan_for_stuck_terminating_pod(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
     let late = now.duration_since(pod.gone_by?) >= POD_TERMINATION_TIMEOUT;
     let node = pod.node.as_ref().filter(|_| late)?;
-    let trouble = format!(
+    let problem = format!(
         "pod {} is stuck terminating on unreachable node {node}. Bring the node back, or \
          delete the Node object if the node is permanently shut down",
         pod.name
     );
-    Some(plan_for_restore_in_progress(None, Some(trouble), true))
+    Some(plan_for_restore_in_progress(None, Some(problem), true))
 }
 
 pub(super) fn delete_restore_pod(pod: &AgentPod, now: Timestamp) -> Plan {

@@ -39,10 +39,11 @@ pub(in crate::plan) fn needs_storage_class_change(desired: &Desired, claim: &Cla
 }
 
 fn has_outdated_storage_class(desired: &Desired, claim: &ClaimView) -> bool {
-    let wanted = desired.storage_class.as_deref().unwrap_or_default();
+    let desired_class = desired.storage_class.as_deref().unwrap_or_default();
     is_pvc_replacement_allowed(desired)
         && claim.class != desired.storage_class
-        && originally_requested_class_and_size(claim).is_none_or(|(class, _)| class != wanted)
+        && originally_requested_class_and_size(claim)
+            .is_none_or(|(class, _)| class != desired_class)
 }
 
 /// Whether the PVC `claim` must be replaced with a smaller one because the user lowered the size in the spec. A PVC

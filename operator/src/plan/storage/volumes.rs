@@ -19,14 +19,16 @@ pub(in crate::plan) fn expand_next_volume(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Action> {
-    let wanted = &desired.storage_size;
+    let desired_size = &desired.storage_size;
     // An unbound PVC cannot be expanded yet.
     let differs = |claim: &ClaimView| {
-        let larger = claim.requested.as_ref().is_some_and(|size| quantity::is_less(size, wanted));
+        let larger =
+            claim.requested.as_ref().is_some_and(|size| quantity::is_less(size, desired_size));
         // A request that the storage could not satisfy may be lowered, as long as it stays above the current capacity.
         let asked_too_much =
-            claim.requested.as_ref().is_some_and(|size| quantity::is_less(wanted, size));
-        let has_less = claim.capacity.as_ref().is_some_and(|size| quantity::is_less(size, wanted));
+            claim.requested.as_ref().is_some_and(|size| quantity::is_less(desired_size, size));
+        let has_less =
+            claim.capacity.as_ref().is_some_and(|size| quantity::is_less(size, desired_size));
         larger || (asked_too_much && has_less)
     };
     let mut claims: Vec<_> =
@@ -40,7 +42,7 @@ pub(in crate::plan) fn expand_next_volume(
         let enlarged = claim.requested.as_ref();
         let enlarged =
             enlarged.filter(|_| outdated_volumes::was_created_smaller_than_spec(desired, claim));
-        let size = if differs(claim) { wanted } else { enlarged? };
+        let size = if differs(claim) { desired_size } else { enlarged? };
         Some(Action::GrowVolume { ordinal, uid: claim.uid.clone(), size: size.0.clone() })
     })
 }
