@@ -221,7 +221,8 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
     StatefulSetView {
         uid: set.uid().unwrap_or_default(),
         revision: set.resource_version().unwrap_or_default(),
-        replicas: u32::try_from(replicas).unwrap_or(0),
+        // Any user who may edit the StatefulSet can set this, and the operator does work for each ordinal.
+        replicas: u32::try_from(replicas).unwrap_or(0).min(MAX_CLUSTER_SIZE + 1),
         terminating: set.metadata.deletion_timestamp.is_some(),
         template: annotations.and_then(|all| all.get(TEMPLATE_HASH_ANNOTATION).cloned()),
         image: etcd_image(spec.and_then(|spec| spec.template.spec.as_ref())),
@@ -231,5 +232,20 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
         has_serving_label: labels.is_some_and(|all| all.contains_key(IN_CLIENT_SERVICE_LABEL)),
         claim_template: claim.map(|claim| claim_view(claim, identity)),
         asks_for_restarts: annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replicas_beyond_the_last_possible_member_are_ignored() {
+        let observed_replicas = |replicas: i32| {
+            let mut set = StatefulSet::default();
+            set.spec.get_or_insert_default().replicas = Some(replicas);
+            stateful_set_view(&set, &ClusterIdentity::example()).replicas
+        };
+        assert_eq!([3, i32::MAX].map(observed_replicas), [3, MAX_CLUSTER_SIZE + 1]);
     }
 }
