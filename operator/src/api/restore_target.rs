@@ -50,12 +50,12 @@ pub fn missing_at_sign_hint(name: &str) -> Option<String> {
 }
 
 /// Converts the time zone in `text` to an RFC 3339 offset. Accepts the forms that `date`, Go and PostgreSQL print:
-/// `UTC`, `-0500` and `+0100 CET`.
+/// `UTC`, `-0500`, `+0100 CET` and `+0800 +08`.
 fn normalize_time_zone(text: &str) -> String {
     let is_offset = |part: &str| part.starts_with(['+', '-']);
     let is_utc = |part: &str| ["UTC", "GMT", "Z"].iter().any(|it| it.eq_ignore_ascii_case(part));
     match text.split_whitespace().collect::<Vec<_>>().as_slice() {
-        [time @ .., offset] | [time @ .., offset, _] if is_offset(offset) => {
+        [time @ .., offset, _] | [time @ .., offset] if is_offset(offset) => {
             format!("{}{offset}", time.join("T"))
         }
         [time @ .., zone] if is_utc(zone) => format!("{}Z", time.join("T")),
@@ -100,7 +100,8 @@ mod tests {
     #[test]
     fn time_zone_may_be_separated_by_spaces() {
         let expected = "2026-12-26T07:09:31Z".parse::<RestoreTarget>();
-        let offsets = ["02:09:31 -0500", "08:09:31 +01:00", "08:09:31 +0100 CET"];
+        let offsets =
+            ["02:09:31 -0500", "08:09:31 +01:00", "08:09:31 +0100 CET", "15:09:31 +0800 +08"];
         for zone in ["07:09:31 UTC", "07:09:31  gmt"].into_iter().chain(offsets) {
             assert_eq!(format!("2026-12-26 {zone}").parse::<RestoreTarget>(), expected, "{zone}");
         }

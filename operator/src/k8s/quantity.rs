@@ -72,6 +72,10 @@ pub fn normalize_quantity_spelling(text: &str) -> String {
     });
     match binary {
         Some(unit) => [&short[..short.len() - unit.len()], unit].concat(),
+        // `mb` means megabytes, but `m` alone means thousandths.
+        None if short != text && short.ends_with('m') => {
+            format!("{}M", short.trim_end_matches('m'))
+        }
         None if short.ends_with(|it: char| it.is_ascii_alphabetic()) => short.to_owned(),
         None => text,
     }
@@ -152,6 +156,7 @@ mod tests {
             ("8 GiB", "8Gi"),
             ("8gi\n", "8Gi"),
             ("500MB", "500M"),
+            ("512mb", "512M"),
             ("500m", "500m"),
             ("1e9", "1e9"),
             ("8B", "8B"),

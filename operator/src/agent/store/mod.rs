@@ -180,8 +180,9 @@ fn is_aws_endpoint(address: &str) -> bool {
     AWS_DOMAINS.iter().any(|domain| host.ends_with(domain))
 }
 
+/// Also trims a byte order mark, which a Secret has if its file was saved on Windows.
 fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
-    text.map(str::trim).filter(|it| !it.is_empty())
+    text.map(|it| it.trim_start_matches('\u{feff}').trim()).filter(|it| !it.is_empty())
 }
 
 type OpenStoreResult = Result<Arc<dyn ObjectStore>, StoreError>;

@@ -58,7 +58,7 @@ async fn open_fake_s3(
     }
     let store: Store = serde_json::from_value(json!({"s3": s3})).expect("a store");
     let sent = RecordedRequests::default();
-    let keys = [("AWS_ACCESS_KEY_ID", "id\n"), ("AWS_SECRET_ACCESS_KEY", " secret\r\n")];
+    let keys = [("AWS_ACCESS_KEY_ID", "\u{feff}id\n"), ("AWS_SECRET_ACCESS_KEY", " secret\r\n")];
     let variables = BTreeMap::from(keys.map(|(key, value)| (key.to_owned(), value.to_owned())));
     let http = HttpClient::new(FakeS3 { sent: Arc::clone(&sent), lists });
     let context = agent_context(http, variables);

@@ -30,9 +30,14 @@ pub(super) fn parse_restore_annotation<'a>(
 ) -> Option<Result<ParsedRestoreAnnotation<'a>, String>> {
     let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
+    // Another spelling of the ID is an error. Accepting it could start a forgotten restore after an operator upgrade.
+    let is_own_id = |id: &str| {
+        parse_member_id(id) == parse_member_id(cluster_id)
+            || cluster_id.starts_with(&id.to_ascii_lowercase())
+    };
     let time = |text: &str| text.strip_prefix(OUTAGE_START_TIME_PREFIX)?.parse::<Timestamp>().ok();
     match parts.as_slice() {
-        [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster_id => None,
+        [id, ..] if parts.len() > 1 && is_id(id) && !is_own_id(id) => None,
         [id, backup] if *id == cluster_id && !backup.is_empty() => {
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: false, outage: None }))
         }
@@ -79,6 +84,14 @@ mod tests {
             let result = parse_restore_annotation(wrong, ID).expect("a result");
             let message = result.expect_err("an invalid value");
             assert!(message.contains(&format!("Write {ID}/NAME")), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_misspelt_cluster_id_is_reported() {
+        for id in [ID.to_uppercase(), format!("0{ID}"), ID[..8].to_owned()] {
+            let value = format!("{id}/b");
+            assert!(matches!(parse_restore_annotation(&value, ID), Some(Err(_))), "{value}");
         }
     }
 }
