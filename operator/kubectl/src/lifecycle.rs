@@ -89,7 +89,7 @@ fn member_name_and_new_fence_annotation(
     // A former member can still be removed from the annotation.
     let member = match find_member(name, member, &names) {
         Ok(member) => member.to_owned(),
-        Err(_) if !should_fence => member.to_owned(),
+        Err(_) if !should_fence => member.split('/').next().unwrap_or_default().to_owned(),
         Err(unknown) => return Err(unknown),
     };
     let is_meant = |it: &String| {
@@ -97,6 +97,9 @@ fn member_name_and_new_fence_annotation(
         it == member || format!("{name}-{it}") == member || format!("{name}-{member}") == it
     };
     let mut fenced = cluster.fenced_member_names();
+    if !fenced.iter().any(is_meant) {
+        find_member(name, &member, &names)?;
+    }
     fenced.retain(|it| !is_meant(it));
     // Include the member ID, so that a replacement with the same name is not fenced.
     let id = known.iter().find(|it| it.name == member).map(|it| &it.id).filter(|_| should_fence);
@@ -222,5 +225,29 @@ mod tests {
         fence(&session, "demo", "1", true).await.unwrap();
         let annotations = stored.lock().unwrap()["metadata"]["annotations"].clone();
         assert_eq!(annotations[FENCED_ANNOTATION], "demo-0/a,demo-1/b");
+    }
+
+    #[test]
+    fn only_a_member_or_a_listed_name_can_be_unfenced() {
+        let members = ["demo-0", "demo-1"].map(|name| operator::api::MemberStatus {
+            name: name.to_owned(),
+            ..Default::default()
+        });
+        let cluster = serde_json::from_value(serde_json::json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
+            "metadata": {"name": "demo", "annotations": {FENCED_ANNOTATION: "demo-1/b,demo-7"}},
+            "status": {"members": members},
+        }));
+        let cluster: EtcdCluster = cluster.expect("a cluster");
+        for (typed, expected) in [
+            ("1", Some("demo-7")),
+            ("demo-1/b", Some("demo-7")),
+            ("demo-7", Some("demo-1/b")),
+            ("demo-0", Some("demo-1/b,demo-7")),
+            ("Demo-1", None),
+        ] {
+            let remaining = member_name_and_new_fence_annotation(&cluster, typed, false);
+            assert_eq!(remaining.ok().map(|it| it.1).as_deref(), expected, "{typed}");
+        }
     }
 }
