@@ -15,9 +15,10 @@ use crate::{
     backup::{Schedule, find_due_scheduled_backup},
     execute::{ActionDeferralReason, ActionOutcome},
     memory::RestartedMemberAwaitingHealth,
-    observe::{Observed, PodView},
+    observe::{Observed, PodView, parse_member_id},
     plan::{
-        Action, BackupReason, Plan, RestartReason, Task, is_rolling_restart, must_defer_maintenance,
+        Action, BackupReason, Plan, RestartReason, Task, is_fence_requested, is_rolling_restart,
+        must_defer_maintenance,
     },
     resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION,
 };
@@ -66,7 +67,7 @@ impl ReconcileRound<'_> {
             Some(member) if is_replacement_pod_ready(&member, observed) => {
                 rollout.record_restarted_member_healthy(&key, needs_slot)
             }
-            Some(member) if self.should_member_run(member.ordinal) => {}
+            Some(member) if self.should_member_run(member.ordinal, observed) => {}
             None if needs_slot => {
                 if let Some((member, restarted)) = self.find_restart_by_previous_operator(observed)
                 {
@@ -79,9 +80,11 @@ impl ReconcileRound<'_> {
         needs_slot
     }
 
-    fn should_member_run(&self, ordinal: u32) -> bool {
+    fn should_member_run(&self, ordinal: u32, observed: &Observed) -> bool {
+        let voter = observed.voter_status(&self.desired.identity.member_name(ordinal));
+        let id = voter.and_then(|it| parse_member_id(&it.id));
         ordinal < self.desired.size
-            && !self.desired.fenced.contains(&self.desired.identity.member_name(ordinal))
+            && !id.is_some_and(|id| is_fence_requested(self.desired, ordinal, id))
     }
 
     /// Finds a member that has been down since a previous operator process restarted it. Also returns the restart time.
@@ -100,7 +103,7 @@ impl ReconcileRound<'_> {
         let (ordinal, pod) = observed.pods.iter().find(|(ordinal, pod)| {
             pod.template.as_ref() == Some(&self.desired.template_hash)
                 && !pod.ready
-                && self.should_member_run(**ordinal)
+                && self.should_member_run(**ordinal, observed)
                 && is_down_since_restart(**ordinal, pod) == Some(true)
         })?;
         let member =

@@ -49,7 +49,8 @@ use outcome::PlannerRuleOutcome;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
 pub(crate) use pods::{
-    maintenance::must_defer_maintenance, rollout::is_rendered_by_newer_operator,
+    fence::is_fence_requested, maintenance::must_defer_maintenance,
+    rollout::is_rendered_by_newer_operator,
 };
 pub use precondition::Precondition;
 pub use recovery::advice::STOP_EXTERNAL_MEMBERS_ADVICE;

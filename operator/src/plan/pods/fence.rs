@@ -199,7 +199,7 @@ pub(in crate::plan) fn is_member_fenced_in_config(
     desired.fenced.iter().any(is_listed) && !is_etcd_serving(observed, ordinal)
 }
 
-fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
+pub(crate) fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
     let mut names =
         desired.fenced.iter().map(|name| parse_fenced_ordinal_and_member_id(desired, name));
     names.any(|(named, with)| named == Some(ordinal) && with.is_none_or(|with| with == id))
@@ -218,4 +218,26 @@ fn parse_fenced_ordinal_and_member_id(
         fence_entry.split_once('/').map_or((fence_entry, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());
     (ordinal, id.map(|id| parse_member_id(id).unwrap_or(INVALID_MEMBER_ID)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{api::FENCED_ANNOTATION, validate::validate};
+
+    #[test]
+    fn every_form_of_an_entry_fences_its_member() {
+        for entry in ["demo-1", "1", "demo-1/b"] {
+            let cluster = serde_json::from_value(serde_json::json!({
+                "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
+                "metadata": {"name": "demo", "namespace": "n", "uid": "u", "annotations": {FENCED_ANNOTATION: entry}},
+            }));
+            let desired = validate(&cluster.expect("a cluster"), "cluster.local").expect("a spec");
+            assert_eq!(
+                [0, 1].map(|it| is_fence_requested(&desired, it, 0xb)),
+                [false, true],
+                "{entry}"
+            );
+        }
+    }
 }
