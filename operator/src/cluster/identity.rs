@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 
 use sha1::{Digest, Sha1};
 
-use crate::api::EtcdCluster;
 pub use crate::api::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
+use crate::api::{EtcdCluster, MAX_CLUSTER_SIZE};
 
 pub const CLIENT_PORT: u16 = 2379;
 /// Port for peer traffic without TLS.
@@ -107,7 +107,8 @@ impl ClusterIdentity {
     pub fn ordinal_of_name(&self, member: &str) -> Option<u32> {
         let digits = member.strip_prefix(self.name.as_str())?.strip_prefix('-')?;
         let ordinal: u32 = digits.parse().ok()?;
-        (ordinal.to_string() == digits).then_some(ordinal)
+        // A cluster of the maximum size has one extra member during a replacement.
+        (ordinal <= MAX_CLUSTER_SIZE && ordinal.to_string() == digits).then_some(ordinal)
     }
 
     /// Returns the display name of a member that the operator does not manage. This is normally `name`.
@@ -492,5 +493,12 @@ mod tests {
         let name = |name| ClusterIdentity::example().external_member_name(0xa1, name);
         assert_eq!(name("etcd-0.example.org"), "etcd-0.example.org");
         assert_eq!([name("x: `kubectl delete ns a`"), name("a\nb"), name("demo-0")], ["a1"; 3]);
+    }
+
+    #[test]
+    fn a_name_beyond_the_last_possible_member_has_no_ordinal() {
+        let identity = ClusterIdentity::example();
+        let parse = |ordinal| identity.ordinal_of_name(&identity.member_name(ordinal));
+        assert_eq!([9, 10, u32::MAX].map(parse), [Some(9), None, None]);
     }
 }
