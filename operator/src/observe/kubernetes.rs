@@ -77,6 +77,11 @@ impl KubernetesObserver<'_> {
         let (stores, status) = (self.stores, &observed.status);
         observed.backups =
             ObservedBackupState::from_caches(stores, self.cluster, self.desired, status, now);
+        if self.cluster.spec.backup.is_none() {
+            stores.latest_backups.correct_backup_time_after_clock_jump(identity, None, now);
+            let latest = stores.latest_backups.latest_for_cluster(identity);
+            observed.standalone_backup = latest.filter(|it| !it.is_deleted);
+        }
         let drill = ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
         let drill = self.clusters.get(&drill);
         observed.drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));

@@ -167,6 +167,8 @@ pub struct Observed {
     pub is_backed_up: bool,
     /// The state of the cluster's backups, if `spec.backup` is set.
     pub backups: Option<ObservedBackupState>,
+    /// The latest backup of a cluster without `spec.backup`. An EtcdBackup can name a store of its own.
+    pub standalone_backup: Option<LatestBackup>,
     /// The temporary cluster of a running drill (restore test).
     pub drill: Option<DrillCluster>,
     /// The name of the EtcdBackup under test, if this cluster was created for a restore test (drill).
@@ -406,6 +408,10 @@ pub(crate) fn parse_member_id(id: &str) -> Option<u64> {
 }
 
 impl Observed {
+    pub(crate) fn latest_backup(&self) -> Option<&LatestBackup> {
+        self.backups.as_ref().and_then(|it| it.latest.as_ref()).or(self.standalone_backup.as_ref())
+    }
+
     pub(crate) fn stateful_set_replicas(&self) -> u32 {
         self.stateful_set.as_ref().map_or(0, |set| set.replicas)
     }

@@ -194,3 +194,47 @@ fn a_restore_that_was_rejected_during_an_outage_is_reported_and_can_be_requested
     let advised = message_and_approvals(&desired, &observed).1.remove(0);
     assert_eq!(advised, RESTORE_APPROVAL.replace("080000Z", "080001Z"));
 }
+
+const TOTAL_LOSS: &str = "demo-0 voter down\n claim 0 other";
+
+#[test]
+fn a_backup_in_another_store_does_not_hide_a_log_whose_end_is_unknown() {
+    let (desired, mut observed) = cluster_with_lost_volumes(TOTAL_LOSS);
+    let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut());
+    latest.expect("a backup").has_own_store = true;
+    enable_continuous_backup(&mut observed, None);
+    let (message, approvals) = message_and_approvals(&desired, &observed);
+    assert_eq!(approvals, [RESTORE_APPROVAL]);
+    assert!(message.contains("the fallback is EtcdBackup b"), "{message}");
+    observed.status.recoveries = 1;
+    let approvals = message_and_approvals(&desired, &observed).1;
+    assert_eq!(approvals, [RESTORE_APPROVAL.replace("@latest", "b")]);
+}
+
+#[test]
+fn a_restore_without_a_safety_backup_is_repeated_after_a_total_loss() {
+    for (requested_minutes_ago, target) in [(10, "good"), (90, "@latest")] {
+        let (desired, mut observed) = cluster_with_lost_volumes(TOTAL_LOSS);
+        // Only the status records the latest backup, and an older one still has its EtcdBackup.
+        let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut());
+        latest.expect("a backup").completed = Some(NOW - SignedDuration::from_hours(9));
+        observed.status.restore = Some(operator::api::RestoreStatus {
+            phase: RestorePhase::Completed,
+            request: Some("old/good/anyway".to_owned()),
+            requested_at: Some(Time(NOW - SignedDuration::from_mins(requested_minutes_ago))),
+            ..Default::default()
+        });
+        let approvals = message_and_approvals(&desired, &observed).1;
+        assert_eq!(approvals, [RESTORE_APPROVAL.replace("@latest", target)]);
+    }
+}
+
+#[test]
+fn a_backup_is_compared_with_the_survivor_even_without_a_store_in_the_spec() {
+    let (desired, mut observed) = with_survivor(2);
+    observed.standalone_backup = observed.backups.take().and_then(|it| it.latest);
+    observed.logged_revision = Some(1000);
+    let (message, approvals) = message_and_approvals(&desired, &observed);
+    assert!(message.contains("restore revision 7 "), "{message}");
+    assert_eq!(approvals, [&RESTORE_APPROVAL.replace("@latest", "b"), RECOVERY_APPROVAL]);
+}

@@ -140,7 +140,7 @@ impl LatestBackupTracker {
 
     /// Corrects the time of the cluster's latest backup if it is in the future, because no later backup could replace
     /// it. The first correction uses `now`. It is needed again after each relist, and then uses the time in `status`.
-    pub(super) fn correct_backup_time_after_clock_jump(
+    pub(in crate::observe) fn correct_backup_time_after_clock_jump(
         &self,
         identity: &ClusterIdentity,
         status: Option<&BackupStatus>,
@@ -211,6 +211,8 @@ pub struct LatestBackup {
     pub time: Option<Timestamp>,
     /// The etcd revision of the backup.
     pub revision: Option<i64>,
+    /// Whether the EtcdBackup called `name` was deleted, so that it cannot be restored by that name.
+    pub is_deleted: bool,
     /// Whether the backup sets its own `spec.store`, which may differ from the cluster's store.
     pub has_own_store: bool,
     /// URL of the store that holds the backup, including its prefix.
@@ -279,6 +281,7 @@ impl LatestBackup {
                     backup.annotations().get(PRE_RESTORE_BACKUP_ANNOTATION).cloned();
                 self.store_url = status.store.as_ref().map(|it| it.url(it.prefix()));
             }
+            self.is_deleted &= self.name != backup.metadata.name;
         } else if let Some(message) = &status.message
             && self.failing.as_ref().is_none_or(|(at, _)| created >= *at)
         {
@@ -308,6 +311,7 @@ impl LatestBackup {
     /// Forgets incomplete backups whose EtcdBackup was deleted. Otherwise an etcd upgrade, or the removal of external
     /// members, would keep waiting for them.
     fn forget_deleted_backups(&mut self, exists: impl Fn(&str) -> bool) {
+        self.is_deleted |= self.name.as_deref().is_some_and(|name| !exists(name));
         self.before_removal.retain(|name, is_complete| *is_complete || exists(name));
         let deleted = &mut self.deleted;
         self.upgrades.retain(|name, backup| {
@@ -423,6 +427,7 @@ mod tests {
         assert_eq!(latest.failing, None);
         latest.record_deletion(&backup("b", "2026-12-20T12:00:00Z", done));
         assert_eq!((latest.failing, latest.name.as_deref()), (None, Some("b")));
+        assert!(latest.is_deleted);
     }
 
     #[test]

@@ -141,8 +141,7 @@ pub(in crate::plan) fn advice_for_saving_member_data(
             || observed.unserved.contains_key(it);
         has_data && !deleted_claim::would_pod_deletion_lose_data(desired, observed, *it)
     };
-    let latest = observed.backups.as_ref().and_then(|it| it.latest.as_ref());
-    let has_backup = latest.is_some_and(|it| it.name.is_some());
+    let has_backup = observed.latest_backup().is_some_and(|it| it.name.is_some());
     // A response alone is not enough: the external member may have left the cluster.
     let members = observed.membership.members().unwrap_or_default();
     let is_voter = |id: u64| members.iter().any(|it| it.id == id && !it.learner);
@@ -344,23 +343,10 @@ fn advice_when_no_voter_survives(
     learner: Option<&LearnerDataCopy>,
     now: Timestamp,
 ) -> RecoveryAdvice {
-    let repeated = restore_target_to_repeat(observed);
-    let restore = repeated.map(|it| restore_request_for_current_outage(it, observed, now));
-    let restore = restore.or_else(|| restore_request_for_latest_backup(observed, now));
+    let (what, restore) = best_restore_after_total_loss(observed, now);
     let any = restore_request_for_current_outage("BACKUP", observed, now);
     let revision = highest_revision_in_backup_store(observed)
         .filter(|_| is_newest_archived_revision_known(observed));
-    let what = match (repeated, &restore, revision) {
-        (Some(target), ..) => format!(
-            "restore {target} again. The cluster was last restored from it and has had no backup \
-             since"
-        ),
-        (None, Some(_), Some(revision)) => {
-            format!("restore revision {revision}, the latest in the backup store")
-        }
-        (None, Some(_), None) => "restore the latest state in the backup store".to_owned(),
-        (None, None, _) => "restore an EtcdBackup".to_owned(),
-    };
     let command = restore.as_ref().unwrap_or(&any).kubectl_command(&desired.identity);
     let fence = external_members_warning(&desired.identity, observed);
     let how =
@@ -393,18 +379,63 @@ fn advice_when_no_voter_survives(
     RecoveryAdvice { message, approvals: restore.into_iter().collect() }
 }
 
+/// Describes the restore that loses the fewest writes, and returns its request if a backup is known.
+fn best_restore_after_total_loss(
+    observed: &Observed,
+    now: Timestamp,
+) -> (String, Option<Approval>) {
+    const RESTORE_LATEST: &str = "restore the latest state in the backup store";
+    let request = |target| Some(restore_request_for_current_outage(target, observed, now));
+    if let Some(target) = restore_target_to_repeat(observed) {
+        let what = format!(
+            "restore {target} again. The cluster was last restored from it and has had no backup \
+             since"
+        );
+        return (what, request(target));
+    }
+    let Some(latest) = restore_request_for_latest_backup(observed, now) else {
+        return ("restore an EtcdBackup".to_owned(), None);
+    };
+    if is_newest_archived_revision_known(observed) {
+        let revision = highest_revision_in_backup_store(observed);
+        let what =
+            revision.map(|it| format!("restore revision {it}, the latest in the backup store"));
+        return (what.unwrap_or(RESTORE_LATEST.to_owned()), Some(latest));
+    }
+    let one_off = observed.latest_backup().filter(|it| it.has_own_store);
+    let Some((name, revision)) = one_off.and_then(|it| it.name.as_ref().zip(it.revision)) else {
+        return (RESTORE_LATEST.to_owned(), Some(latest));
+    };
+    // The cluster's own store may lack the history that a restore or a recovery has started.
+    if observed.status.recoveries > 0 || observed.status.restore.is_some() {
+        let what = format!(
+            "restore EtcdBackup {name} (revision {revision}), unless the continuous backup has \
+             newer data"
+        );
+        return (what, Some(latest));
+    }
+    let what = format!(
+        "{RESTORE_LATEST} (the fallback is EtcdBackup {name}, if that restore fails or ends below \
+         revision {revision})"
+    );
+    (what, request(LATEST_RESTORE_TARGET))
+}
+
 /// Returns the target of the last restore if the user should repeat that restore instead of restoring the latest
-/// backup. That is the case if the latest backup was taken just before the restore, and so holds the discarded data.
+/// backup. That is the case if the latest backup was taken before the restore, and so holds the discarded data.
 fn restore_target_to_repeat(observed: &Observed) -> Option<&str> {
-    let latest = observed.backups.as_ref()?.latest.as_ref()?;
-    let replaced =
-        ParsedBeforeRestoreAnnotation::parse(latest.before_restore.as_ref()?)?.cluster_id;
-    let restore = observed.status.restore.as_ref()?;
+    let latest = observed.latest_backup()?;
+    let restore =
+        observed.status.restore.as_ref().filter(|it| it.phase == RestorePhase::Completed)?;
     let mut request = restore.request.as_ref()?.split('/').map(str::trim);
     let (cluster, target) = (request.next()?, request.next()?);
+    let annotation =
+        latest.before_restore.as_ref().and_then(|it| ParsedBeforeRestoreAnnotation::parse(it));
+    let is_safety_backup = annotation.is_some_and(|it| it.cluster_id == cluster);
+    let times = latest.completed.max(latest.time).zip(restore.requested_at.as_ref());
+    let is_earlier = times.is_some_and(|(completed, requested)| completed < requested.0);
     let has_newer_log = observed.logged_revision > latest.revision;
-    (restore.phase == RestorePhase::Completed && cluster == replaced && !has_newer_log)
-        .then_some(target)
+    ((is_safety_backup || is_earlier) && !has_newer_log).then_some(target)
 }
 
 /// Whether no member has ever responded: the status has neither a version nor a `lastSeen` time for any of them.
@@ -490,10 +521,12 @@ fn compare_survivor_with_backup(
 }
 
 fn restore_request_for_latest_backup(observed: &Observed, now: Timestamp) -> Option<Approval> {
-    let latest = observed.backups.as_ref()?.latest.as_ref()?;
+    let latest = observed.latest_backup()?;
     let name = latest.name.as_deref()?;
     // `@latest` searches only the store that the spec names now.
-    let store = &observed.backups.as_ref()?.options.store;
+    let Some(store) = observed.backups.as_ref().map(|it| &it.options.store) else {
+        return Some(restore_request_for_current_outage(name, observed, now));
+    };
     let has_moved = latest.store_url.as_ref().is_some_and(|it| *it != store.url(store.prefix()));
     let is_elsewhere =
         (latest.has_own_store || has_moved) && latest.revision > observed.logged_revision;

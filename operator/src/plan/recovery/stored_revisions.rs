@@ -27,15 +27,16 @@ pub(super) fn highest_revision_in_backup_store(observed: &Observed) -> Option<i6
 
 /// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.
 pub(super) fn etcd_revisions_in_backup_store(observed: &Observed) -> RevisionsInBackupsAndVolumes {
-    let (status, latest) =
-        (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
+    let (status, latest) = (&observed.status, observed.latest_backup());
     // A backup from before the last recovery may have a higher revision, but lacks every write since.
     let is_current =
         |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
     let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
-    // The agent reports how far it can restore from the store, so that revision counts like a snapshot.
+    // The agent reports how far it can restore from the store, so that revision counts like a snapshot. Without a store
+    // in the spec, the log cannot be restored.
+    let logged = observed.logged_revision.filter(|_| observed.backups.is_some());
     RevisionsInBackupsAndVolumes {
-        snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
+        snapshots: snapshot.into_iter().chain(logged).collect(),
         ..RevisionsInBackupsAndVolumes::default()
     }
 }
