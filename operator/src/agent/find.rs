@@ -320,15 +320,8 @@ async fn find_revision_at_time(
     time: Timestamp,
     nearest: &mut NearestRestorableRevisions,
 ) -> Result<Option<(RevisionHistoryId, i64, Timestamp)>, BackupFetchError> {
-    let started = |history: &RevisionHistoryId| {
-        let own = backups.iter().filter(|it| history_id_of(it) == Some(*history));
-        own.map(|it| it.manifest.time).min()
-    };
-    let histories =
-        log.iter().filter_map(|(history, files)| Some((started(history)?, *history, files)));
-    let at_that_time =
-        histories.filter(|(started, ..)| *started <= time).max_by_key(|(started, ..)| *started);
-    let Some((_, history, files)) = at_that_time else { return Ok(None) };
+    let Some(history) = history_at_time(backups, time) else { return Ok(None) };
+    let Some(files) = log.get(&history) else { return Ok(None) };
     // Writes acknowledged before `time` are in the first file whose `until` reaches `time`, or in an earlier one.
     let next = files.iter().position(|(span, _)| span.until >= time);
     let next = next.unwrap_or(files.len());
@@ -370,6 +363,18 @@ async fn find_revision_at_time(
         return Ok(None);
     }
     Ok(Some((history, revision, logged)))
+}
+
+/// Returns the history whose first backup is the last one at or before `time`.
+fn history_at_time(backups: &[StoredBackup], time: Timestamp) -> Option<RevisionHistoryId> {
+    let mut starts = BTreeMap::new();
+    for backup in backups.iter().filter(|it| it.manifest.time <= time) {
+        if let Some(history) = history_id_of(backup) {
+            let start = starts.entry(history).or_insert(backup.manifest.time);
+            *start = backup.manifest.time.min(*start);
+        }
+    }
+    starts.into_iter().max_by_key(|(_, start)| *start).map(|(history, _)| history)
 }
 
 /// Finds the last timestamp in the change log `file` that is at or before `time`. Returns that timestamp and the
@@ -441,6 +446,17 @@ mod tests {
             let (time, nearest) = (at(10 * revision + 5), &mut Default::default());
             let found = find_revision_at_time(&store, &keys, &backups, &log, time, nearest).await;
             assert_eq!(found.expect("a readable log").map(|it| it.1), Some(revision));
+        }
+        // The cluster was restored, and the store has no log of the new history yet.
+        let restored = RevisionHistoryId { cluster: 8, recoveries: 0 };
+        let manifest = serde_json::from_value(manifest_json("c", at(90), 1000, restored));
+        let later = StoredBackup { manifest: manifest.expect("a manifest"), file: cluster_dir() };
+        let backups = [backups[0].clone(), later];
+        for (second, is_covered) in [(80, true), (120, false)] {
+            let nearest = &mut Default::default();
+            let found =
+                find_revision_at_time(&store, &keys, &backups, &log, at(second), nearest).await;
+            assert_eq!(found.expect("a readable log").is_some(), is_covered, "{second}");
         }
     }
 
