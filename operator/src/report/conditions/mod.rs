@@ -48,14 +48,43 @@ pub(super) fn compute_conditions(
     now: Timestamp,
 ) -> Vec<Condition> {
     let available = available_condition(desired, observed, plan, gate, now);
-    let is_running = phase == Phase::Running && available.status == "True";
+    let is_available = available.status == "True";
+    let ready =
+        ready_condition_for_plan(desired, observed, plan, outcome, phase, is_available, now);
+    let degraded = degraded_condition(desired, observed, plan, outcome, gate, now);
+    let mut all = vec![
+        available,
+        progressing_condition(desired, plan, outcome),
+        with_hidden_spec_error(degraded, desired, plan),
+        ready,
+    ];
+    let backed_up = observed.backups.as_ref().and_then(|it| backup::backed_up_condition(it, now));
+    all.extend(
+        backed_up.map(|(holds, reason, message)| new_condition(BACKED_UP, holds, reason, message)),
+    );
+    all.extend(observed.certificates.as_ref().map(|it| certificates_condition(desired, it, now)));
+    all.extend(split_brain_condition(desired, observed));
+    set_transition_times(&observed.status.conditions, all, desired.generation, now)
+}
+
+/// Computes `Ready` from the phase, and from any change that is rejected or still pending.
+fn ready_condition_for_plan(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    outcome: &ActionOutcome,
+    phase: Phase,
+    is_available: bool,
+    now: Timestamp,
+) -> Condition {
+    let is_running = phase == Phase::Running && is_available;
     let refusal = change_rejection_reason_and_message(desired, observed, plan, outcome, now);
     let problem = refusal.or_else(|| deleted_pvc_reason_and_message(desired, observed));
     let problem = problem.or_else(|| missing_certificate_reason_and_message(observed));
     // During an outage, `Degraded` has the recovery advice and cannot report a rejected restore.
     let is_shown =
         |reason: &str| is_running || phase == Phase::Failed && reason == REASON_RESTORE_REJECTED;
-    let ready = match problem.filter(|(reason, _)| is_shown(reason)) {
+    match problem.filter(|(reason, _)| is_shown(reason)) {
         Some((reason, message)) => new_condition(READY, false, reason, message),
         None if is_running && plan::are_volumes_expanding(desired, observed) => {
             let is_held = matches!(plan.on_hold, Some(Action::GrowVolume { .. }));
@@ -88,28 +117,14 @@ pub(super) fn compute_conditions(
                 Condition { message: message.to_owned(), ..ready_condition(phase, true) }
             }
             _ => {
-                let mut ready = ready_condition(phase, available.status == "True");
+                let mut ready = ready_condition(phase, is_available);
                 if let Some(message) = paused_or_restoring_message(desired, observed, plan, phase) {
                     message.clone_into(&mut ready.message);
                 }
                 ready
             }
         },
-    };
-    let degraded = degraded_condition(desired, observed, plan, outcome, gate, now);
-    let mut all = vec![
-        available,
-        progressing_condition(desired, plan, outcome),
-        with_hidden_spec_error(degraded, desired, plan),
-        ready,
-    ];
-    let backed_up = observed.backups.as_ref().and_then(|it| backup::backed_up_condition(it, now));
-    all.extend(
-        backed_up.map(|(holds, reason, message)| new_condition(BACKED_UP, holds, reason, message)),
-    );
-    all.extend(observed.certificates.as_ref().map(|it| certificates_condition(desired, it, now)));
-    all.extend(split_brain_condition(desired, observed));
-    set_transition_times(&observed.status.conditions, all, desired.generation, now)
+    }
 }
 
 /// Computes `SplitBrain`, which the planner reads back. Without a member list, the condition stays as it is.
