@@ -145,7 +145,9 @@ impl RotatingCa {
     #[must_use]
     pub fn legacy_ca_rotation_time(&self) -> Option<Timestamp> {
         let next = validity_start_time(&self.next.certificate).ok()?;
-        self.current.is_legacy_ed25519_ca().then(|| next + TRUST_PROPAGATION_PERIOD)
+        next.checked_add(TRUST_PROPAGATION_PERIOD)
+            .ok()
+            .filter(|_| self.current.is_legacy_ed25519_ca())
     }
 
     fn is_next_ca_trusted(&self, now: Timestamp) -> Result<bool, TlsError> {
@@ -304,4 +306,23 @@ fn set_validity(params: &mut CertificateParams, now: Timestamp, lifetime: Signed
     };
     params.not_before = at(now - CERTIFICATE_BACKDATE_PERIOD);
     params.not_after = at(now + lifetime);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::legacy_fixtures::certificates_from_earlier_release;
+
+    #[test]
+    fn a_successor_from_the_year_9999_has_no_rotation_time() {
+        let now = Timestamp::constant(1_800_000_000, 0);
+        let mut ca = certificates_from_earlier_release(&["demo".to_owned()], now).0.clients;
+        assert!(ca.legacy_ca_rotation_time().is_some());
+        let mut params = CertificateParams::default();
+        (params.not_before, params.not_after) =
+            (date_time_ymd(9999, 6, 1), date_time_ymd(9999, 12, 1));
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key");
+        ca.next.certificate = params.self_signed(&key).expect("a certificate").pem();
+        assert_eq!(ca.legacy_ca_rotation_time(), None);
+    }
 }
