@@ -97,6 +97,7 @@ fn member_name_and_new_fence_annotation(
         it == member || format!("{name}-{it}") == member || format!("{name}-{member}") == it
     };
     let mut fenced = cluster.fenced_member_names();
+    // A name that is neither listed nor a member's is a typo.
     if !fenced.iter().any(is_meant) {
         find_member(name, &member, &names)?;
     }

@@ -61,7 +61,7 @@ enum RestoreRequestError {
     )]
     NotWithdrawn { cause: ClusterAccessError, withdraw: String },
     #[error(
-        "your restore request was removed or replaced, so it may not run. To see whether a restore \
+        "your restore request was removed or replaced, so it might not run. To see whether a restore \
          is running, run {status_command}"
     )]
     Superseded { status_command: String },

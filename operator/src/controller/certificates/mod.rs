@@ -297,7 +297,7 @@ impl CertificateReconciler<'_> {
         Ok((certificates, self.decide_how_soon_to_recheck(settled, &next, &target, policy)))
     }
 
-    /// Returns the names for the server certificate, and the CAs to trust from a joined cluster. A refused edit that turns
+    /// Returns the names for the server certificate, and the CAs to trust from a joined cluster. A rejected edit that turns
     /// off TLS has removed the settings for both, so they are then taken from the `active` certificates.
     fn server_names_and_joined_cas(
         &self,

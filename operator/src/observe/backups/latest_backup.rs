@@ -158,7 +158,7 @@ impl LatestBackupTracker {
             .and_then(|it| Some((&it.last, it.time.as_ref()?.0)))
             .filter(|(_, time)| !is_in_future(*time));
         latest.time = match recorded {
-            // Without a time, the later backup in the status takes precedence.
+            // If the status names another backup, clear the time so that the caller picks that one.
             Some((name, time)) => Some(time).filter(|_| *name == latest.name),
             None => Timestamp::from_second(now.as_second()).ok(),
         };

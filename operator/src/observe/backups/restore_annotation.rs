@@ -30,7 +30,8 @@ pub(super) fn parse_restore_annotation<'a>(
 ) -> Option<Result<ParsedRestoreAnnotation<'a>, String>> {
     let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
-    // Another spelling of the ID is an error. Accepting it could start a forgotten restore after an operator upgrade.
+    // Report an upper-case, padded or shortened ID as invalid. Earlier builds ignored those, so accepting one could
+    // start a forgotten restore.
     let is_own_id = |id: &str| {
         parse_member_id(id) == parse_member_id(cluster_id)
             || cluster_id.starts_with(&id.to_ascii_lowercase())

@@ -83,8 +83,7 @@ pub(in crate::plan) fn clear_corrupt_alarm(
     )
 }
 
-/// Whether the voters' data is known to differ, or a comparison that could rule that out has failed. No comparison can
-/// while a voter is down or external.
+/// Whether the voters' hashes differ, or were inconclusive although all voters respond and none is external.
 fn could_voters_differ(cluster: &ClusterWithKnownMembers<'_>) -> bool {
     let responds = |id| cluster.observed.status_response_by_member_id(id).is_some();
     match cluster.observed.corruption {
