@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::Schedule;
 use crate::{
     api::{DrillStatus, schedule::is_from_clock_jump},
+    k8s::time::truncate_to_seconds,
     observe::{DrillCluster, ObservedBackupState},
 };
 
@@ -75,7 +76,7 @@ pub fn status_for_finished_drill(
     DrillStatus {
         scheduled: status.scheduled,
         backup: Some(backup.to_owned()),
-        ended: Timestamp::from_second(now.as_second()).ok().map(Time),
+        ended: Some(Time(truncate_to_seconds(now))),
         passed: Some(result.is_ok()),
         message: result.unwrap_or_else(Some),
     }

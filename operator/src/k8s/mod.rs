@@ -8,4 +8,5 @@ pub mod lookup;
 pub(crate) mod object;
 pub mod quantity;
 pub mod spec_filter;
+pub(crate) mod time;
 pub mod timeout;

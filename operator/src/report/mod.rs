@@ -26,6 +26,7 @@ use crate::{
     cluster::identity::{ClusterIdentity, RECOVER_QUORUM_ANNOTATION},
     etcd::Member,
     execute::ActionOutcome,
+    k8s::time::truncate_to_seconds,
     observe::{DroppedMemberDataRetention, Membership, Observed, PodView},
     plan::{
         EmptyClusterBootstrapStep, Plan, QuorumSafetyChecker, Waiting, highest_commit_index,
@@ -503,9 +504,4 @@ fn compute_phase(
 fn has_outdated_pods(desired: &Desired, observed: &Observed) -> bool {
     let mut pods = observed.pods.values().filter(|_| !is_rendered_by_newer_operator(observed));
     pods.any(|pod| pod.template.as_deref() != Some(desired.template_hash.as_str()))
-}
-
-/// Truncates a timestamp to whole seconds, the precision of Kubernetes' `Time`.
-fn truncate_to_seconds(now: Timestamp) -> Timestamp {
-    Timestamp::from_second(now.as_second()).unwrap_or(now)
 }

@@ -20,6 +20,7 @@ use crate::{
         BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store,
         legacy_messages,
     },
+    k8s::time::truncate_to_seconds,
     observe::{AgentPod, AgentState, PRE_UPGRADE_BACKUP_ANNOTATION, is_missing_etcdutl_error},
 };
 
@@ -240,7 +241,7 @@ fn handle_pod_success(
         sha256: Some(backup.sha256),
         etcd_version: Some(backup.etcd_version),
         authentication: backup.authentication,
-        completed: Timestamp::from_second(completed.as_second()).ok().map(Time),
+        completed: Some(Time(truncate_to_seconds(completed))),
         ..status
     };
     // Keep the pod until the completed status is observed. Without either, the backup would be repeated.

@@ -16,7 +16,7 @@ use super::{agents::is_agent_running, pre_restore_backup::PRE_RESTORE_BACKUP_ANN
 use crate::{
     api::{BackupStatus, EtcdBackup, schedule::is_from_clock_jump},
     cluster::identity::ClusterIdentity,
-    k8s::indexed_store::IndexedStore,
+    k8s::{indexed_store::IndexedStore, time::truncate_to_seconds},
     observe::LogArchiverPodView,
     resources::backup::{
         agent_pod::source_cluster_of_backup_pod, archiver_pod::name_prefix_for_archiver_backups,
@@ -113,7 +113,7 @@ impl LatestBackupTracker {
         let earlier = requests.remove(&key).filter(|(it, _)| Some(*it) == node_time);
         let node_time = node_time?;
         // Kubernetes timestamps, with which the result is compared, have whole seconds.
-        let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
+        let now = truncate_to_seconds(now);
         let corrected = earlier.map_or(node_time.min(now), |(_, corrected)| corrected);
         requests.insert(key, (node_time, corrected));
         Some(corrected)
@@ -160,7 +160,7 @@ impl LatestBackupTracker {
         latest.time = match recorded {
             // If the status names another backup, clear the time so that the caller picks that one.
             Some((name, time)) => Some(time).filter(|_| *name == latest.name),
-            None => Timestamp::from_second(now.as_second()).ok(),
+            None => Some(truncate_to_seconds(now)),
         };
         (latest.completed, latest.last_other) = (latest.time, latest.time);
         latest.for_log.retain(|it| !is_in_future(*it));

@@ -23,6 +23,7 @@ use crate::{
         schedule::is_from_clock_jump, version::EtcdVersion,
     },
     cluster::{desired::Desired, identity::ClusterIdentity},
+    k8s::time::truncate_to_seconds,
 };
 
 /// How long ago the newest backup may have completed when a minor version change starts. The backup of an earlier
@@ -112,7 +113,7 @@ fn with_backup_from_status(
     }
     Some(LatestBackup {
         name: status.last.clone(),
-        time: if is_in_future { Timestamp::from_second(now.as_second()).ok() } else { Some(time) },
+        time: Some(if is_in_future { truncate_to_seconds(now) } else { time }),
         revision: status.revision,
         has_own_store: false,
         store_url: None,
