@@ -206,9 +206,33 @@ fn a_backup_in_another_store_does_not_hide_a_log_whose_end_is_unknown() {
     let (message, approvals) = message_and_approvals(&desired, &observed);
     assert_eq!(approvals, [RESTORE_APPROVAL]);
     assert!(message.contains("the fallback is EtcdBackup b"), "{message}");
-    observed.status.recoveries = 1;
-    let approvals = message_and_approvals(&desired, &observed).1;
-    assert_eq!(approvals, [RESTORE_APPROVAL.replace("@latest", "b")]);
+}
+
+#[test]
+fn a_backup_in_another_store_comes_first_only_if_the_own_store_lacks_the_current_history() {
+    let hours_ago = |hours| NOW - SignedDuration::from_hours(hours);
+    for (recovered, restore, target) in [
+        (Some(9), None, "@latest"),
+        (Some(3), None, "b"),
+        (None, Some((RestorePhase::Completed, 9)), "@latest"),
+        (None, Some((RestorePhase::Completed, 3)), "b"),
+        (None, Some((RestorePhase::Rejected, 3)), "@latest"),
+    ] {
+        let (desired, mut observed) = cluster_with_lost_volumes(TOTAL_LOSS);
+        let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("a backup");
+        (latest.has_own_store, latest.last_in_cluster_store) = (true, Some(hours_ago(5)));
+        enable_continuous_backup(&mut observed, None);
+        observed.status.recoveries = recovered.map_or(0, |_| 1);
+        observed.status.recovered_at = recovered.map(|it| Time(hours_ago(it)));
+        observed.status.restore = restore.map(|(phase, hours)| operator::api::RestoreStatus {
+            phase,
+            requested_at: Some(Time(hours_ago(hours))),
+            ..Default::default()
+        });
+        let approvals = message_and_approvals(&desired, &observed).1;
+        let expected = RESTORE_APPROVAL.replace("@latest", target);
+        assert_eq!(approvals, [expected], "{recovered:?} {restore:?}");
+    }
 }
 
 #[test]

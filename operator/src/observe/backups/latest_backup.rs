@@ -164,6 +164,7 @@ impl LatestBackupTracker {
         };
         (latest.completed, latest.last_other) = (latest.time, latest.time);
         latest.for_log.retain(|it| !is_in_future(*it));
+        latest.last_in_cluster_store.take_if(|it| is_in_future(*it));
         latest.failing.take_if(|(created, _)| is_in_future(*created));
     }
 
@@ -236,6 +237,8 @@ pub struct LatestBackup {
     pub for_log: BTreeSet<Timestamp>,
     /// Creation time of the latest complete backup, not counting backups that the log archiver requested.
     pub last_other: Option<Timestamp>,
+    /// The `time` of the latest complete backup in the cluster's own store, not counting backups taken before a restore.
+    pub last_in_cluster_store: Option<Timestamp>,
 }
 
 impl LatestBackup {
@@ -272,13 +275,16 @@ impl LatestBackup {
         self.completed = self.completed.max(completed);
         if completed.is_some() {
             self.time = self.time.max(Some(as_of));
+            let before_restore = backup.annotations().get(PRE_RESTORE_BACKUP_ANNOTATION);
+            if backup.spec.store.is_none() && before_restore.is_none() {
+                self.last_in_cluster_store = self.last_in_cluster_store.max(Some(as_of));
+            }
             if is_later {
                 self.cluster = status.cluster.clone();
                 self.name = backup.metadata.name.clone();
                 self.revision = status.revision;
                 self.has_own_store = backup.spec.store.is_some();
-                self.before_restore =
-                    backup.annotations().get(PRE_RESTORE_BACKUP_ANNOTATION).cloned();
+                self.before_restore = before_restore.cloned();
                 self.store_url = status.store.as_ref().map(|it| it.url(it.prefix()));
             }
             self.is_deleted &= self.name != backup.metadata.name;

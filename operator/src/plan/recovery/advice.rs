@@ -406,11 +406,10 @@ fn best_restore_after_total_loss(
     let Some((name, revision)) = one_off.and_then(|it| it.name.as_ref().zip(it.revision)) else {
         return (RESTORE_LATEST.to_owned(), Some(latest));
     };
-    // The cluster's own store may lack the history that a restore or a recovery has started.
-    if observed.status.recoveries > 0 || observed.status.restore.is_some() {
+    if may_store_lack_current_history(observed) {
         let what = format!(
-            "restore EtcdBackup {name} (revision {revision}), unless the continuous backup has \
-             newer data"
+            "restore EtcdBackup {name} (revision {revision}). If the continuous backup has newer \
+             data, replace that name with {LATEST_RESTORE_TARGET}"
         );
         return (what, Some(latest));
     }
@@ -419,6 +418,17 @@ fn best_restore_after_total_loss(
          revision {revision})"
     );
     (what, request(LATEST_RESTORE_TARGET))
+}
+
+/// Whether a restore or a quorum recovery may have started a history that has no backup in the cluster's own store.
+fn may_store_lack_current_history(observed: &Observed) -> bool {
+    let status = &observed.status;
+    let recovered = status.recovered_at.as_ref().map_or(Timestamp::MAX, |it| it.0);
+    let restore = status.restore.as_ref().filter(|it| it.phase == RestorePhase::Completed);
+    let restored = restore.and_then(|it| it.requested_at.as_ref()).map(|it| it.0);
+    let started = restored.max((status.recoveries > 0).then_some(recovered));
+    let stored = observed.latest_backup().and_then(|it| it.last_in_cluster_store);
+    started.is_some() && stored <= started
 }
 
 /// Returns the target of the last restore if the user should repeat that restore instead of restoring the latest
