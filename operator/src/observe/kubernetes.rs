@@ -78,9 +78,8 @@ impl KubernetesObserver<'_> {
         observed.backups =
             ObservedBackupState::from_caches(stores, self.cluster, self.desired, status, now);
         if self.cluster.spec.backup.is_none() {
-            stores.latest_backups.correct_backup_time_after_clock_jump(identity, None, now);
-            let latest = stores.latest_backups.latest_for_cluster(identity);
-            observed.standalone_backup = latest.filter(|it| !it.is_deleted);
+            observed.standalone_backup =
+                stores.latest_backups.latest_existing_backup(identity, now);
         }
         let drill = ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
         let drill = self.clusters.get(&drill);

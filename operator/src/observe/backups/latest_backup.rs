@@ -47,6 +47,8 @@ pub struct LatestBackupTracker {
 #[derive(Default)]
 struct BackupStateByCluster {
     clusters: BTreeMap<NamespacedName, LatestBackup>,
+    /// Per cluster, the completed EtcdBackups that still exist and set their own `spec.store`, by name.
+    one_offs: BTreeMap<NamespacedName, BTreeMap<String, LatestBackup>>,
     /// Namespaces and names of the EtcdBackups seen so far in the current relist.
     listed: BTreeSet<NamespacedName>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
@@ -58,21 +60,19 @@ struct BackupStateByCluster {
 
 impl LatestBackupTracker {
     pub fn record_backup(&self, backup: &EtcdBackup) {
-        self.lock().entry_for_cluster_of_backup(backup).record_backup(backup);
+        self.lock().record_backup(backup);
     }
 
     pub fn apply_event(&self, event: &Event<EtcdBackup>) {
         let mut known = self.lock();
         match event {
-            Event::Apply(backup) => known.entry_for_cluster_of_backup(backup).record_backup(backup),
-            Event::Delete(backup) => {
-                known.entry_for_cluster_of_backup(backup).record_deletion(backup)
-            }
+            Event::Apply(backup) => known.record_backup(backup),
+            Event::Delete(backup) => known.record_deletion(backup),
             Event::Init => known.listed.clear(),
             Event::InitApply(backup) => {
                 let key = (backup.namespace().unwrap_or_default(), backup.name_any());
                 known.listed.insert(key);
-                known.entry_for_cluster_of_backup(backup).record_backup(backup);
+                known.record_backup(backup);
             }
             Event::InitDone => {
                 let listed = std::mem::take(&mut known.listed);
@@ -81,6 +81,10 @@ impl LatestBackupTracker {
                         listed.contains(&(namespace.clone(), name.to_owned()))
                     });
                 }
+                known.one_offs.retain(|(namespace, _), backups| {
+                    backups.retain(|name, _| listed.contains(&(namespace.clone(), name.clone())));
+                    !backups.is_empty()
+                });
             }
         }
     }
@@ -185,14 +189,53 @@ impl LatestBackupTracker {
         }
         Some(latest)
     }
+
+    /// Returns the cluster's latest backup that can be restored by name, because its EtcdBackup still exists. A backup
+    /// that is dated in the future is compared by revision, and gets `now` as its time.
+    pub(in crate::observe) fn latest_existing_backup(
+        &self,
+        identity: &ClusterIdentity,
+        now: Timestamp,
+    ) -> Option<LatestBackup> {
+        let latest = self.latest_for_cluster(identity).filter(|it| !it.is_deleted);
+        let key = (identity.namespace.clone(), identity.name.clone());
+        let own = identity.namespace_name_and_uid();
+        let known = self.lock();
+        let one_offs = known.one_offs.get(&key).into_iter().flat_map(BTreeMap::values);
+        let (future, past): (Vec<_>, Vec<_>) = one_offs
+            .filter(|it| it.cluster.as_ref().is_none_or(|it| *it == own))
+            .chain(&latest)
+            .partition(|it| it.completed.is_some_and(|time| is_from_clock_jump(time, now)));
+        let now = Some(truncate_to_seconds(now));
+        let future =
+            future.into_iter().map(|it| LatestBackup { time: now, completed: now, ..it.clone() });
+        let past = past.into_iter().max_by_key(|it| (it.completed, it.time));
+        future.chain(past.cloned()).max_by_key(|it| it.revision)
+    }
 }
 
 impl BackupStateByCluster {
-    fn entry_for_cluster_of_backup(&mut self, backup: &EtcdBackup) -> &mut LatestBackup {
-        let cluster = backup.spec.cluster_ref.name.clone();
-        let key = (backup.namespace().unwrap_or_default(), cluster);
-        self.clusters.entry(key).or_default()
+    fn record_backup(&mut self, backup: &EtcdBackup) {
+        let key = cluster_of_backup(backup);
+        self.clusters.entry(key.clone()).or_default().record_backup(backup);
+        let mut single = LatestBackup::default();
+        single.record_backup(backup);
+        if single.has_own_store {
+            self.one_offs.entry(key).or_default().insert(backup.name_any(), single);
+        }
     }
+
+    fn record_deletion(&mut self, backup: &EtcdBackup) {
+        let key = cluster_of_backup(backup);
+        if let Some(backups) = self.one_offs.get_mut(&key) {
+            backups.remove(&backup.name_any());
+        }
+        self.clusters.entry(key).or_default().record_deletion(backup);
+    }
+}
+
+fn cluster_of_backup(backup: &EtcdBackup) -> NamespacedName {
+    (backup.namespace().unwrap_or_default(), backup.spec.cluster_ref.name.clone())
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -530,5 +573,31 @@ mod tests {
         }
         record("next", later);
         assert_eq!(latest(None).as_deref(), Some("next 04:30"));
+    }
+
+    #[test]
+    fn an_existing_one_off_backup_is_not_hidden_by_a_deleted_or_future_one() {
+        let (identity, tracker) = (ClusterIdentity::example(), LatestBackupTracker::default());
+        let one_off = |name, time: &str, revision: i64| {
+            let mut made = backup(name, time, json!({"completed": time, "revision": revision}));
+            made.metadata.namespace = Some(identity.namespace.clone());
+            made.spec.store =
+                serde_json::from_value(json!({"s3": {"bucket": "b"}})).expect("a store");
+            made
+        };
+        let jumped = one_off("jumped", "2030-01-01T00:00:00Z", 100);
+        let older = one_off("older", "2026-12-20T03:00:00Z", 500);
+        let newer = one_off("newer", "2026-12-20T04:00:00Z", 600);
+        let now = "2026-12-20T05:00:00Z".parse().expect("a time");
+        let latest_after = |events: &[Event<EtcdBackup>]| {
+            events.iter().for_each(|event| tracker.apply_event(event));
+            tracker.latest_existing_backup(&identity, now).and_then(|it| it.name)
+        };
+        let all = [&older, &newer, &jumped].map(|it| Event::Apply(it.clone()));
+        assert_eq!(latest_after(&all).as_deref(), Some("newer"));
+        assert_eq!(latest_after(&[Event::Delete(newer)]).as_deref(), Some("older"));
+        let relist = [Event::Init, Event::InitApply(jumped.clone()), Event::InitDone];
+        assert_eq!(latest_after(&relist).as_deref(), Some("jumped"));
+        assert_eq!(latest_after(&[Event::Delete(jumped)]), None);
     }
 }
