@@ -202,12 +202,14 @@ impl User {
         let security = self.external_security.lock().clone();
         let mut pod = json!({"containers": [container]});
         security.add_tls_to_pod_spec(&mut pod);
+        // A service mesh sidecar has no memory limit, so that the ResourceQuota would reject the pod.
+        let annotations = json!({"sidecar.istio.io/inject": "false"});
         let set = json!({
             "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": EXTERNAL_ETCD_NAME},
             "spec": {
                 "serviceName": EXTERNAL_ETCD_NAME, "replicas": replicas, "podManagementPolicy": "Parallel",
                 "updateStrategy": {"type": "OnDelete"}, "selector": {"matchLabels": labels},
-                "template": {"metadata": {"labels": labels}, "spec": pod},
+                "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod},
                 "volumeClaimTemplates": [claim],
             },
         });
