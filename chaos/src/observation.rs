@@ -119,6 +119,8 @@ pub struct ObservedCluster {
     pub deleting: bool,
     /// Whether restarting healthy members requires an approval that the user has not given.
     pub awaits_approval: bool,
+    /// The PersistentVolumes that the operator retained, according to the status.
+    pub kept_volumes: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

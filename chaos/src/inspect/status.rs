@@ -64,6 +64,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
     let number = |value: &Value| value.as_u64().and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
     let conditions = parse_conditions(status);
     let progressing = conditions.iter().find(|it| it.kind == "Progressing");
+    let kept_volumes = status["keptVolumes"].as_array().into_iter().flatten();
     ObservedCluster {
         uid: metadata.uid.clone().unwrap_or_default(),
         created: metadata.creation_timestamp.as_ref().map(|at| at.0),
@@ -86,6 +87,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         awaits_approval: spec["maintenance"].is_object()
             && spec["maintenance"]["windows"].as_array().is_none_or(Vec::is_empty)
             && !object.annotations().contains_key(MAINTENANCE_ANNOTATION),
+        kept_volumes: kept_volumes.filter_map(optional_string).collect(),
     }
 }
 

@@ -298,7 +298,8 @@ impl ScenarioRun<'_> {
                 .await?;
             let mut too_much = left.others;
             if !volumes_stay {
-                too_much.extend(left.volumes.iter().cloned());
+                let is_leaked = |volume: &String| !self.retained_volumes.may_remain(volume);
+                too_much.extend(left.volumes.into_iter().filter(is_leaked));
             } else if left.volumes.is_empty() {
                 let what = "the volumes were deleted together with the cluster";
                 return Err(did_not_hold(expectation, what));

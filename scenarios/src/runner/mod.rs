@@ -7,6 +7,7 @@ mod data;
 mod expect;
 mod faults;
 mod histories;
+mod retained_volumes;
 mod schedule;
 pub mod soak;
 mod split_brain;
@@ -40,7 +41,7 @@ use crate::{
         actions::EffectOnClusterData::{
             Begins, BeginsAgain, Ends, GoesBack, Moves, Returns, Stays,
         },
-        actions::external::CREATE_UNMANAGED_OBJECT,
+        actions::{external::CREATE_UNMANAGED_OBJECT, manual_changes::DELETE_PVCS},
         slot::SlotValue,
     },
 };
@@ -110,6 +111,7 @@ pub async fn run_requested_scenario(
         split_brain: split_brain::SplitBrainDetector::default(),
         cluster_deleted_at: None,
         data_destroyed_at: None,
+        retained_volumes: retained_volumes::RetainedVolumes::default(),
         last_resize: None,
         timeline: Vec::new(),
         faults: FaultSchedule::default(),
@@ -180,6 +182,7 @@ struct ScenarioRun<'a> {
     split_brain: split_brain::SplitBrainDetector,
     cluster_deleted_at: Option<Duration>,
     data_destroyed_at: Option<Duration>,
+    retained_volumes: retained_volumes::RetainedVolumes,
     /// When the user last changed the size, and the previous size.
     last_resize: Option<(Duration, u32)>,
     timeline: Vec<TimelineEntry>,
@@ -285,6 +288,9 @@ impl ScenarioRun<'_> {
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {action}"));
         self.emit_diagram_marker(DiagramMarkerKind::User, action.to_string(), None);
+        if action.matches_definition(&DELETE_PVCS) {
+            self.retained_volumes.record_pvc_deletion_by_user();
+        }
         if self.scenario.unscripted {
             return self.perform_user_action_if_allowed(action).await;
         }
@@ -368,6 +374,7 @@ impl ScenarioRun<'_> {
         observed.destroyed = self.data_destroyed_at;
         observed.resized = self.last_resize;
         observed.went_back = self.allowed_cluster_id_changes;
+        self.retained_volumes.record_observation(&observed);
         let split_brains = self.split_brain.hide_split_brain_member_lists(&mut observed);
         if let Some(previous) = &self.last {
             observed.track_removed_voters(previous);
