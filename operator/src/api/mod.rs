@@ -71,7 +71,7 @@ pub(crate) use encryption::{
     parse_recipients,
 };
 pub use encryption::{Encryption, InvalidRecipients};
-pub(crate) use flags::{extra_wal_disk_bytes, render_flags};
+pub(crate) use flags::{extra_wal_disk_bytes, render_flags, repeated_flag_errors};
 pub use join_status::JoinStatus;
 pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};

@@ -195,6 +195,23 @@ fn flag_value<'a>(flags: &'a BTreeMap<String, String>, name: &str) -> Option<&'a
     Some(value.trim())
 }
 
+/// Returns an error message for each flag that is set to different values under two spellings. etcd would use the last
+/// value, whereas the other checks read the first.
+pub(crate) fn repeated_flag_errors(flags: &BTreeMap<String, String>) -> Vec<String> {
+    let (mut first_uses, mut errors) = (BTreeMap::new(), Vec::new());
+    for (name, value) in flags {
+        let Some((flag, form, _)) = find_flag(name) else { continue };
+        let (first_name, first_value) = *first_uses.entry(*flag).or_insert((name, value));
+        if parse_flag_value(*form, first_value) != parse_flag_value(*form, value) {
+            errors.push(format!(
+                "spec.options.flags sets {first_name} to {first_value:?} and {name} to {value:?}, \
+                 but both name the same etcd flag: remove one of them"
+            ));
+        }
+    }
+    errors
+}
+
 /// Returns an error message if the flags conflict in a way that would stop etcd from starting.
 pub(super) fn conflicting_flags_error(flags: &BTreeMap<String, String>) -> Option<String> {
     let value = |name| flag_value(flags, name);

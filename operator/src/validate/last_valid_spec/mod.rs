@@ -22,9 +22,9 @@ use super::{
 use crate::{
     api::{
         EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy, SpecError,
-        TenantPolicy,
+        TenantPolicy, repeated_flag_errors,
     },
-    cluster::identity::DEFAULT_DOMAIN,
+    cluster::identity::{DEFAULT_DOMAIN, DRILL_ANNOTATION},
     observe::is_owned_by,
     resources::LAST_VALID_SPEC_ANNOTATION,
 };
@@ -121,6 +121,10 @@ pub(super) fn check_spec_against_newer_rules(
     let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
         Some(spec) => violations_of_newer_validation_rules(&spec),
         None if cluster.is_bootstrapped() => return Ok(()),
+        // A drill copies the flags that its source cluster runs with.
+        None if cluster.annotations().contains_key(DRILL_ANNOTATION) => {
+            find_repeated_flags(&cluster.spec)
+        }
         None => Vec::new(),
     };
     let known: BTreeSet<String> = known.into_iter().map(|it| it.message).collect();
@@ -141,7 +145,12 @@ fn violations_of_newer_validation_rules(spec: &EtcdClusterSpec) -> Vec<SpecError
     let suites =
         spec.describe_cipher_suite_conflict().map(|it| SpecError::new("spec.options", &it));
     let others = spec.find_invalid_object_names().into_iter().chain(spec.check_pod_label_count());
-    windows.chain(suites).chain(others).collect()
+    windows.chain(suites).chain(find_repeated_flags(spec)).chain(others).collect()
+}
+
+fn find_repeated_flags(spec: &EtcdClusterSpec) -> Vec<SpecError> {
+    let messages = repeated_flag_errors(&spec.options.flags);
+    messages.iter().map(|it| SpecError::new("spec.options", it)).collect()
 }
 
 fn has_backup_error(spec: &EtcdClusterSpec) -> bool {

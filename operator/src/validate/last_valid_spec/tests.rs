@@ -293,3 +293,35 @@ fn a_spec_that_an_earlier_build_saved_without_normalizing_has_lost_nothing() {
     set.annotations_mut().insert(LAST_VALID_SPEC_ANNOTATION.to_owned(), saved);
     assert_eq!(resolve_valid_spec(&cluster, Some(&set)).expect("a spec").why, None);
 }
+
+#[test]
+fn two_values_for_one_flag_are_rejected_unless_the_cluster_already_runs_with_them() {
+    let before = annotated_stateful_set(&cluster(1, json!({})), None);
+    let why = |cluster: &EtcdCluster, set: &StatefulSet| {
+        resolve_valid_spec(cluster, Some(set)).expect("a spec").why
+    };
+    for (one, other) in [
+        ("--max-wals", "max-wals"),
+        ("compaction-batch-limit", "experimental-compaction-batch-limit"),
+        ("experimental-snapshot-catch-up-entries", "snapshot-catchup-entries"),
+    ] {
+        let with =
+            |value: &str| cluster(2, json!({"options": {"flags": {one: "6", other: value}}}));
+        assert_eq!(why(&with("6"), &before), None, "{one}");
+        let error = why(&with("7"), &before).expect(one);
+        assert!(error.contains(&format!("{one} to \"6\" and {other} to \"7\"")), "{error}");
+
+        let upgraded = annotated_stateful_set(&with("7"), None);
+        assert_eq!(why(&with("7"), &upgraded), None, "{one}");
+        assert!(why(&with("8"), &upgraded).is_some(), "{one}");
+    }
+}
+
+#[test]
+fn only_a_drill_may_start_with_two_values_for_one_flag() {
+    let mut new = cluster(1, json!({"options": {"flags": {"--max-wals": "6", "max-wals": "7"}}}));
+    new.status = None;
+    assert!(check_spec_against_newer_rules(&new, None).is_err());
+    new.annotations_mut().insert("etcd.etcd.io/drill".to_owned(), "backup".to_owned());
+    assert_eq!(check_spec_against_newer_rules(&new, None), Ok(()));
+}
