@@ -10,6 +10,7 @@ use operator::{
     EtcdCluster,
     api::{EtcdClusterStatus, PROGRESSING, PendingApproval},
     cluster::identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION},
+    k8s::shell::unquote_shell_word,
 };
 
 pub use crate::compat::approve::*;
@@ -72,7 +73,7 @@ fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalReques
     let rest = command.strip_prefix("kubectl annotate etcdcluster ")?;
     let (_, written) = rest.split_once("--overwrite ")?;
     let (annotation, value) = written.trim().split_once('=')?;
-    let value = value.trim_matches('\'');
+    let value = unquote_shell_word(value);
     let (_, word) = annotation.split_once('/')?;
     // Skip values with an upper-case placeholder, which the user must fill in manually.
     let is_placeholder = |it: &str| it.len() > 1 && it.bytes().all(|it| it.is_ascii_uppercase());
@@ -81,7 +82,7 @@ fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalReques
         word: word.to_owned(),
         says: message.to_owned(),
         annotation: annotation.to_owned(),
-        value: (!value.starts_with("$(date")).then(|| value.to_owned()),
+        value: (!value.starts_with("$(date")).then_some(value),
     })
 }
 
@@ -254,5 +255,13 @@ mod tests {
             "run `kubectl annotate etcdcluster demo -n shop --overwrite etcd.etcd.io/restore='c/@2026-12-20 10:03:00Z'`",
         );
         assert_eq!(pending_approvals(&status)[0].value.as_deref(), Some("c/@2026-12-20 10:03:00Z"));
+    }
+
+    #[test]
+    fn an_escaped_quote_is_offered_as_a_quote() {
+        let status = status_with_message(
+            r"run `kubectl annotate etcdcluster demo -n shop --overwrite etcd.etcd.io/restore='c/it'\''s'`",
+        );
+        assert_eq!(pending_approvals(&status)[0].value.as_deref(), Some("c/it's"));
     }
 }

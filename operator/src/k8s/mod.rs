@@ -7,6 +7,7 @@ pub(crate) mod lease_guard;
 pub mod lookup;
 pub(crate) mod object;
 pub mod quantity;
+pub mod shell;
 pub mod spec_filter;
 pub(crate) mod time;
 pub mod timeout;

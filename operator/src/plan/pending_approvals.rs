@@ -6,6 +6,7 @@ use crate::{
     cluster::identity::{
         ClusterIdentity, MAINTENANCE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
     },
+    k8s::shell::quote_for_shell,
 };
 
 /// An annotation that the user can set to approve a step.
@@ -26,13 +27,6 @@ impl Approval {
             "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {annotation}={value}`"
         )
     }
-}
-
-fn quote_for_shell(word: &str) -> String {
-    if word.chars().all(|it| it.is_ascii_alphanumeric() || "/@:+-_.,".contains(it)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// The approvals that the plan waits for, the recommended one first.

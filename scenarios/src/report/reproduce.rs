@@ -3,19 +3,12 @@
 //! Invariants: [`split`] is the inverse of [`join`].
 
 use chaos::text;
+use operator::k8s::shell::quote_for_shell;
 
 /// Joins words into one line that a POSIX shell splits into the same words.
 #[must_use]
 pub fn join(words: &[String]) -> String {
     words.iter().map(|word| quote_for_shell(word)).collect::<Vec<_>>().join(" ")
-}
-
-fn quote_for_shell(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:@%+,".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// Splits a line into arguments, for the subset of POSIX shell syntax that [`join`] produces. Typographic quotes,

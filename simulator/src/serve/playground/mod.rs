@@ -14,6 +14,8 @@ use std::{
     pin::pin,
 };
 
+use operator::k8s::shell::quote_for_shell;
+
 use self::cluster::{
     BACKUP_BUCKET_NAME, ClusterThread, S3_CREDENTIALS_SECRET_NAME, S3_HOST, S3_PORT,
 };
@@ -80,22 +82,4 @@ To back up to the simulated S3 bucket instead of the volume:
 Ctrl-C stops the playground and discards all data."#
     )?;
     out.flush()
-}
-
-fn quote_for_shell(word: &str) -> String {
-    if word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-".contains(it)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::quote_for_shell;
-
-    #[test]
-    fn a_path_is_quoted_only_if_the_shell_would_change_it() {
-        assert_eq!(quote_for_shell("/tmp/a-1.kubeconfig"), "/tmp/a-1.kubeconfig");
-        assert_eq!(quote_for_shell("/Ann's $files"), r"'/Ann'\''s $files'");
-    }
 }
