@@ -113,7 +113,7 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> PluginR
     }
     if user.impersonate.is_none() {
         let why = "--as-group needs a Kubernetes user to impersonate, so add --as USER. If you \
-                   are running `kubectl etcd shell`, add --kube-as USER instead";
+                   are running the `shell` command, add --kube-as USER instead";
         return fail_with_message(why);
     }
     user.impersonate_groups = Some(options.impersonate_groups.clone());

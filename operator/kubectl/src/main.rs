@@ -1,6 +1,7 @@
 //! Entry point of the `kubectl etcd` plugin: connects, runs the command and prints its output.
 
 mod flags;
+mod suggested_commands;
 
 use std::{
     io::{self, ErrorKind, IsTerminal, Write},
@@ -13,7 +14,7 @@ use kubectl_etcd::{
     PluginError, Session,
     approve::approve_with_confirmation,
     backup,
-    connect::connect,
+    connect::{ConnectOptions, connect},
     lifecycle, list, manual, members, print_to_stderr, report,
     restore::{DEFAULT_TIMEOUT, restore_with_timeout},
     shell::{ShellOptions, run_shell},
@@ -22,29 +23,41 @@ use kubectl_etcd::{
 use operator::error::error_chain_to_string;
 
 use flags::{Cli, Command};
+use suggested_commands::FlagsToRepeat;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    match run(Cli::parse()).await {
+    let cli = Cli::parse();
+    let connection = ConnectOptions::from(cli.connection);
+    let flags = FlagsToRepeat::new(&connection);
+    match run(cli.command, connection, &flags).await {
         Ok(code) => code,
         // The reader closed the pipe, as `head` does.
         Err(PluginError::Here { source, .. }) if source.kind() == ErrorKind::BrokenPipe => {
             ExitCode::SUCCESS
         }
         Err(failure) => {
-            print_to_stderr(&format!("error: {}", error_chain_to_string(&failure)));
+            let why = flags.add_to_commands(&error_chain_to_string(&failure));
+            print_to_stderr(&format!("error: {why}"));
             ExitCode::FAILURE
         }
     }
 }
 
-async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
+async fn run(
+    command: Command,
+    connection: ConnectOptions,
+    flags: &FlagsToRepeat,
+) -> Result<ExitCode, PluginError> {
     use Command::*;
-    if let Manual { reason } = &cli.command {
+    if let Manual { reason } = &command {
         return print_to_stdout(&manual::with_absolute_links(manual::find_section(reason)?));
     }
-    let session = &connect(cli.connection.into()).await?;
-    let text = match cli.command {
+    // `flags` adds the context to the suggested commands, so the session need not.
+    let session = &Session { context: None, ..connect(connection).await? };
+    let progress = |line: &str| print_to_stderr(&flags.add_to_commands(line));
+    let is_verbatim = matches!(command, Status { output: Some(_), .. } | Report { .. });
+    let text = match command {
         Status { name: None, all_namespaces, output: Some(_) } => {
             list::list_as_json(session, all_namespaces).await?
         }
@@ -57,14 +70,13 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
         Status { name: Some(name), .. } => status::cluster_status(session, &name).await?,
         Members { name } => members::list_members(session, &name).await?,
         Approve { name, word, yes } => {
-            let confirm = |what: &str| ask_to_confirm(what, yes);
-            approve_with_confirmation(session, &name, word.as_deref(), confirm, print_to_stderr)
-                .await?
+            let confirm = |what: &str| ask_to_confirm(&flags.add_to_commands(what), yes);
+            approve_with_confirmation(session, &name, word.as_deref(), confirm, progress).await?
         }
         Restore { name, backup, yes, timeout } => {
-            let confirm = |what: &str| ask_to_confirm(what, yes);
+            let confirm = |what: &str| ask_to_confirm(&flags.add_to_commands(what), yes);
             let timeout = timeout.map_or(Some(DEFAULT_TIMEOUT), |it| it.0);
-            restore_with_timeout(session, &name, &backup, confirm, timeout, print_to_stderr).await?
+            restore_with_timeout(session, &name, &backup, confirm, timeout, progress).await?
         }
         Restart { name, member } => lifecycle::restart(session, &name, member.as_deref()).await?,
         Fence { name, member } => lifecycle::fence(session, &name, &member, true).await?,
@@ -87,6 +99,7 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
             return Ok(code.map_or(ExitCode::FAILURE, ExitCode::from));
         }
     };
+    let text = if is_verbatim { text } else { flags.add_to_commands(&text) };
     print_to_stdout(text.trim_end())
 }
 

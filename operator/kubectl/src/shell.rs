@@ -114,8 +114,8 @@ async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> PluginResu
     }
     fail_with_message(format!(
         "your shell {shell} sets ETCDCTL_ENDPOINTS to {actual:?} at startup, so etcdctl would \
-         connect to another cluster. Pass the command directly instead: `kubectl etcd shell NAME \
-         -- etcdctl get / --prefix`"
+         connect to another cluster. Run etcdctl directly instead, for example by appending \
+         `-- etcdctl get / --prefix` to your command"
     ))
 }
 

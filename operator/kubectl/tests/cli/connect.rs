@@ -90,3 +90,26 @@ async fn the_request_timeout_ends_a_request_without_a_response() {
         .await;
     run.assert_failed(&["did not respond within 200ms"]);
 }
+
+#[tokio::test]
+async fn suggested_commands_repeat_the_connection_flags() {
+    let mock = MockApiServer::start_idle().await;
+    mock.request_approval("recover-quorum", "1a/1");
+    let kubeconfig = mock.temp_path("config");
+    let flags = format!(
+        "--context mock --kubeconfig {} --as admin --as-group a --as-group b",
+        kubeconfig.display()
+    );
+    let annotate = format!("etcd.etcd.io/recover-quorum=1a/1 {flags}`");
+    let approve = format!("`kubectl etcd approve demo recover-quorum -n default {flags}`");
+    let run = mock.run_plugin(&format!("approve demo {flags}")).await;
+    assert!(run.stdout.contains(&annotate) && run.stdout.contains(&approve), "{run:?}");
+
+    let unconfirmed = mock.run_plugin(&format!("approve demo recover-quorum {flags}")).await;
+    unconfirmed.assert_failed(&[annotate.as_str()]);
+    let list = format!("`kubectl get etcdbackups -n default {flags}`");
+    mock.run_plugin(&format!("restore demo missing {flags}")).await.assert_failed(&[list.as_str()]);
+
+    let run = mock.run_plugin(&format!("status -o json {flags}")).await;
+    assert!(run.stdout.contains("recover-quorum=1a/1`"), "{run:?}");
+}

@@ -177,7 +177,7 @@ impl MockApiServer {
             let metadata = json!({"resourceVersion": cluster["metadata"]["resourceVersion"]});
             (200, json!({"metadata": metadata, "items": [cluster]}))
         } else {
-            error_response(404)
+            (404, json!({"kind": "Status", "status": "Failure", "reason": "NotFound", "code": 404}))
         };
         let response = Response::builder().status(code).body(Full::from(format!("{body}\n")));
         Ok(response.expect("a response"))
