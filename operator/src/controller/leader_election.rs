@@ -28,7 +28,7 @@ use tracing::{debug, info, warn};
 use crate::{
     backend::{Backend, Clock},
     error::error_chain_to_string,
-    k8s::lease_guard::LeaderLeaseGuard,
+    k8s::{lease_guard::LeaderLeaseGuard, time::format_duration},
     metrics::{Metrics, OperatorReadinessState},
 };
 
@@ -87,7 +87,7 @@ pub struct LeaderElectionConfig {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LeadershipLost {
     /// The Lease could not be renewed in time. `why` is the error of the last attempt.
-    #[error("the lease could not be renewed within {within:?}: {why}")]
+    #[error("the lease could not be renewed within {}: {why}", format_duration(*.within))]
     NotRenewed { within: Duration, why: String },
     #[error("the lease was taken by {by}")]
     Taken { by: String },
@@ -122,7 +122,7 @@ struct ObservedLease {
 
 #[derive(Debug, thiserror::Error)]
 enum LeaseRequestError {
-    #[error("timed out after {0:?}")]
+    #[error("timed out after {}", format_duration(*.0))]
     NoAnswer(Duration),
     #[error(transparent)]
     Kubernetes(#[from] kube::Error),
@@ -204,8 +204,8 @@ impl LeaderElector {
             Err(failed) => warn!(
                 lease = self.config.name,
                 error = error_chain_to_string(&failed),
-                "failed to release the leader election lease, which will expire in {:?}",
-                held.timings.duration
+                "failed to release the leader election lease, which will expire in {}",
+                format_duration(held.timings.duration)
             ),
         }
     }
@@ -406,5 +406,11 @@ mod tests {
             HeldLease { object: Object::default(), timings: DEFAULT_LEASE_TIMINGS, until };
         assert!(matches!(elector.renew(&mut held).await, Err(LeadershipLost::NotRenewed { .. })));
         assert!((2..=20).contains(&REQUESTS.load(Ordering::Relaxed)), "{REQUESTS:?}");
+    }
+
+    #[test]
+    fn a_timeout_is_reported_in_whole_milliseconds() {
+        let error = LeaseRequestError::NoAnswer(Duration::from_nanos(499_873_214));
+        assert_eq!(error.to_string(), "timed out after 499ms");
     }
 }

@@ -2,11 +2,14 @@
 //!
 //! Invariants: a timeout is not a rejection; the request may still have been applied.
 
-use std::time::Duration;
+use std::{error::Error, time::Duration};
 
 use tonic::Code;
 
-use crate::error::abbreviate;
+use crate::{
+    error::{abbreviate, error_chain_to_string},
+    k8s::time::format_duration,
+};
 
 /// User-facing message for calls that etcd rejects because authentication is enabled.
 pub const LOGIN_REQUIRED_MESSAGE: &str =
@@ -44,18 +47,42 @@ pub enum EtcdCallError {
     WantsLogin,
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
     #[error(
-        "etcd had no stable leader or did not answer within {0:?}, so the request may or may not \
-         have taken effect"
+        "etcd had no stable leader or did not answer within {}, so the request may or may not \
+         have taken effect",
+        format_duration(*.0)
     )]
     Undecided(Duration),
     #[error("the connection to etcd failed")]
-    Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
+    Unreachable(#[source] Box<dyn Error + Send + Sync>),
     /// etcd's response exceeds one of the operator's own size limits. The string says which.
     #[error("{0}")]
     ResponseTooLarge(String),
     /// Any other error that etcd returned.
-    #[error("etcd answered {code:?}: {message}")]
+    #[error("etcd answered {}: {message}", grpc_code_name(*.code))]
     Refused { code: Code, message: String },
+}
+
+/// Returns the name that the gRPC specification gives to `code`. The `Display` of [`Code`] is a whole sentence.
+fn grpc_code_name(code: Code) -> &'static str {
+    match code {
+        Code::Ok => "OK",
+        Code::Cancelled => "CANCELLED",
+        Code::Unknown => "UNKNOWN",
+        Code::InvalidArgument => "INVALID_ARGUMENT",
+        Code::DeadlineExceeded => "DEADLINE_EXCEEDED",
+        Code::NotFound => "NOT_FOUND",
+        Code::AlreadyExists => "ALREADY_EXISTS",
+        Code::PermissionDenied => "PERMISSION_DENIED",
+        Code::ResourceExhausted => "RESOURCE_EXHAUSTED",
+        Code::FailedPrecondition => "FAILED_PRECONDITION",
+        Code::Aborted => "ABORTED",
+        Code::OutOfRange => "OUT_OF_RANGE",
+        Code::Unimplemented => "UNIMPLEMENTED",
+        Code::Internal => "INTERNAL",
+        Code::Unavailable => "UNAVAILABLE",
+        Code::DataLoss => "DATA_LOSS",
+        Code::Unauthenticated => "UNAUTHENTICATED",
+    }
 }
 
 impl EtcdCallError {
@@ -102,10 +129,9 @@ impl EtcdCallError {
         } else if is_undecided || status.code() == Code::DeadlineExceeded {
             Self::Undecided(deadline)
         } else if status.code() == Code::Unavailable && !has("etcdserver") {
-            let is_short = message == status.message();
-            let status =
-                if is_short { status.clone() } else { tonic::Status::unavailable(message) };
-            Self::Unreachable(status.into())
+            // The `Display` of a `Status` would show the `Debug` output of its source.
+            let why = status.source().map_or(message, error_chain_to_string);
+            Self::Unreachable(abbreviate(&why, super::MAX_ERROR_CHARS).into())
         } else {
             Self::Refused { code: status.code(), message }
         }
@@ -154,5 +180,20 @@ mod tests {
         let deadline_exceeded = error_label(Code::DeadlineExceeded, "context deadline exceeded");
         assert_eq!(deadline_exceeded, "OutcomeUnknown");
         assert_eq!(error_label(Code::Unavailable, "tcp connect error"), "Unreachable");
+    }
+
+    #[test]
+    fn messages_have_no_debug_output() {
+        let text = |status: tonic::Status| {
+            let error = EtcdCallError::from_grpc_status(&status, Duration::from_secs(300));
+            crate::error::error_chain_to_string(&error)
+        };
+        let full = tonic::Status::resource_exhausted("no space");
+        assert_eq!(text(full), "etcd answered RESOURCE_EXHAUSTED: no space");
+        assert!(text(tonic::Status::deadline_exceeded("late")).contains("within 5m,"));
+        let mut refused = tonic::Status::unavailable("tcp connect error");
+        assert_eq!(text(refused.clone()), "the connection to etcd failed: tcp connect error");
+        refused.set_source(std::sync::Arc::new(std::io::Error::other("connection refused")));
+        assert_eq!(text(refused), "the connection to etcd failed: connection refused");
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     error::error_chain_to_string,
     etcd::{EtcdCallError, KvHash, MemberClient},
     execute::Executor,
-    k8s::lookup::find_by_name,
+    k8s::{lookup::find_by_name, time::format_duration},
     observe::Observed,
 };
 
@@ -93,8 +93,8 @@ impl Executor<'_> {
             Err(EtcdCallError::Undecided(after)) => {
                 let why = format!(
                     "the restored keys could not be verified, because the restored etcd had no \
-                     stable leader or took longer than {after:?} to hash them. \
-                     {DRILL_PASSED_MESSAGE}"
+                     stable leader or took longer than {} to hash them. {DRILL_PASSED_MESSAGE}",
+                    format_duration(after)
                 );
                 return Ok(DrillHashComparison::Unknown(why));
             }
