@@ -919,13 +919,13 @@ impl Executor<'_> {
         matches!(checked.await, Ok(Ok(())))
     }
 
-    #[deprecated = "renamed to `execute_action`"]
+    #[deprecated = "only the controller executes actions"]
     pub async fn act(
         &self,
         plan: &Plan,
         observed: &Observed,
     ) -> Result<ActionOutcome, WriteFailed> {
-        self.execute_action(plan, observed).await
+        self.execute_action_of_plan(plan.action.clone(), plan, observed).await
     }
 
     #[deprecated = "renamed to `check_preconditions`"]

@@ -87,18 +87,6 @@ pub struct Executor<'a> {
 }
 
 impl Executor<'_> {
-    /// Executes the plan's action, if it has one.
-    ///
-    /// # Errors
-    /// [`WriteFailed`] if a Kubernetes request fails. An etcd error is returned as an [`ActionOutcome`].
-    pub async fn execute_action(
-        &self,
-        plan: &Plan,
-        observed: &Observed,
-    ) -> Result<ActionOutcome, WriteFailed> {
-        self.execute_action_of_plan(plan.action.clone(), plan, observed).await
-    }
-
     /// Executes `action`, which is the action of `plan` or its fallback.
     pub(crate) async fn execute_action_of_plan(
         &self,
