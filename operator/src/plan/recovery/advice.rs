@@ -9,7 +9,7 @@ use super::{
     quorum_loss::{LearnerDataCopy, outage_start},
     stored_revisions::{
         etcd_revisions_in_backup_store, highest_revision_in_backup_store,
-        is_newest_archived_revision_known,
+        is_newest_archived_revision_known, may_have_recovered_since,
     },
 };
 use crate::{
@@ -422,13 +422,10 @@ fn best_restore_after_total_loss(
 
 /// Whether a restore or a quorum recovery may have started a history that has no backup in the cluster's own store.
 fn may_store_lack_current_history(observed: &Observed) -> bool {
-    let status = &observed.status;
-    let recovered = status.recovered_at.as_ref().map_or(Timestamp::MAX, |it| it.0);
-    let restore = status.restore.as_ref().filter(|it| it.phase == RestorePhase::Completed);
-    let restored = restore.and_then(|it| it.requested_at.as_ref()).map(|it| it.0);
-    let started = restored.max((status.recoveries > 0).then_some(recovered));
+    let restore = observed.status.restore.as_ref().filter(|it| it.phase == RestorePhase::Completed);
+    let restored = restore.and_then(|it| it.requested_at.as_ref());
     let stored = observed.latest_backup().and_then(|it| it.last_in_cluster_store);
-    started.is_some() && stored <= started
+    restored.is_some_and(|it| stored <= Some(it.0)) || may_have_recovered_since(observed, stored)
 }
 
 /// Returns the target of the last restore if the user should repeat that restore instead of restoring the latest

@@ -27,10 +27,9 @@ pub(super) fn highest_revision_in_backup_store(observed: &Observed) -> Option<i6
 
 /// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.
 pub(super) fn etcd_revisions_in_backup_store(observed: &Observed) -> RevisionsInBackupsAndVolumes {
-    let (status, latest) = (&observed.status, observed.latest_backup());
     // A backup from before the last recovery may have a higher revision, but lacks every write since.
-    let is_current =
-        |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
+    let is_current = |time| !may_have_recovered_since(observed, Some(time));
+    let latest = observed.latest_backup();
     let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
     // The agent reports how far it can restore from the store, so that revision counts like a snapshot. Without a store
     // in the spec, the log cannot be restored.
@@ -39,6 +38,12 @@ pub(super) fn etcd_revisions_in_backup_store(observed: &Observed) -> RevisionsIn
         snapshots: snapshot.into_iter().chain(logged).collect(),
         ..RevisionsInBackupsAndVolumes::default()
     }
+}
+
+/// Whether the cluster may have had a quorum recovery at or after `time`. With `None`, any recovery counts.
+pub(super) fn may_have_recovered_since(observed: &Observed, time: Option<Timestamp>) -> bool {
+    let status = &observed.status;
+    status.recoveries > 0 && status.recovered_at.as_ref().is_none_or(|it| time <= Some(it.0))
 }
 
 /// Whether the operator knows the newest revision in the continuous backup. Also true if continuous backup is off.
