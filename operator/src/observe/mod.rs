@@ -58,11 +58,12 @@ pub use backups::{
     ObservedBackupState,
     agents::{AgentPod, AgentState, NO_ETCDUTL_MESSAGE, agent_pod_view},
     archiver::{ContinuousBackupView, LogArchiverPodView},
-    drills::DrillCluster,
-    latest_backup::{
-        LatestBackup, LatestBackupTracker, PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION,
-        PRE_UPGRADE_BACKUP_ANNOTATION, PreUpgradeBackup,
+    backup_record::{
+        LatestBackup, PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION, PRE_UPGRADE_BACKUP_ANNOTATION,
+        PreUpgradeBackup,
     },
+    drills::DrillCluster,
+    latest_backup::LatestBackupTracker,
     pre_restore_backup::{PRE_RESTORE_BACKUP_ANNOTATION, PreRestoreBackupProgress},
     restore_source::RestoreRequestResolver,
     restores::{InPlaceRestoreRequest, RestoreView},

@@ -5,6 +5,7 @@
 
 pub(super) mod agents;
 pub(super) mod archiver;
+pub(super) mod backup_record;
 pub(super) mod drills;
 mod freshness;
 pub(super) mod latest_backup;
