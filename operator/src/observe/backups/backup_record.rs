@@ -9,7 +9,11 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::pre_restore_backup::PRE_RESTORE_BACKUP_ANNOTATION;
-use crate::{api::EtcdBackup, resources::backup::archiver_pod::name_prefix_for_archiver_backups};
+use crate::{
+    api::{BackupStatus, EtcdBackup, schedule::is_from_clock_jump},
+    k8s::time::truncate_to_seconds,
+    resources::backup::archiver_pod::name_prefix_for_archiver_backups,
+};
 
 /// Annotation that marks the backup taken before a minor version change of etcd.
 pub const PRE_UPGRADE_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
@@ -118,6 +122,31 @@ impl LatestBackup {
         }
         let time = self.time;
         self.failing.take_if(|(at, _)| time.is_some_and(|time| time >= *at));
+    }
+
+    pub(super) fn is_dated_in_future(&self, now: Timestamp) -> bool {
+        self.completed.is_some_and(|it| is_from_clock_jump(it, now))
+    }
+
+    /// If the backup is dated in the future, gives it the time in `status`, or `now` if that is missing or in the
+    /// future too.
+    pub(super) fn correct_future_time(&mut self, status: Option<&BackupStatus>, now: Timestamp) {
+        if !self.is_dated_in_future(now) {
+            return;
+        }
+        let is_in_future = |time| is_from_clock_jump(time, now);
+        let recorded = status
+            .and_then(|it| Some((&it.last, it.time.as_ref()?.0)))
+            .filter(|(_, time)| !is_in_future(*time));
+        self.time = match recorded {
+            // If the status names another backup, clear the time so that the caller picks that one.
+            Some((name, time)) => Some(time).filter(|_| *name == self.name),
+            None => Some(truncate_to_seconds(now)),
+        };
+        (self.completed, self.last_other) = (self.time, self.time);
+        self.for_log.retain(|it| !is_in_future(*it));
+        self.last_in_cluster_store.take_if(|it| is_in_future(*it));
+        self.failing.take_if(|(created, _)| is_in_future(*created));
     }
 
     pub(super) fn record_deletion(&mut self, backup: &EtcdBackup) {

@@ -11,7 +11,7 @@ use kube::{ResourceExt, runtime::watcher::Event};
 
 use super::{agents::is_agent_running, backup_record::LatestBackup};
 use crate::{
-    api::{BackupStatus, EtcdBackup, schedule::is_from_clock_jump},
+    api::{BackupStatus, EtcdBackup},
     cluster::identity::ClusterIdentity,
     k8s::{indexed_store::IndexedStore, time::truncate_to_seconds},
     observe::LogArchiverPodView,
@@ -139,25 +139,9 @@ impl LatestBackupTracker {
         now: Timestamp,
     ) {
         let key = (identity.namespace.clone(), identity.name.clone());
-        let mut known = self.lock();
-        let is_in_future = |time| is_from_clock_jump(time, now);
-        let Some(latest) =
-            known.clusters.get_mut(&key).filter(|it| it.completed.is_some_and(is_in_future))
-        else {
-            return;
-        };
-        let recorded = status
-            .and_then(|it| Some((&it.last, it.time.as_ref()?.0)))
-            .filter(|(_, time)| !is_in_future(*time));
-        latest.time = match recorded {
-            // If the status names another backup, clear the time so that the caller picks that one.
-            Some((name, time)) => Some(time).filter(|_| *name == latest.name),
-            None => Some(truncate_to_seconds(now)),
-        };
-        (latest.completed, latest.last_other) = (latest.time, latest.time);
-        latest.for_log.retain(|it| !is_in_future(*it));
-        latest.last_in_cluster_store.take_if(|it| is_in_future(*it));
-        latest.failing.take_if(|(created, _)| is_in_future(*created));
+        if let Some(latest) = self.lock().clusters.get_mut(&key) {
+            latest.correct_future_time(status, now);
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, BackupStateByCluster> {
@@ -193,10 +177,11 @@ impl LatestBackupTracker {
         let (future, past): (Vec<_>, Vec<_>) = one_offs
             .filter(|it| it.cluster.as_ref().is_none_or(|it| *it == own))
             .chain(&latest)
-            .partition(|it| it.completed.is_some_and(|time| is_from_clock_jump(time, now)));
-        let now = Some(truncate_to_seconds(now));
-        let future =
-            future.into_iter().map(|it| LatestBackup { time: now, completed: now, ..it.clone() });
+            .partition(|it| it.is_dated_in_future(now));
+        let future = future.into_iter().cloned().map(|mut it| {
+            it.correct_future_time(None, now);
+            it
+        });
         let past = past.into_iter().max_by_key(|it| (it.completed, it.time));
         future.chain(past.cloned()).max_by_key(|it| it.revision)
     }
