@@ -7,7 +7,11 @@
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::{api::EtcdBackup, cluster::quorum::quorum_size, observe::Observed};
+use crate::{
+    api::{EtcdBackup, EtcdClusterStatus},
+    cluster::quorum::quorum_size,
+    observe::Observed,
+};
 
 /// Before an in-place restore, the operator backs up the current data. This is how old that backup may be when the
 /// operator begins to stop the members. The limit exists because writes made after the backup began may be lost.
@@ -43,7 +47,7 @@ pub(in crate::observe) fn is_backup_fresh(
     let Some(last) = backups.last() else { return false };
     let since = |time: Timestamp| now.duration_since(time);
     // There have been no writes since quorum was lost.
-    let silent = quorum_lost_since(observed);
+    let silent = quorum_lost_since(&observed.status);
     let was_last = |silent: Timestamp| silent.duration_since(last.ended) < MEMBER_STOP_TIMEOUT;
     if observed.stateful_set_replicas() > 0 {
         // A slow backup is followed by a second one that has the writes made meanwhile. Accept the second even if it is
@@ -62,8 +66,8 @@ pub(in crate::observe) fn is_backup_fresh(
 }
 
 /// Returns when the cluster lost quorum according to the status, or `None` while it has quorum.
-fn quorum_lost_since(observed: &Observed) -> Option<Timestamp> {
-    let voters = observed.status.members.iter().filter(|it| !it.learner);
+pub(super) fn quorum_lost_since(status: &EtcdClusterStatus) -> Option<Timestamp> {
+    let voters = status.members.iter().filter(|it| !it.learner);
     let mut silent: Vec<_> =
         voters.clone().filter_map(|it| Some(it.last_seen.as_ref()?.0)).collect();
     silent.sort_unstable();

@@ -1,7 +1,8 @@
 //! The observed state of a cluster's backups, including the backup that must complete before an etcd upgrade starts.
 //!
 //! Invariants: each upgrade gets one such backup, even if the spec is edited during the upgrade. It gets another only
-//! if it has not started by the time that the newest backup is [`MAX_BACKUP_AGE_AT_UPGRADE`] old.
+//! if it has not started by the time that the newest backup is [`MAX_BACKUP_AGE_AT_UPGRADE`] old. An ongoing outage
+//! does not count towards that age.
 
 pub(super) mod agents;
 pub(super) mod archiver;
@@ -146,8 +147,11 @@ fn backup_required_before_version_change(
         return None;
     }
     let latest = latest.cloned().unwrap_or_default();
-    let is_outdated =
-        latest.completed.is_some_and(|it| now.duration_since(it) >= MAX_BACKUP_AGE_AT_UPGRADE);
+    // Without quorum, the backup misses no further writes and another one may never run. If the upgrade's image caused
+    // the outage, waiting for another backup would also keep the corrected image out of the pod template.
+    let writable_until = freshness::quorum_lost_since(status).unwrap_or(now);
+    let age = latest.completed.map(|it| writable_until.duration_since(it));
+    let is_outdated = age.is_some_and(|it| it >= MAX_BACKUP_AGE_AT_UPGRADE);
     let has_started = status.members.iter().any(|member| {
         let version = member.version.as_ref().and_then(|it| it.parse::<EtcdVersion>().ok());
         desired.identity.ordinal_of_name(&member.name).is_some()
@@ -199,6 +203,8 @@ fn pending_pre_upgrade_backup(
 
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
     use super::*;
     use crate::{api::MemberStatus, observe::PreUpgradeBackup};
 
@@ -220,8 +226,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn an_upgrade_does_not_rely_on_the_old_backup_of_an_earlier_attempt() {
+    /// Returns the backup that the upgrade of `member` waits for, `hours` after its first backup completed at the epoch.
+    fn awaited_upgrade_backup(hours: i64, member: MemberStatus) -> Option<PendingUpgradeBackup> {
         let cluster = serde_json::json!({
             "metadata": {"name": "demo", "namespace": "n", "uid": "ab12cd34"},
             "spec": {"size": 1, "version": "3.6.17"},
@@ -232,18 +238,27 @@ mod tests {
         let backup = PreUpgradeBackup { created, is_complete: true };
         let upgrades = [("demo-to-3-6-ab12".to_owned(), backup)].into();
         let latest = LatestBackup { upgrades, completed: Some(created), ..LatestBackup::default() };
+        let version = Some("3.5.26".to_owned());
+        let member = MemberStatus { name: "demo-0".to_owned(), version: version.clone(), ..member };
+        let members = vec![member];
+        let status = EtcdClusterStatus { version, members, ..EtcdClusterStatus::default() };
+        let now = created + SignedDuration::from_hours(hours);
+        backup_required_before_version_change(&desired, &status, Some(&latest), now)
+    }
+
+    #[test]
+    fn an_upgrade_that_stopped_the_only_member_does_not_wait_for_another_backup() {
+        for (hours_until_outage, waits) in [(0, false), (5, false), (6, true)] {
+            let stopped = Timestamp::UNIX_EPOCH + SignedDuration::from_hours(hours_until_outage);
+            let member = MemberStatus { last_seen: Some(Time(stopped)), ..MemberStatus::default() };
+            assert_eq!(awaited_upgrade_backup(24, member).is_some(), waits, "{hours_until_outage}");
+        }
+    }
+
+    #[test]
+    fn an_upgrade_does_not_rely_on_the_old_backup_of_an_earlier_attempt() {
         let awaited = |hours, healthy| {
-            let version = Some("3.5.26".to_owned());
-            let member = MemberStatus {
-                name: "demo-0".to_owned(),
-                version: version.clone(),
-                healthy,
-                ..MemberStatus::default()
-            };
-            let members = vec![member];
-            let status = EtcdClusterStatus { version, members, ..EtcdClusterStatus::default() };
-            let now = created + SignedDuration::from_hours(hours);
-            backup_required_before_version_change(&desired, &status, Some(&latest), now)
+            awaited_upgrade_backup(hours, MemberStatus { healthy, ..MemberStatus::default() })
         };
         assert_eq!(awaited(1, true), None);
         let name = "demo-to-3-6-ab12-2".to_owned();
