@@ -57,7 +57,7 @@ impl ReconcileRound<'_> {
             Err(failed) => (Vec::new(), Err(failed)),
         };
         let done = match may_act {
-            Ok(true) => self.execute_plan(&plan, &observation).await,
+            Ok(true) => self.execute_plan(&plan, &mut observation).await,
             _ => Ok(ActionOutcome::Nothing),
         };
         if let Err(ReconcileFailed::Write(failed)) = &done
@@ -69,7 +69,7 @@ impl ReconcileRound<'_> {
         if let Some(restart) = restart {
             self.record_fleet_restart_outcome(restart, outcome);
         }
-        let electing = self.may_be_electing_leader(observed, observation.began);
+        let electing = self.may_be_electing_leader(&observation.observed, observation.began);
         if electing {
             // If this round fails, the backoff from earlier failures must not delay the next observation.
             self.context.memory.reset_backoff(self.cluster);
@@ -194,7 +194,7 @@ impl ReconcileRound<'_> {
     async fn execute_plan(
         &self,
         plan: &Plan,
-        observation: &ReconcileObservation,
+        observation: &mut ReconcileObservation,
     ) -> Result<ActionOutcome, ReconcileFailed> {
         if self.desired.paused {
             return Ok(ActionOutcome::Nothing);
@@ -243,7 +243,7 @@ impl ReconcileRound<'_> {
             }
             return Ok(ActionOutcome::Nothing);
         }
-        let outcome = self.execute_action_with_fallback(plan, observed).await?;
+        let outcome = self.execute_action_with_fallback(plan, &mut observation.observed).await?;
         match refused.filter(|_| matches!(outcome, ActionOutcome::Nothing)) {
             Some(failed) => Err(failed.into()),
             None => Ok(outcome),
@@ -251,11 +251,11 @@ impl ReconcileRound<'_> {
     }
 
     /// Executes the plan's action, and also its fallback if the action may stay blocked. Returns the outcome of the
-    /// action, so that the status keeps saying what blocks it.
+    /// action, so that the status keeps saying what blocks it. Records a rejected fallback in `observed`.
     async fn execute_action_with_fallback(
         &self,
         plan: &Plan,
-        observed: &Observed,
+        observed: &mut Observed,
     ) -> Result<ActionOutcome, WriteFailed> {
         let outcome = self.execute_and_record(plan.action.clone(), plan, observed).await;
         let may_stay_blocked = match &outcome {
@@ -265,6 +265,12 @@ impl ReconcileRound<'_> {
         };
         let fallback = plan.fallback_action.clone().filter(|_| may_stay_blocked);
         let fallback = self.execute_and_record(fallback, plan, observed).await;
+        if let Ok(ActionOutcome::NotNow {
+            why: ActionDeferralReason::VolumeNotGrown(why), ..
+        }) = &fallback
+        {
+            observed.refused_expansion = Some(why.clone());
+        }
         let outcome = outcome?;
         fallback?;
         Ok(outcome)

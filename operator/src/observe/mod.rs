@@ -142,6 +142,9 @@ pub struct Observed {
     pub refused_pods: BTreeMap<u32, String>,
     /// A write that Kubernetes rejected, as the operation and the API server's message.
     pub refused_write: Option<(String, String)>,
+    /// The API server's message if it rejected the volume expansion that ran in place of a blocked action. Set only
+    /// after the plan was executed.
+    pub refused_expansion: Option<String>,
     /// Why this cluster's rolling restart after an operator upgrade must wait for other clusters. `None` if it need not
     /// wait.
     pub release_waits: Option<String>,

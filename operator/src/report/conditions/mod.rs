@@ -54,7 +54,7 @@ pub(super) fn compute_conditions(
     let degraded = degraded_condition(desired, observed, plan, outcome, gate, now);
     let mut all = vec![
         available,
-        progressing_condition(desired, plan, outcome),
+        with_refused_expansion(progressing_condition(desired, plan, outcome), observed),
         with_hidden_spec_error(degraded, desired, plan),
         ready,
     ];
@@ -157,6 +157,10 @@ fn change_rejection_reason_and_message(
     }
     if let ActionOutcome::NotNow { why: why @ ActionDeferralReason::VolumeNotGrown(_), .. } =
         outcome
+    {
+        return Some((why.label(), why.to_string()));
+    }
+    if let Some(why) = observed.refused_expansion.clone().map(ActionDeferralReason::VolumeNotGrown)
     {
         return Some((why.label(), why.to_string()));
     }
@@ -366,6 +370,15 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
             None => new_condition(PROGRESSING, false, "UpToDate", "the cluster matches its spec"),
         },
     }
+}
+
+/// Adds a rejected volume expansion to the message about a blocked action. `Degraded` may not show the rejection,
+/// because a member that is down with a full disk comes first there.
+fn with_refused_expansion(progressing: Condition, observed: &Observed) -> Condition {
+    let Some(answer) = observed.refused_expansion.clone() else { return progressing };
+    let why = ActionDeferralReason::VolumeNotGrown(answer);
+    let message = format!("{}. {why}", progressing.message.trim_end_matches('.'));
+    Condition { message: abbreviate(&message, MAX_MESSAGE_CHARS), ..progressing }
 }
 
 fn deferred_step_message(step: &str, why: &ActionDeferralReason) -> String {
