@@ -82,6 +82,9 @@ async fn build_archived_cluster(release: &EtcdBinaries, data: &std::path::Path) 
     write_randomly(&mut client, &mut random, 100, 3000).await;
     back_up(&folders, member.port, "b", &now().to_string(), &[]).await;
     let follower = LogArchiver::start(&folders, member.port);
+    // The log cannot date the writes that precede the archiver's first connection.
+    client.put("/first", "x", None).await.expect("a put");
+    wait_until_archived(&folders, current_revision(&mut client).await).await;
     for round in 0..8 {
         write_randomly(&mut client, &mut random, 60, 1_400_000).await;
         if round == 4 {

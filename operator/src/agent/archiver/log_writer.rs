@@ -1,8 +1,11 @@
 //! Buffers watch events in a change log file and uploads it to the store.
 //!
-//! Invariants: each revision is written once and without gaps, even across reconnects.
+//! Invariants:
+//! - Each revision is written once and without gaps, even across reconnects.
+//! - No timestamp is written while the archiver is known to be behind the cluster, because a restore to that time would
+//!   lack the remaining writes.
 
-use std::{collections::BTreeMap, future::ready, mem, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, future::ready, io, mem, sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
@@ -44,6 +47,9 @@ pub(super) struct ChangeLogWriter {
     until: Timestamp,
     /// The time up to which every write that etcd acknowledged has been uploaded to the backup store.
     stored: Timestamp,
+    /// The last revision that etcd wrote while the archiver was not reading its watch. The arrival times of the writes
+    /// up to this revision do not show when they happened.
+    backlog_end: i64,
     /// The writes of the last archived revision, or empty if unknown. After a reconnect, the archiver fetches that
     /// revision again and compares the writes, to detect a cluster that has diverged from the log.
     writes: WriteEventsInRevision,
@@ -70,7 +76,7 @@ impl ChangeLogWriter {
     ) -> Result<Self, ArchiverError> {
         let ResumePosition { last, until, .. } = position;
         Ok(Self {
-            file: LogFileBuilder::new_after_revision(last, clock.now())?,
+            file: LogFileBuilder::new_after_revision(last)?,
             store,
             folder,
             history,
@@ -78,6 +84,7 @@ impl ChangeLogWriter {
             started: Instant::now(),
             until,
             stored: until,
+            backlog_end: last,
             writes: position.writes,
             fingerprint: position.fingerprint,
             recipients,
@@ -112,11 +119,30 @@ impl ChangeLogWriter {
     }
 
     /// Records that every write acknowledged before `until` has been received.
-    pub(super) fn mark_writes_received_until(&mut self, until: Timestamp) {
+    pub(super) fn mark_writes_received_until(&mut self, until: Timestamp) -> io::Result<()> {
         self.until = until;
         if self.is_empty() {
             self.stored = until;
         }
+        self.append_timestamp_if_caught_up(until)
+    }
+
+    /// Asks `member` which writes are waiting to be received. Call this after connecting and after each upload, because
+    /// the watch was not read meanwhile.
+    pub(super) async fn find_backlog(
+        &mut self,
+        member: &MemberClient,
+    ) -> Result<(), ConnectionOrFatalError> {
+        let now = self.clock.now();
+        self.backlog_end = member.linearizable_revision().await?;
+        Ok(self.append_timestamp_if_caught_up(now)?)
+    }
+
+    fn append_timestamp_if_caught_up(&mut self, time: Timestamp) -> io::Result<()> {
+        if self.last_revision() < self.backlog_end {
+            return Ok(());
+        }
+        self.file.append_timestamp_line(time)
     }
 
     /// Checks that the connected cluster is the one that this log was written for. Its cluster ID and number of quorum
@@ -160,7 +186,12 @@ impl ChangeLogWriter {
         revisions: Vec<WriteEventsInRevision>,
     ) -> Result<(), ConnectionOrFatalError> {
         let ttls = self.look_up_lease_ttls(member, &revisions).await?;
-        Ok(self.append_revisions_and_lease_ttls(revisions, &ttls).await?)
+        let uploaded = self.bytes;
+        self.append_revisions_and_lease_ttls(revisions, &ttls).await?;
+        if self.bytes > uploaded {
+            self.find_backlog(member).await?;
+        }
+        Ok(())
     }
 
     /// Appends `revisions` to the log, along with the TTLs of the leases that they use. Each log file repeats the TTLs
@@ -170,6 +201,7 @@ impl ChangeLogWriter {
         revisions: Vec<WriteEventsInRevision>,
         ttls: &BTreeMap<i64, i64>,
     ) -> Result<(), ArchiverError> {
+        let now = self.clock.now();
         for writes in revisions {
             let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else { continue };
             let last = self.last_revision();
@@ -194,7 +226,10 @@ impl ChangeLogWriter {
             }
             self.writes.clone_from(&writes);
             self.fingerprint = None;
-            self.file.append_revision(writes, self.clock.now())?;
+            self.file.append_revision(writes, (revision > self.backlog_end).then_some(now))?;
+            if revision == self.backlog_end {
+                self.file.append_timestamp_line(now)?;
+            }
             if self.file.is_full() {
                 self.upload_log_file().await?;
             }
@@ -237,9 +272,8 @@ impl ChangeLogWriter {
     }
 
     pub(super) async fn upload_log_file(&mut self) -> Result<(), ArchiverError> {
-        let now = self.clock.now();
-        let next = LogFileBuilder::new_after_revision(self.last_revision(), now)?;
-        let (span, mut bytes) = mem::replace(&mut self.file, next).finish(self.until, now)?;
+        let next = LogFileBuilder::new_after_revision(self.last_revision())?;
+        let (span, mut bytes) = mem::replace(&mut self.file, next).finish(self.until)?;
         let mut file = span.file_path(&self.folder, self.history);
         if let Some(recipients) = &self.recipients {
             bytes = recipients.encrypt(&bytes)?;
@@ -288,9 +322,32 @@ mod tests {
         let ttls = BTreeMap::from([(7, 3600)]);
         writer.append_revisions_and_lease_ttls(revisions.into(), &ttls).await.expect("appended");
         assert!(writer.uploaded_bytes() > 0, "the first revision fills a file");
-        let (_, second) = writer.file.finish(until, until).expect("a file");
+        let (_, second) = writer.file.finish(until).expect("a file");
         let lines = zstd::decode_all(second.as_slice()).expect("zstd");
         assert!(String::from_utf8_lossy(&lines).contains(r#"{"lease":{"id":7,"granted":3600}}"#));
+    }
+
+    #[tokio::test]
+    async fn the_log_has_no_timestamp_until_the_backlog_is_received() {
+        for (last, expected) in [(3, "ww"), (4, "wwwt")] {
+            let (mut writer, until) = (writer_after_revision_1(), Timestamp::UNIX_EPOCH);
+            writer.backlog_end = 4;
+            let revisions = (2..=last).map(|mod_revision| {
+                let kv = KeyValue { mod_revision, ..KeyValue::default() };
+                vec![PutOrDeleteEvent { is_deletion: false, kv }]
+            });
+            let ttls = BTreeMap::new();
+            writer
+                .append_revisions_and_lease_ttls(revisions.collect(), &ttls)
+                .await
+                .expect("appended");
+            writer.mark_writes_received_until(until).expect("marked");
+            let (_, packed) = writer.file.finish(until).expect("a file");
+            let text = String::from_utf8(zstd::decode_all(packed.as_slice()).expect("zstd"));
+            let text = text.expect("text");
+            let kinds = text.lines().map(|it| if it.contains("time") { 't' } else { 'w' });
+            assert_eq!(kinds.collect::<String>(), expected);
+        }
     }
 
     #[tokio::test]

@@ -96,7 +96,7 @@ pub(super) async fn run_archiver(
         archiver.needs_fragments |= lost.is_response_too_large();
         archiver.flush_pending_writes().await?;
         archiver.record_connection_failure();
-        // The linearizable read happens only once per interval.
+        // The archiver confirms its progress only once per interval.
         if archiver.confirmed.elapsed() > timeout + Duration::from_secs(job.interval) {
             return Err(match archiver.writer {
                 Some(writer) => {
@@ -286,6 +286,7 @@ impl LogArchiver<'_> {
         watch: &mut WatchGroupedByRevision,
         writer: &mut ChangeLogWriter,
     ) -> Result<bool, ConnectionOrFatalError> {
+        writer.find_backlog(member).await?;
         let due = Instant::now() + Duration::from_secs(self.job.interval);
         let mut is_last = false;
         while !is_last && Instant::now() < due {
@@ -304,7 +305,7 @@ impl LogArchiver<'_> {
             let received = received.map_err(|_| ConnectionError::Silent(revision))??;
             writer.append_revisions(member, received).await?;
         }
-        writer.mark_writes_received_until(now);
+        writer.mark_writes_received_until(now)?;
         (self.confirmed, self.failures, self.needs_fragments) = (Instant::now(), 0, false);
         if !is_last && self.pruned.is_none_or(|it| it.elapsed() >= PRUNE_INTERVAL) {
             let is_first = self.pruned.replace(Instant::now()).is_none();
@@ -318,7 +319,8 @@ impl LogArchiver<'_> {
                 let _ = timeout(STARTUP_LOG_PRUNING_TIMEOUT, &mut prune).await;
             }
         }
-        if !writer.is_empty() || writer.time_since_upload() >= IDLE_UPLOAD_INTERVAL {
+        // Before an exit, even a file without writes is needed: its timestamps show that the cluster was idle.
+        if is_last || !writer.is_empty() || writer.time_since_upload() >= IDLE_UPLOAD_INTERVAL {
             writer.upload_log_file().await?;
         }
         if let Some(detached) = self.detached.filter(|_| !is_last)

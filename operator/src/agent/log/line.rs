@@ -20,7 +20,7 @@ pub(in super::super) enum BackupLogEntry {
     Write(PutOrDeleteEvent),
     /// A lease's ID and granted TTL in seconds. This entry precedes the writes that use the lease.
     Lease { id: i64, granted: i64 },
-    /// A timestamp line. All writes earlier in the log happened at or before this time.
+    /// A timestamp line. The writes before this line happened at or before this time, and the others after it.
     Time(Timestamp),
 }
 

@@ -100,16 +100,17 @@ mod tests {
         use BackupLogEntry::{Time, Write};
         let now: Timestamp = "2026-12-20T10:03:00Z".parse().expect("a time");
         let later = now + jiff::SignedDuration::from_secs(1);
-        let mut file = LogFileBuilder::new_after_revision(6, now).expect("memory");
+        let mut file = LogFileBuilder::new_after_revision(6).expect("memory");
         assert!(file.is_empty());
         // One value is larger than a decompression chunk, and one is incompressible.
         let mut random = fastrand::Rng::with_seed(1);
         let noise: Vec<u8> = (0..3 * CHUNK_BYTES).map(|_| random.u8(..)).collect();
         let writes = [put_at_revision(7, vec![b'x'; 5 * CHUNK_BYTES]), put_at_revision(8, noise)];
         for written in writes.clone() {
-            file.append_revision(vec![written], now).expect("memory");
+            file.append_revision(vec![written], Some(now)).expect("memory");
         }
-        let (span, bytes) = file.finish(now, later).expect("memory");
+        file.append_timestamp_line(later).expect("memory");
+        let (span, bytes) = file.finish(now).expect("memory");
         assert_eq!((span.first, span.last, span.until), (7, 8, now));
         let [first, second] = writes.map(Write);
         let expected = vec![Time(now), first, second, Time(now), Time(later)];

@@ -105,15 +105,15 @@ mod tests {
     /// Stores a log file with two writes for each revision from `first` to `last`.
     async fn store_log_file(store: &Arc<dyn ObjectStore>, first: i64, last: i64) -> StagedLogFile {
         let now = Timestamp::UNIX_EPOCH;
-        let mut file = LogFileBuilder::new_after_revision(first - 1, now).expect("memory");
+        let mut file = LogFileBuilder::new_after_revision(first - 1).expect("memory");
         for mod_revision in first..=last {
             let write = |key: &'static str| {
                 let kv = KeyValue { key: key.into(), mod_revision, ..KeyValue::default() };
                 PutOrDeleteEvent { is_deletion: false, kv }
             };
-            file.append_revision(vec![write("a"), write("b")], now).expect("memory");
+            file.append_revision(vec![write("a"), write("b")], Some(now)).expect("memory");
         }
-        let (_, bytes) = file.finish(now, now).expect("memory");
+        let (_, bytes) = file.finish(now).expect("memory");
         let staged = Path::from(format!("staged/{first}"));
         store.put(&staged, bytes.into()).await.expect("room");
         StagedLogFile { staged, source: Path::from(format!("log/{first}-{last}")) }

@@ -22,19 +22,16 @@ pub(in super::super) struct LogFileBuilder {
     last: i64,
     /// The time in the most recent timestamp line of the file.
     dated: Timestamp,
-    /// When the newest revision was received from etcd. `None` if a timestamp line has been written to the file since
-    /// then.
+    /// When the newest revision was received from etcd. `None` if that revision is undated, or if a timestamp line has
+    /// been written to the file since then.
     received: Option<Timestamp>,
 }
 
 impl LogFileBuilder {
-    /// Starts a change log file for the revisions after `last`. Its first line is the timestamp `now`.
-    pub(in super::super) fn new_after_revision(last: i64, now: Timestamp) -> io::Result<Self> {
-        let packed = zstd_encoder()?;
-        let mut file =
-            Self { packed, line: Vec::new(), first: last + 1, last, dated: now, received: None };
-        file.append_entry(&BackupLogEntry::Time(now))?;
-        Ok(file)
+    /// Starts a change log file for the revisions after `last`.
+    pub(in super::super) fn new_after_revision(last: i64) -> io::Result<Self> {
+        let (packed, dated) = (zstd_encoder()?, Timestamp::MIN);
+        Ok(Self { packed, line: Vec::new(), first: last + 1, last, dated, received: None })
     }
 
     /// Returns the last revision in the file. For an empty file, returns the revision that the file starts after.
@@ -54,48 +51,57 @@ impl LogFileBuilder {
         self.append_entry(&BackupLogEntry::Lease { id, granted })
     }
 
-    /// Appends all writes of the next revision, which arrived at `now`.
+    /// Appends all writes of the next revision. `received` is when they arrived, or `None` if they arrived too late for
+    /// that time to date them.
     pub(in super::super) fn append_revision(
         &mut self,
         writes: Vec<PutOrDeleteEvent>,
-        now: Timestamp,
+        received: Option<Timestamp>,
     ) -> io::Result<()> {
-        if now.duration_since(self.dated) >= TIMESTAMP_LINE_INTERVAL {
-            self.append_timestamp_line(now)?;
+        match received {
+            Some(now) if now.duration_since(self.dated) >= TIMESTAMP_LINE_INTERVAL => {
+                self.append_timestamp_line(now)?;
+            }
+            Some(_) => {}
+            None => self.date_last_revision()?,
         }
         for write in writes {
             self.last = write.kv.mod_revision;
             self.append_entry(&BackupLogEntry::Write(write))?;
         }
-        self.received = Some(now);
+        self.received = received;
         Ok(())
     }
 
-    /// Ends the file with a timestamp line for `now`, and returns its revision range and compressed bytes.
+    /// Ends the file, and returns its revision range and compressed bytes.
     ///
     /// `until` is the time up to which the log is complete: the caller must already have logged every write that etcd
     /// acknowledged before then.
     pub(in super::super) fn finish(
         mut self,
         until: Timestamp,
-        now: Timestamp,
     ) -> io::Result<(LogFileRange, Vec<u8>)> {
-        self.append_timestamp_line(now)?;
+        self.date_last_revision()?;
         let span = LogFileRange { first: self.first, last: self.last, until };
         Ok((span, self.packed.finish()?))
     }
 
-    /// Appends a timestamp line for `now`. Does nothing if the file's previous timestamp is `now` or later.
-    fn append_timestamp_line(&mut self, now: Timestamp) -> io::Result<()> {
-        if now <= self.dated {
+    /// Records that the cluster had no later revision at `time`. Omits the line if the file already reaches `time`.
+    pub(in super::super) fn append_timestamp_line(&mut self, time: Timestamp) -> io::Result<()> {
+        // A restore dates a write by the next time after it. After a quiet period, `time` would be too late for that.
+        self.date_last_revision()?;
+        if time <= self.dated {
             return Ok(());
         }
-        // A restore dates a write by the next time after it. After a quiet period, `now` would be too late for that.
-        if let Some(received) = self.received.take().filter(|it| (self.dated..now).contains(it)) {
-            self.append_entry(&BackupLogEntry::Time(received))?;
-        }
-        self.dated = now;
-        self.append_entry(&BackupLogEntry::Time(now))
+        self.dated = time;
+        self.append_entry(&BackupLogEntry::Time(time))
+    }
+
+    fn date_last_revision(&mut self) -> io::Result<()> {
+        let Some(received) = self.received.take() else { return Ok(()) };
+        // The clock may have been set back.
+        self.dated = self.dated.max(received);
+        self.append_entry(&BackupLogEntry::Time(self.dated))
     }
 
     fn append_entry(&mut self, line: &BackupLogEntry) -> io::Result<()> {
@@ -116,13 +122,14 @@ mod tests {
 
     /// Returns the time that a restore assigns to each write: the first timestamp after it in the file.
     fn assigned_write_times(arrivals: &[i64], end: i64) -> Vec<i64> {
-        let mut file = LogFileBuilder::new_after_revision(1, at_millisecond(0)).expect("a file");
+        let mut file = LogFileBuilder::new_after_revision(1).expect("a file");
         for (revision, arrival) in (2..).zip(arrivals) {
             let kv = KeyValue { mod_revision: revision, ..KeyValue::default() };
             let write = PutOrDeleteEvent { is_deletion: false, kv };
-            file.append_revision(vec![write], at_millisecond(*arrival)).expect("it is added");
+            file.append_revision(vec![write], Some(at_millisecond(*arrival))).expect("it is added");
         }
-        let (_, packed) = file.finish(at_millisecond(end), at_millisecond(end)).expect("it ends");
+        file.append_timestamp_line(at_millisecond(end)).expect("it is added");
+        let (_, packed) = file.finish(at_millisecond(end)).expect("it ends");
         let text = zstd::decode_all(packed.as_slice()).expect("zstd");
         let (mut dates, mut writes) = (Vec::new(), 0);
         for line in String::from_utf8(text).expect("text").lines() {
