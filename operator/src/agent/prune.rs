@@ -165,7 +165,8 @@ fn first_backup_times_after_log_gaps(
     }
     let mut found = BTreeSet::new();
     for (history, mut of_history) in histories {
-        of_history.sort_by_key(|it| it.manifest.revision);
+        // A volume lists its files unsorted, and the backups of an idle cluster share one revision.
+        of_history.sort_by_key(|it| (it.manifest.revision, it.manifest.time));
         let spans =
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
         let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();

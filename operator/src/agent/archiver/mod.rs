@@ -10,6 +10,7 @@ mod error;
 mod health;
 mod log_writer;
 mod position;
+mod recovery_window;
 mod retention;
 mod watch;
 
@@ -23,6 +24,7 @@ use tracing::{info, warn};
 use self::{
     detached::ChangeLogAwaitingFullBackup,
     position::{ArchiverResumeMode, ResumePosition, find_resume_position},
+    recovery_window::RecoveryWindowMonitor,
     watch::WatchGroupedByRevision,
 };
 use super::{
@@ -81,6 +83,7 @@ pub(super) async fn run_archiver(
         is_log_stuck: false,
         starting_backup: None,
         detached: None,
+        window: RecoveryWindowMonitor::default(),
         needs_fragments: false,
         failures: 0,
         confirmed: Instant::now(),
@@ -131,6 +134,7 @@ struct LogArchiver<'a> {
     starting_backup: Option<i64>,
     /// Set while the current log cannot be restored, because the store has no full backup to replay it onto.
     detached: Option<ChangeLogAwaitingFullBackup>,
+    window: RecoveryWindowMonitor,
     /// Whether the next watch must ask etcd to split its responses, because an unsplit response was too large.
     needs_fragments: bool,
     /// The number of consecutive failed connections. Reset whenever the archiver has caught up with the cluster.
@@ -252,6 +256,7 @@ impl LogArchiver<'_> {
         let mut writer = self.new_log_writer(history, position)?;
         self.starting_backup = (origin == ArchiverResumeMode::Backup).then_some(last);
         self.detached = ChangeLogAwaitingFullBackup::if_log_has_gap(origin, &mut writer).await?;
+        self.window = RecoveryWindowMonitor::default();
         info!(%history, log_revision = last, cluster_revision = revision, "archiving new writes");
         Ok(writer)
     }
@@ -287,6 +292,7 @@ impl LogArchiver<'_> {
         writer: &mut ChangeLogWriter,
     ) -> Result<bool, ConnectionOrFatalError> {
         writer.find_backlog(member).await?;
+        let uploaded = writer.last_revision();
         let due = Instant::now() + Duration::from_secs(self.job.interval);
         let mut is_last = false;
         while !is_last && Instant::now() < due {
@@ -330,6 +336,11 @@ impl LogArchiver<'_> {
         }
         if self.detached.is_none() {
             self.health.record_progress(writer.last_revision(), writer.uploaded_bytes());
+            if !is_last {
+                self.window
+                    .check(&self.store, self.job, writer.history_id(), uploaded, now)
+                    .await?;
+            }
         }
         Ok(is_last)
     }
