@@ -446,3 +446,26 @@ fn a_voters_volume_is_retained_before_the_pvc_of_a_learner_that_never_answered_i
     let action = audited_action(&desired, &observed);
     assert!(matches!(action, Some(Action::DeleteClaim { ordinal: 1, .. })), "{action:?}");
 }
+
+#[test]
+fn a_stopped_voter_keeps_its_pod_even_if_the_status_never_recorded_its_deleted_pvc() {
+    for (state, problem) in [
+        ("demo-2 voter", "says fenced crashes 6"),
+        ("demo-2 voter down\nmembership unknown", "says fenced crashes 6"),
+        ("demo-2 voter", "outdated crashes 6"),
+    ] {
+        let (desired, mut observed) = read(&format!(
+            "want 3 on 3.5.21 bootstrapped\ndemo-0 leader\ndemo-1 voter down dead {problem}\n{state}"
+        ));
+        let restarts = |observed: &Observed| {
+            let action = audited_action(&desired, observed);
+            matches!(action, Some(Action::RestartPod { ordinal: 1, .. }))
+        };
+        observed.status.members.iter_mut().for_each(|it| it.volume = None);
+        assert!(restarts(&observed), "{problem}, {state}");
+        observed.claims.get_mut(&1).expect("a PVC").terminating = true;
+        assert!(!restarts(&observed), "{problem}, {state}");
+        observed.status.members[1].learner = observed.membership.members().is_some();
+        assert!(!restarts(&observed), "an unrecorded promotion: {problem}, {state}");
+    }
+}

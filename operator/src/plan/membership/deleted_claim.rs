@@ -3,7 +3,7 @@
 use super::data_loss::is_running_from_current_pvc;
 use crate::{
     api::MemberStatus,
-    observe::{ClaimView, Observed, PodView},
+    observe::{ClaimView, Observed, PodView, parse_member_id},
     validate::Desired,
 };
 
@@ -56,13 +56,27 @@ pub(super) fn is_claim_deleted(
     let known = member.and_then(|member| member.volume.as_ref());
     let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_running_and_not_deleted);
     let serves = runs && observed.status_response_by_ordinal(ordinal).is_some();
+    let id = member.and_then(|it| parse_member_id(&it.id));
+    let has_run_as_voter = id.is_some_and(|id| is_voter(observed, id))
+        && observed.pods.get(&ordinal).is_some_and(PodView::has_run);
     let is_mounted = || is_running_from_current_pvc(observed, ordinal);
     match (observed.claims.get(&ordinal), known) {
         (Some(claim), _) if claim.terminating && is_mounted() => true,
         (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
+        // A voter has the data even if it never answered the operator, as when it stopped right after its promotion.
+        (Some(claim), None) if claim.terminating && has_run_as_voter => true,
         // The status has no UID to compare yet. An unbound PVC under a serving member must have been recreated.
         (Some(claim), None) => serves && (claim.terminating || !claim.has_persistent_volume()),
         _ => serves,
+    }
+}
+
+/// Whether `id` is a voter in the last known membership. A member's own response is not enough, because a removed member
+/// can keep responding.
+pub(super) fn is_voter(observed: &Observed, id: u64) -> bool {
+    match observed.membership.members() {
+        Some(members) => members.iter().any(|it| it.id == id && !it.learner),
+        None => observed.member_status_by_id(id).is_some_and(|it| !it.learner),
     }
 }
 

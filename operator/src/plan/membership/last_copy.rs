@@ -3,7 +3,7 @@
 //! The operator deletes that member's PVC at once, but Kubernetes keeps the volume until the member's pod is gone. The
 //! voters can lose their volumes in between.
 
-use super::deleted_claim::{has_member_lost_volume, is_deleted_without_retaining_volume};
+use super::deleted_claim::{has_member_lost_volume, is_deleted_without_retaining_volume, is_voter};
 use crate::{
     observe::{ClaimView, Observed},
     plan::{Action, Plan, recovery::recover},
@@ -72,13 +72,4 @@ pub(in crate::plan) fn ordinal_of_voter_with_intact_pvc(observed: &Observed) -> 
         (!claim.terminating && !has_member_lost_volume(observed, ordinal, voter.member_id))
             .then_some(ordinal)
     })
-}
-
-/// Whether `id` is a voter in the last known membership. A member's own response is not enough, because a removed member
-/// can keep responding.
-fn is_voter(observed: &Observed, id: u64) -> bool {
-    match observed.membership.members() {
-        Some(members) => members.iter().any(|it| it.id == id && !it.learner),
-        None => observed.member_status_by_id(id).is_some_and(|it| !it.learner),
-    }
 }
