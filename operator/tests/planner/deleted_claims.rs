@@ -469,3 +469,11 @@ fn a_stopped_voter_keeps_its_pod_even_if_the_status_never_recorded_its_deleted_p
         assert!(!restarts(&observed), "an unrecorded promotion: {problem}, {state}");
     }
 }
+
+#[test]
+fn a_voter_that_never_answered_is_replaced_when_its_node_is_deleted() {
+    let (desired, mut observed) = read(&format!("{THREE_MEMBERS} down pending no-node"));
+    observed.status.members[2].volume = None;
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::RemoveMember { ordinal: 2, .. })), "{action:?}");
+}

@@ -78,9 +78,8 @@ pub(in crate::plan) fn detect_data_loss(
     let before = observed.member_status_by_id(id);
     let silent = |at_least| {
         let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);
-        // An initial member and a learner have a volume before they have ever responded.
-        let never_answered =
-            before.is_some_and(|it| (it.volume.is_some() || it.learner) && it.version.is_none());
+        // A member has a volume before it has ever responded, and can be promoted without responding.
+        let never_answered = before.is_some_and(|it| it.version.is_none());
         let pod = observed.pods.get(&ordinal).filter(|_| never_answered);
         let since = since.or(pod.and_then(|it| it.created));
         since.is_some_and(|since| now.duration_since(since) >= at_least)
