@@ -44,10 +44,11 @@ pub enum ActionDeferralReason {
     /// No node can mount the member's volume now, but the operator has no proof that the volume is permanently lost.
     #[error(
         "the operator is waiting, because a new or returning node may still be able to mount the \
-         volume. If you know that the volume is permanently lost, run `kubectl delete pvc {claim}` \
-         and `kubectl delete pod {pod}` to replace the member"
+         volume. If you know that the volume is permanently lost, run \
+         `kubectl delete pvc {claim} -n {namespace}` and `kubectl delete pod {pod} -n {namespace}` \
+         to replace the member"
     )]
-    Unproven { claim: String, pod: String },
+    Unproven { claim: String, pod: String, namespace: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.
     #[error(
         "the pod's node {0} is cordoned, and a new pod might find no other node to run on. The \

@@ -183,7 +183,8 @@ impl Executor<'_> {
                 != VolumeReachability::Gone
         {
             let (claim, pod) = (identity.pvc_name(ordinal), identity.member_name(ordinal));
-            return Err(ActionDeferralReason::Unproven { claim, pod });
+            let namespace = identity.namespace.clone();
+            return Err(ActionDeferralReason::Unproven { claim, pod, namespace });
         }
         let claim = observed.claims.get(&ordinal).map(|claim| claim.uid.clone());
         let (name, pod) = (identity.member_name(ordinal), observed.pods.get(&ordinal));
