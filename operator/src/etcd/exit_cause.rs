@@ -104,8 +104,9 @@ impl fmt::Display for ExitCause {
                  intact. To give the member more space, raise spec.storage.size"
             }
             Self::LeftBehind => {
-                "the cluster already runs a later minor release of etcd than this member. To fix \
-                 this, set spec.version to the cluster's minor release"
+                "the cluster already runs a later minor release of etcd than this member, or the \
+                 member's volume holds data of such a release. To fix this, set spec.version to \
+                 that minor release"
             }
             Self::Parted => {
                 "its Raft log has diverged from another member's, possibly after a volume was \

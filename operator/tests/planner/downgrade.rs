@@ -87,6 +87,25 @@ fn no_member_is_restarted_onto_a_newer_database_format() {
 }
 
 #[test]
+fn downgrade_pauses_while_a_rolled_back_volume_has_the_newer_format() {
+    let sketch = "want 3 on 3.5.36 bootstrapped
+        demo-0 leader outdated
+        demo-1 voter outdated
+        demo-2 voter";
+    let (mut desired, mut observed) = downgrading_cluster(sketch, "3.5.0");
+    desired.downgrade = None;
+    for report in observed.reports.values_mut().flatten().take(2) {
+        report.version = "3.6.17".to_owned();
+    }
+    let action = plan(&desired, &observed, NOW).action;
+    assert_eq!(action.map(|it| it.name()), Some("RestartPod"));
+
+    observed.databases.get_mut(&1).expect("a database").format = "3.6.0".parse().ok();
+    let step = describe_next_step(&desired, &observed);
+    assert!(step.ends_with("has the storage format of etcd 3.5"), "{step}");
+}
+
+#[test]
 fn downgrading_cluster_adds_one_learner_at_a_time() {
     let joins = "want 5 on 3.6.17 bootstrapped
         demo-0 leader

@@ -105,22 +105,30 @@ pub(in crate::plan) fn detect_data_loss(
     // A single failure may be a disk that was mounted late. The next start then finds its data.
     let again = pod.restarts > 0 || is_crash_looping(pod);
     match last_exit_cause(pod).filter(|_| again)? {
-        ExitCause::LeftBehind => runs_newest_etcd_minor_in_cluster(observed, pod)
-            .then_some(DataLossEvidence::NewerFormat),
+        ExitCause::LeftBehind => {
+            cluster_accepts_pod_version(observed, pod).then_some(DataLossEvidence::NewerFormat)
+        }
         cause => cause.is_data_loss().then_some(DataLossEvidence::Said(cause)),
     }
 }
 
-/// Whether `pod` runs the newest etcd minor version in the cluster. False without quorum.
+/// Whether the cluster accepts the etcd minor version of `pod`: every responding member runs that version or an earlier
+/// one, or has a database in such a format, as during a downgrade. False without quorum.
 ///
-/// If such a pod exits with the error that its etcd version is too old, no peer can be the cause, because none is
-/// newer. So the data on its volume must have been written by a newer etcd.
-fn runs_newest_etcd_minor_in_cluster(observed: &Observed, pod: &PodView) -> bool {
+/// If such a pod exits with the error that its etcd version is too old, no peer can be the cause. So the data on its
+/// volume must have been written by a newer etcd.
+fn cluster_accepts_pod_version(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
-    let is_not_later = |it: &MemberStatusResponse| {
-        it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))
+    let is_compatible = |report: &MemberStatusResponse, format: Option<EtcdVersion>| {
+        let mut versions = report.version.parse().into_iter().chain(format);
+        versions.any(|it: EtcdVersion| !it.is_later_minor_than(own))
     };
-    observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
+    let mut managed = observed.reports.iter().filter_map(|(ordinal, report)| {
+        Some((report.as_ref().ok()?, observed.databases.get(ordinal).and_then(|it| it.format)))
+    });
+    observed.membership.members().is_some()
+        && managed.all(|(report, format)| is_compatible(report, format))
+        && observed.others.reports().all(|report| is_compatible(report, None))
 }
 
 /// Whether etcd is running from this member's current PVC. If so, the PVC must hold data, because etcd would have

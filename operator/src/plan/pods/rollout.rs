@@ -321,9 +321,11 @@ fn why_downgrade_must_wait(cluster: &ClusterWithKnownMembers<'_>) -> Option<Stri
         let runs = report.and_then(|report| report.version.parse::<EtcdVersion>().ok());
         runs.is_some_and(|runs| runs.is_later_minor_than(version))
     });
-    let is_prepared = database_format::downgrade_target(observed).is_some()
-        && database_format::find_unsupported_storage_version(observed, version).is_none();
-    (all_upgraded && !is_prepared).then(|| database_format::describe_downgrade_wait(version))
+    let is_not_enabled = all_upgraded && database_format::downgrade_target(observed).is_none();
+    // A volume can also be rolled back to the later format after the first restart.
+    let is_unconverted =
+        database_format::find_unsupported_storage_version(observed, version).is_some();
+    (is_not_enabled || is_unconverted).then(|| database_format::describe_downgrade_wait(version))
 }
 
 /// Returns a reason to wait if the backup that must precede a minor version change is not complete yet.

@@ -98,10 +98,7 @@ mod tests {
             "go.etcd.io/etcd/server/v3/etcdserver.v2ToV3Request(_, _)\n\tapply_v2.go:31 +0x252";
         let no_wal = r#"{"level":"fatal","msg":"failed to open WAL","error":"EOF"}"#;
         for (log, cause) in [
-            (
-                downgrade,
-                "a later minor release of etcd than this member. To fix this, set spec.version",
-            ),
+            (downgrade, "holds data of such a release. To fix this, set spec.version"),
             (v2, "v2 API keys"),
             ("panic: removed all voters\n\ngoroutine 1 [running]:", "panic: removed all voters"),
             (no_wal, "failed to open WAL: EOF"),
