@@ -156,7 +156,8 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
 /// Whether `action` is a permitted restart after the loss of the CA private keys.
 ///
 /// The restarted member must trust only the lost CAs, and so need the restart to load a new CA. Every other pod must be
-/// ready or already trust the current CAs. This makes the members restart one at a time.
+/// ready, already trust the current CAs, or be down without having been deleted. This makes the members restart one at
+/// a time.
 fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
@@ -165,7 +166,10 @@ fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Act
     let accepted = observed.pods.get(ordinal).and_then(|pod| pod.accepted.as_ref());
     let is_locked = accepted.is_some_and(|accepted| useless.into_iter().any(|it| it == accepted));
     let mut others = observed.pods.iter().filter(|(other, _)| *other != ordinal);
-    is_locked && others.all(|(_, pod)| pod.ready || pod.accepted == desired.accepted)
+    is_locked
+        && others.all(|(_, pod)| {
+            pod.ready || pod.accepted == desired.accepted || !pod.running && !pod.terminating
+        })
 }
 
 fn check_every_member_keeps_pod(

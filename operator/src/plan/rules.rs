@@ -51,14 +51,12 @@ const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRu
     ),
     (
         "restart members that trust only lost CAs",
-        |&ClusterWithKnownMembers { desired, observed, .. }, _| {
+        |&ClusterWithKnownMembers { desired, observed, .. }, now| {
             action_to_rule_outcome(lost_ca::restart_member_trusting_only_lost_cas(
-                desired, observed,
+                desired, observed, now,
             ))
         },
-        Some(|desired, observed, _| {
-            lost_ca::restart_member_trusting_only_lost_cas(desired, observed)
-        }),
+        Some(lost_ca::restart_member_trusting_only_lost_cas),
     ),
     (
         "skip the restart back-off of containers",

@@ -162,7 +162,7 @@ fn a_member_that_answers_keeps_its_pod_although_the_kubelet_has_not_reported_it_
 }
 
 /// Deletes the PVCs of these members, and the Secrets with the key of the only CA that members trust.
-fn with_lost_ca(sketch: &str, deleted: &[u32]) -> (Desired, Observed) {
+pub(super) fn with_lost_ca(sketch: &str, deleted: &[u32]) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
     observed.pods.values_mut().for_each(|pod| pod.accepted = Some("lost".to_owned()));
     let useless = ["lost".to_owned()].into();

@@ -1,13 +1,19 @@
 //! Restarts members that trust only CAs whose private keys are lost, because the cluster's TLS Secrets were deleted.
 //!
 //! Such members reject all new connections and cannot load another CA while they run. They are restarted one at a time,
-//! while all others are ready or already restarted. Restarted members cannot connect to the remaining ones, so the
-//! cluster has no leader for a few seconds, until a majority has restarted.
+//! while all others are ready, already restarted, or unable to start. Restarted members cannot connect to the remaining
+//! ones, so the cluster has no leader for a few seconds, until a majority has restarted.
 
-use super::restart;
+use jiff::Timestamp;
+
+use super::{fence, restart};
 use crate::{
-    observe::{Observed, PodView},
-    plan::{Action, RestartReason, membership::deleted_claim, quorum_size},
+    observe::{Observed, PodView, parse_member_id},
+    plan::{
+        Action, RestartReason,
+        membership::{data_loss, deleted_claim},
+        quorum_size,
+    },
     validate::Desired,
 };
 
@@ -43,11 +49,25 @@ fn lost_ca_members_unsafe_to_restart(desired: &Desired, observed: &Observed) -> 
         .collect()
 }
 
+/// Returns the voters that are fenced or have lost their data. Waiting for them would never end, because the operator
+/// cannot replace a member before it can connect to the cluster again.
+fn voters_unable_to_start(desired: &Desired, observed: &Observed, now: Timestamp) -> Vec<u32> {
+    let voters = observed.status.members.iter().filter(|it| !it.learner);
+    let unable = voters.filter_map(|voter| {
+        let ordinal = desired.identity.ordinal_of_name(&voter.name)?;
+        let loss = data_loss::detect_data_loss(observed, ordinal, parse_member_id(&voter.id)?, now);
+        (loss.is_some() || fence::is_member_fenced_in_config(desired, observed, ordinal))
+            .then_some(ordinal)
+    });
+    unable.collect()
+}
+
 pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
     desired: &Desired,
     observed: &Observed,
+    now: Timestamp,
 ) -> Option<Action> {
-    if desired.withholds_lost_ca_restarts {
+    if desired.withholds_lost_ca_restarts || !has_member_trusting_only_lost_cas(observed) {
         return None;
     }
     let pinned = lost_ca_members_unsafe_to_restart(desired, observed);
@@ -61,17 +81,24 @@ pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
     if observed.pods.len() < replicas {
         return None;
     }
-    let can_be_left = |(ordinal, pod): (&u32, &PodView)| {
+    let unable = voters_unable_to_start(desired, observed, now);
+    let left_out = unable.len() + pinned.iter().filter(|it| !unable.contains(it)).count();
+    let are_others_a_majority = voters.saturating_sub(left_out) >= quorum_size(voters);
+    let allows_restart_of = |next: &PodView, (ordinal, pod): (&u32, &PodView)| {
+        if are_others_a_majority && unable.contains(ordinal) && !pod.running && !pod.terminating {
+            return true;
+        }
         let is_voter = observed.voter_status(&desired.identity.member_name(*ordinal)).is_some();
         // A learner with the new CA exits until the voters trust it too.
-        (pod.is_running_and_not_deleted() || !is_voter)
-            && (pod.ready || pod.accepted == desired.accepted)
+        let is_up = pod.is_running_and_not_deleted() || !is_voter;
+        // While neither CA has a majority, no member is ready, and only the next restart can end the outage.
+        is_up && (pod.ready || pod.accepted == desired.accepted || !next.ready)
     };
     let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
         let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
         pod_trusts_only_lost_cas(observed, pod)
             && !pinned.contains(ordinal)
-            && others.all(can_be_left)
+            && others.all(|other| allows_restart_of(pod, other))
     })?;
     restart::action_to_restart_outdated_pod(desired, observed, *ordinal)?;
     Some(Action::RestartPod { ordinal: *ordinal, uid: pod.uid.clone(), why: RestartReason::Locked })

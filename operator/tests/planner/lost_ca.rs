@@ -1,0 +1,61 @@
+//! Tests the restarts that follow the loss of the CA, in a cluster that also has a voter down.
+
+use operator::plan::{Action, RestartReason};
+
+use super::deleted_claims::{audited_action, with_lost_ca};
+
+/// Returns the member that is restarted to load the new CA. The pods in `recreated` already have that CA.
+fn restarted_member(members: &str, recreated: &[u32]) -> Option<u32> {
+    let sketch = format!("want 3 on 3.5.21 bootstrapped\n membership unknown\n {members}");
+    let (desired, mut observed) = with_lost_ca(&sketch, &[]);
+    for ordinal in recreated {
+        observed.pods.get_mut(ordinal).expect("a pod").accepted.clone_from(&desired.accepted);
+    }
+    // The members reject the operator's new certificate.
+    observed.reports.clear();
+    match audited_action(&desired, &observed) {
+        Some(Action::RestartPod { ordinal, why: RestartReason::Locked, .. }) => Some(ordinal),
+        _ => None,
+    }
+}
+
+#[test]
+fn restarts_do_not_wait_for_a_voter_that_has_lost_its_data() {
+    for cause in ["log-crc", "no-data", "database-garbled"] {
+        let members = format!("demo-0 voter down says {cause}\n demo-1 leader\n demo-2 voter");
+        assert_eq!(restarted_member(&members, &[0]), Some(2), "{cause}");
+    }
+}
+
+#[test]
+fn restarts_do_not_wait_for_a_corrupt_voter_whose_pvc_was_deleted() {
+    let members = "demo-0 voter down says log-crc\n demo-1 leader\n demo-2 voter\n claim 0 gone";
+    assert_eq!(restarted_member(members, &[]), Some(2));
+}
+
+#[test]
+fn restarts_do_not_wait_for_a_fenced_voter() {
+    let members = "demo-0 voter down says fenced\n demo-1 leader\n demo-2 voter\n fenced demo-0";
+    assert_eq!(restarted_member(members, &[0]), Some(2));
+}
+
+#[test]
+fn restarts_wait_for_a_voter_that_may_come_back() {
+    assert_eq!(restarted_member("demo-0 voter dead\n demo-1 leader\n demo-2 voter", &[0]), None);
+}
+
+#[test]
+fn the_last_survivor_of_a_lost_majority_is_not_restarted() {
+    let members = "demo-0 voter down says log-crc\n demo-1 voter down says log-crc\n demo-2 voter";
+    assert_eq!(restarted_member(members, &[0, 1]), None);
+}
+
+#[test]
+fn restarts_continue_while_neither_ca_has_a_majority() {
+    let members = "demo-0 voter down says log-crc
+        demo-1 voter unready
+        demo-2 voter unready
+        demo-3 voter unready
+        demo-4 voter unready";
+    assert_eq!(restarted_member(members, &[0, 3, 4]), Some(2));
+}
