@@ -130,3 +130,13 @@ fn the_alarm_of_a_removed_member_stays_while_the_remaining_voters_could_differ()
         assert_eq!(audited_action(&desired, &observed), expected, "{followers:?} {verdict:?}");
     }
 }
+
+#[test]
+fn the_status_names_a_fenced_voter_that_delays_a_replacement() {
+    let (mut desired, observed) = with_followers(&["corrupt", "", "", "down says fenced"]);
+    desired.fenced.push("demo-4".to_owned());
+    let waiting = plan(&desired, &observed, NOW).waiting.expect("a reason to wait");
+    assert_eq!(waiting.reason(), "QuorumAtRisk");
+    let message = waiting.to_string();
+    assert!(message.contains("etcd.etcd.io/fenced keeps demo-4 stopped"), "{message}");
+}

@@ -9,11 +9,13 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{corruption, data_loss, steps};
 use crate::{
+    api::FENCED_ANNOTATION,
     etcd::exit_cause::ExitCause,
     observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView, VolumeReachability},
     plan::{
         Action, ClusterWithKnownMembers, DataLossEvidence, RemovalReason, RestartReason, Waiting,
-        outcome::PlannerRuleOutcome, pods::restart,
+        outcome::PlannerRuleOutcome,
+        pods::{fence, restart},
     },
     validate::Desired,
 };
@@ -42,7 +44,13 @@ pub(in crate::plan) fn remove_member_with_lost_data(
     for (ordinal, member, loss) in lost {
         if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
             let name = cluster.desired.identity.member_name(ordinal);
-            let step = format!("replace {name} ({loss})");
+            let mut step = format!("replace {name} ({loss})");
+            // Only the user can make a fenced voter healthy again.
+            if let Some(Waiting::Fenced { member, .. }) = fence::why_fence_delays_scaling(cluster) {
+                step = format!(
+                    "{step} while the annotation {FENCED_ANNOTATION} keeps {member} stopped"
+                );
+            }
             waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
             continue;
         }
