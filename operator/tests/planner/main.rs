@@ -30,6 +30,7 @@ mod restore_request;
 mod rollout;
 mod second_cluster;
 mod secure_join;
+mod seed_volume;
 mod sketch;
 mod space;
 mod surroundings;

@@ -16,8 +16,8 @@ use crate::{
     cluster::identity::ClusterIdentity,
     observe::{ClaimView, DataDirSeedPodView, Observed},
     plan::{
-        Plan, Waiting, pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size,
-        text::display_storage_class,
+        Plan, Waiting, membership::data_loss::is_volume_unmountable,
+        pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size, text::display_storage_class,
     },
     resources::seed_pod::{InitialCluster, seed_pod_name},
     validate::Desired,
@@ -277,6 +277,12 @@ impl InitialDataDirectoryPlanner<'_> {
                  asks for {}. If {class} is wrong, delete the PVC. Pod {name} reports \"{why}\"",
                 display_storage_class(desired_class.unwrap_or_default()),
                 class = display_storage_class(class)
+            ),
+            _ if claim.bound && is_volume_unmountable(pod, Some(claim)) => format!(
+                "No node can mount the volume of PVC {claim_name}. Pod {name} reports \"{why}\". If \
+                 the volume or its node will not come back, run `kubectl delete pvc {claim_name} \
+                 -n {}`, and the operator creates a new volume",
+                identity.namespace
             ),
             _ => describe_unbound_pvc(&claim_name, claim.class.as_deref(), why)
                 .unwrap_or_else(|| format!("Initialization is held up in pod {name}: {why}")),

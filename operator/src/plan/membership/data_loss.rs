@@ -157,7 +157,7 @@ pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
 }
 
 /// Whether the pod's volume is pinned to a node that no longer exists.
-fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
+pub(in crate::plan) fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
     let Some(text) = pod.trouble.as_deref() else { return false };
     // `home` is known only if the operator has permission to read PVs and Nodes.
     match claim.map(|claim| claim.home) {
