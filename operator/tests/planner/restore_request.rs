@@ -160,13 +160,17 @@ fn future_target_is_rejected_while_the_source_is_unusable() {
 fn after_a_recovery_a_revision_ahead_of_the_cluster_is_rejected_if_the_restore_is_delayed() {
     use BackupWaitReason::{NotStarted, UploadFailed};
     use RestorePhase::{Pending, Rejected};
-    let phases = |revision, obstruct: &dyn Fn(&mut RestoreFixture)| {
+    let request = |revision: i64, obstruct: &dyn Fn(&mut RestoreFixture)| {
         let backup =
             PreRestoreBackupProgress::Awaited { name: "n".into(), message: None, failed: false };
         let to = Some(RestoreTarget::Revision(revision));
         let mut cluster = RestoreFixture::new(THREE_VOTERS, to, backup);
         cluster.observed.status.recoveries = 1;
         obstruct(&mut cluster);
+        cluster
+    };
+    let phases = |revision, obstruct: &dyn Fn(&mut RestoreFixture)| {
+        let mut cluster = request(revision, obstruct);
         [0, 3].map(|minutes| {
             cluster.reconcile(minutes);
             cluster.restore_phase().expect("a phase")
@@ -186,6 +190,11 @@ fn after_a_recovery_a_revision_ahead_of_the_cluster_is_rejected_if_the_restore_i
     assert_eq!(phases(101, &backup_waits(UploadFailed)), [Rejected, Rejected]);
     assert_eq!(phases(101, &backup_waits(NotStarted)), [Pending, Rejected]);
     assert_eq!(phases(100, &deny_write), [Pending, Pending]);
+
+    let mut cluster = request(101, &backup_waits(UploadFailed));
+    cluster.reconcile(0);
+    let message = cluster.observed.status.restore.and_then(|it| it.message).expect("a message");
+    assert!(message.contains("`kubectl get etcdbackups -n default`"), "{message}");
 }
 
 #[test]

@@ -59,6 +59,8 @@ fn new_cluster_waits_for_its_certificate_and_names_the_issuer() {
                 says("with Issuer company yet", "CertificateAwaited")
             })
             .await;
+        let (_, _, message) = stage.condition("Ready").await;
+        assert!(message.contains("`kubectl describe certificaterequests -n default`"), "{message}");
         create_issuer(&stage).await;
         stage.until("running", async || stage.status().await["phase"] == "Running").await;
         let shown = stage.objects::<Secret>().get("demo-tls").await.expect("a Secret");

@@ -100,7 +100,8 @@ impl CertificateReconciler<'_> {
         let detail = pending.map_or("none reported", |it| it.message.as_str());
         let why = format!(
             "cert-manager has not signed Certificate {name} with {kind} {signer} yet (status: \
-             {detail}). For details, see `kubectl describe certificaterequests`"
+             {detail}). For details, see `kubectl describe certificaterequests -n {}`",
+            self.desired.identity.namespace
         );
         let secret = self.namespaced_api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();

@@ -193,9 +193,11 @@ fn why_restore_or_its_backup_is_delayed(
         requested_at.is_some_and(|it| now.duration_since(it.0) > PRE_RESTORE_BACKUP_START_TIMEOUT);
     let reason = observed.restore_request.as_ref()?.backup_reason;
     if reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue) {
-        let why = "the backup pod that runs the check is failing or has not started. See `kubectl \
-            get etcdbackups`";
-        return Some(why.to_owned());
+        return Some(format!(
+            "the backup pod that runs the check is failing or has not started. See `kubectl get \
+             etcdbackups -n {}`",
+            desired.identity.namespace
+        ));
     }
     fault.then_some(why)
 }
