@@ -1,4 +1,4 @@
-// The run-time switch between mutants. `mutation instrument` copies this file into the crate under test.
+//! The run-time switch between mutants. `mutation instrument` copies this file into the crate under test.
 
 use std::{
     env,

@@ -1,3 +1,5 @@
+//! Tests a small controller against a simulated Kubernetes cluster.
+
 use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt;
