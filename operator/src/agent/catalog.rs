@@ -1,6 +1,11 @@
 //! Lists and reads a cluster's backups in a store. Clusters that had the same name are kept apart by UID.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    ops::RangeInclusive,
+    sync::Arc,
+};
 
 use chrono::{DateTime, Utc};
 use futures::TryStreamExt;
@@ -16,7 +21,10 @@ use super::{
     },
     store::is_access_denied,
 };
-use crate::error::error_chain_to_string;
+use crate::{
+    error::error_chain_to_string,
+    restorable::{RestorableRevisions, RevisionsInBackupsAndVolumes},
+};
 
 pub(super) const MAX_LISTED_BACKUPS: usize = 5;
 
@@ -97,6 +105,24 @@ pub(super) async fn list_cluster_files(
     Ok(found)
 }
 
+/// Returns a cluster's complete backups, and the paths of all its files. A backup is complete if its manifest is valid
+/// and its snapshot exists.
+pub(super) async fn list_complete_backups_and_files(
+    store: &Arc<dyn ObjectStore>,
+    cluster: &ClusterPathInStore,
+    prefix: &str,
+) -> Result<(Vec<StoredBackup>, Vec<Path>), CatalogError> {
+    let files = list_cluster_files(store, cluster, prefix).await?;
+    let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
+    let present: BTreeSet<&Path> = files.iter().collect();
+    let mut backups: Vec<StoredBackup> = Vec::new();
+    for file in files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)) {
+        let stored = read_manifest_if_valid(store, file).await?;
+        backups.extend(stored.filter(|it| present.contains(&it.snapshot_path())));
+    }
+    Ok((backups, files))
+}
+
 fn is_log_file(file: &Path) -> bool {
     LogFileRange::parse_path(file).is_some()
 }
@@ -135,6 +161,17 @@ pub(super) fn group_log_files_by_history<'a>(
     }
     found.values_mut().for_each(|files| files.sort());
     found
+}
+
+/// Returns the revisions that full backups at the revisions `snapshots` and the `log` of the same history can restore,
+/// in ascending order.
+pub(super) fn restorable_revision_ranges(
+    snapshots: Vec<i64>,
+    log: &[LogFileRangeAndPath],
+) -> Vec<RangeInclusive<i64>> {
+    let log = log.iter().map(|(span, _)| (span.first, span.last)).collect();
+    let copies = RevisionsInBackupsAndVolumes { snapshots, log, ..Default::default() };
+    RestorableRevisions::from_backups_and_volumes(copies).ranges
 }
 
 /// Lists the backup files of every past or present cluster with the name in `cluster`, grouped by cluster UID.

@@ -16,17 +16,13 @@ use super::{
     AgentOutcome, BackupJob,
     catalog::{
         CatalogError, StoredBackup, group_log_files_by_history, list_cluster_files,
-        read_manifest_if_valid,
+        read_manifest_if_valid, restorable_revision_ranges,
     },
     log::RevisionHistoryId,
     manifest::{MANIFEST_SUFFIX, manifest_path_for},
     times_of_backups_to_keep,
 };
-use crate::{
-    api::Keep,
-    error::error_chain_to_string,
-    restorable::{RestorableRevisions, RevisionsInBackupsAndVolumes},
-};
+use crate::{api::Keep, error::error_chain_to_string};
 
 const ORPHANED_SNAPSHOT_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(24);
 
@@ -156,7 +152,7 @@ fn first_backup_times_after_log_gaps(
     job: &BackupJob,
 ) -> BTreeSet<Timestamp> {
     let Some(oldest) = recovery_window_start(job) else { return BTreeSet::new() };
-    let log = group_log_files_by_history(files.iter().map(|it| &it.location));
+    let mut logs = group_log_files_by_history(files.iter().map(|it| &it.location));
     let mut histories: BTreeMap<RevisionHistoryId, Vec<&StoredBackup>> = BTreeMap::new();
     for backup in backups {
         if let Some(history) = backup.manifest.history.as_ref().and_then(|it| it.parse().ok()) {
@@ -167,15 +163,12 @@ fn first_backup_times_after_log_gaps(
     for (history, mut of_history) in histories {
         // A volume lists its files unsorted, and the backups of an idle cluster share one revision.
         of_history.sort_by_key(|it| (it.manifest.revision, it.manifest.time));
-        let spans =
-            log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
-        let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
+        let log = logs.remove(&history).unwrap_or_default();
+        let continued: BTreeSet<i64> = log.iter().map(|(span, _)| span.first - 1).collect();
         let snapshots = of_history.iter().map(|it| it.manifest.revision).collect();
-        let log = spans.collect();
-        let copies = RevisionsInBackupsAndVolumes { snapshots, log, ..Default::default() };
-        let restorable = RestorableRevisions::from_backups_and_volumes(copies);
+        let restorable = restorable_revision_ranges(snapshots, &log);
         // Point-in-time recovery does not depend on a backup that no log continues.
-        let ranges = restorable.ranges.iter();
+        let ranges = restorable.iter();
         let ranges = ranges.filter(|it| it.start() < it.end() || continued.contains(it.end()));
         let starts = ranges.filter_map(|range| {
             of_history.get(of_history.partition_point(|it| it.manifest.revision < *range.start()))

@@ -14,12 +14,14 @@ use super::ArchiverError;
 use crate::{
     agent::{
         ArchiveChangeLogJob,
-        catalog::{CatalogError, list_files_by_uid, read_manifest_if_valid},
+        catalog::{
+            CatalogError, group_log_files_by_history, list_complete_backups_and_files,
+            restorable_revision_ranges,
+        },
         log::RevisionHistoryId,
         selection::history_id_of,
     },
     error::error_chain_to_string,
-    restorable::{RestorableRevisions, RevisionsInBackupsAndVolumes},
 };
 
 /// A check lists the whole change log, which can have many thousands of files.
@@ -99,23 +101,16 @@ async fn find_window_start(
     history: RevisionHistoryId,
     revision: i64,
 ) -> Result<Option<Timestamp>, CatalogError> {
-    let mut clusters = list_files_by_uid(store, &job.cluster, job.store.prefix()).await?;
-    let Some((_, files)) = clusters.pop_first() else { return Ok(None) };
-    let mut backups: Vec<(Timestamp, i64)> = Vec::new();
-    for file in &files.manifests {
-        let stored = read_manifest_if_valid(store, file).await?;
-        let stored =
-            stored.filter(|it| history_id_of(it) == Some(history) && files.has_snapshot(it));
-        backups.extend(stored.map(|it| (it.manifest.time, it.manifest.revision)));
-    }
-    let snapshots = backups.iter().map(|(_, revision)| *revision).collect();
-    let log = files.log.get(&history).into_iter().flatten();
-    let log = log.map(|(span, _)| (span.first, span.last)).collect();
-    let copies = RevisionsInBackupsAndVolumes { snapshots, log, ..Default::default() };
-    let ranges = RestorableRevisions::from_backups_and_volumes(copies).ranges;
+    let (mut backups, files) =
+        list_complete_backups_and_files(store, &job.cluster, job.store.prefix()).await?;
+    backups.retain(|it| history_id_of(it) == Some(history));
+    let snapshots = backups.iter().map(|it| it.manifest.revision).collect();
+    let log = group_log_files_by_history(&files).remove(&history).unwrap_or_default();
+    let ranges = restorable_revision_ranges(snapshots, &log);
     // Later ranges are ignored: a listing can miss a file that is uploaded meanwhile.
     let Some(range) = ranges.iter().find(|it| *it.end() >= revision) else { return Ok(None) };
-    Ok(backups.iter().filter(|(_, it)| range.contains(it)).map(|(time, _)| *time).min())
+    let in_range = backups.iter().filter(|it| range.contains(&it.manifest.revision));
+    Ok(in_range.map(|it| it.manifest.time).min())
 }
 
 #[cfg(test)]

@@ -5,10 +5,7 @@
 //! - Other clusters' files are never deleted.
 //! - Full backups are left to the `prune` module, which keeps the backup that the remaining log depends on.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
 use object_store::{ObjectStore, ObjectStoreExt, path::Path};
@@ -17,9 +14,8 @@ use tracing::{info, warn};
 use crate::{
     agent::{
         ArchiveChangeLogJob,
-        catalog::{CatalogError, StoredBackup, list_cluster_files, read_manifest_if_valid},
+        catalog::{CatalogError, StoredBackup, list_complete_backups_and_files},
         log::{LogFileRange, RevisionHistoryId},
-        manifest::MANIFEST_SUFFIX,
     },
     error::error_chain_to_string,
 };
@@ -72,15 +68,11 @@ async fn expired_log_files(
 ) -> Result<Vec<Path>, CatalogError> {
     let kept = job.log_hours.map(SignedDuration::from_hours);
     let Some(oldest) = kept.and_then(|it| now.checked_sub(it).ok()) else { return Ok(Vec::new()) };
-    let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
-    let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
-    let present: BTreeSet<&Path> = files.iter().collect();
+    // Only a backup whose snapshot exists can be the base of the log.
+    let (backups, files) =
+        list_complete_backups_and_files(store, &job.cluster, job.store.prefix()).await?;
     let mut histories: BTreeMap<RevisionHistoryId, LogRetentionInputs> = BTreeMap::new();
-    for file in files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)) {
-        // Only a backup whose snapshot exists can be the base of the log.
-        let stored = read_manifest_if_valid(store, file).await?;
-        let stored = stored.filter(|it| present.contains(&it.snapshot_path()));
-        let Some(StoredBackup { manifest: backup, .. }) = stored else { continue };
+    for StoredBackup { manifest: backup, .. } in backups {
         if let Some(history) = backup.history.and_then(|it| it.parse().ok()) {
             let coverage = histories.entry(history).or_default();
             coverage.backups.push((backup.time, backup.revision));
