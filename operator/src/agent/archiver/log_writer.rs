@@ -186,22 +186,22 @@ impl ChangeLogWriter {
         revisions: Vec<WriteEventsInRevision>,
     ) -> Result<(), ConnectionOrFatalError> {
         let ttls = self.look_up_lease_ttls(member, &revisions).await?;
-        let uploaded = self.bytes;
-        self.append_revisions_and_lease_ttls(revisions, &ttls).await?;
-        if self.bytes > uploaded {
+        let has_uploaded = self.append_revisions_and_lease_ttls(revisions, &ttls).await?;
+        if has_uploaded {
             self.find_backlog(member).await?;
         }
         Ok(())
     }
 
     /// Appends `revisions` to the log, along with the TTLs of the leases that they use. Each log file repeats the TTLs
-    /// that it needs, because a restore may start at any file.
+    /// that it needs, because a restore may start at any file. Returns whether it uploaded a file.
     async fn append_revisions_and_lease_ttls(
         &mut self,
         revisions: Vec<WriteEventsInRevision>,
         ttls: &BTreeMap<i64, i64>,
-    ) -> Result<(), ArchiverError> {
+    ) -> Result<bool, ArchiverError> {
         let now = self.clock.now();
+        let mut has_uploaded = false;
         for writes in revisions {
             let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else { continue };
             let last = self.last_revision();
@@ -232,9 +232,10 @@ impl ChangeLogWriter {
             }
             if self.file.is_full() {
                 self.upload_log_file().await?;
+                has_uploaded = true;
             }
         }
-        Ok(())
+        Ok(has_uploaded)
     }
 
     /// Whether `writes`, which etcd has resent for the last archived revision, match what was archived. Compaction may
@@ -320,7 +321,8 @@ mod tests {
             vec![PutOrDeleteEvent { is_deletion: false, kv }]
         });
         let ttls = BTreeMap::from([(7, 3600)]);
-        writer.append_revisions_and_lease_ttls(revisions.into(), &ttls).await.expect("appended");
+        let appended = writer.append_revisions_and_lease_ttls(revisions.into(), &ttls).await;
+        assert!(appended.expect("appended"), "the upload is reported");
         assert!(writer.uploaded_bytes() > 0, "the first revision fills a file");
         let (_, second) = writer.file.finish(until).expect("a file");
         let lines = zstd::decode_all(second.as_slice()).expect("zstd");
