@@ -28,6 +28,7 @@ mod raw_snapshot;
 mod restore_preflight;
 mod retention;
 mod retry;
+mod revision_at_time;
 mod selection;
 mod snapshot;
 mod staging;
