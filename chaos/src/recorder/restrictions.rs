@@ -73,11 +73,12 @@ pub(super) fn find_violated_restriction(
 /// Whether `call` appears to apply `retentionPolicy: Retain` by removing a PVC's owner reference.
 ///
 /// This is allowed even while the cluster is paused. Any patch to an owned PVC counts; the patch's content is not read.
+/// An unset or unrecognized policy counts as `Retain`, as it does for the operator.
 fn is_pvc_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
     let target =
         CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
     let claim = target.and_then(|it| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, it.name));
-    cluster["spec"]["storage"]["retentionPolicy"] == "Retain"
+    cluster["spec"]["storage"]["retentionPolicy"] != "Delete"
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
 }
 
