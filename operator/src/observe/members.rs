@@ -41,7 +41,7 @@ pub async fn observe_etcd_members(
         fetch_all_statuses(identity, &observed, dial, connections),
         external_members::fetch_external_statuses(urls, expected, dial, connections),
     );
-    let locked = record_status_responses(&mut observed, reports);
+    record_status_responses(&mut observed, reports);
     let denied = answers
         .iter()
         .filter(|(_, it)| it.as_ref().is_err_and(StatusRequestError::is_login_failure));
@@ -59,9 +59,9 @@ pub async fn observe_etcd_members(
         pod.restart_asked &= !all_ask;
     }
     observed.discard_status_of_split_brain_member();
-    observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
+    observed.membership = fetch_membership(&observed, dial, connections).await;
     while foreign_cluster::discard_reports_from_unrelated_cluster(identity, &mut observed) {
-        observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
+        observed.membership = fetch_membership(&observed, dial, connections).await;
     }
     foreign_cluster::discard_foreign_status_of_exited_pods(&mut observed);
     observed.corruption = identify_corrupt_members(&observed, dial, connections).await;
@@ -119,15 +119,11 @@ async fn observe_member_and_archive_revisions(observed: &mut Observed, dial: &dy
     }
 }
 
-/// Adds the status reports to `observed`. Returns the ordinals of the members that require authentication.
-fn record_status_responses(
-    observed: &mut Observed,
-    reports: BTreeMap<u32, StatusResult>,
-) -> Vec<u32> {
-    let mut locked = Vec::new();
+/// Adds the status reports to `observed`.
+fn record_status_responses(observed: &mut Observed, reports: BTreeMap<u32, StatusResult>) {
     for (ordinal, answer) in reports {
         if answer.as_ref().is_err_and(|why| *why == StatusRequestError::LoginRequired) {
-            locked.push(ordinal);
+            observed.needs_login.insert(ordinal);
         }
         let report = answer.map(|(report, database)| {
             observed.databases.insert(ordinal, database);
@@ -135,7 +131,6 @@ fn record_status_responses(
         });
         observed.reports.insert(ordinal, report.map_err(|why| why.to_string()));
     }
-    locked
 }
 
 async fn fetch_last_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option<i64> {
@@ -235,7 +230,10 @@ async fn fetch_status(
         Ok(client.status().await?)
     };
     let answer = timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(StatusRequestError::Timeout));
-    if answer.as_ref().is_err_and(|why| *why != StatusRequestError::LoginRequired) {
+    // A connection to a TLS member may have fallen back to plaintext, on which the operator has no login.
+    let is_useless =
+        |why: &StatusRequestError| *why != StatusRequestError::LoginRequired || pod.tls.is_some();
+    if answer.as_ref().is_err_and(is_useless) {
         connections.evict_pod_connection(pod);
     }
     answer
@@ -243,14 +241,20 @@ async fn fetch_status(
 
 /// Reads the member list with a linearizable read. Tries the leader first, then the other voters that see a leader.
 ///
-/// `needs_login` holds the ordinals of the members that require a login. They do not reveal the member list, but can
-/// still confirm that there is a quorum.
+/// Members that require a login do not reveal the member list, but can still confirm that there is a quorum. While one
+/// of them awaits its restart (see `plan/pods/login.rs`), the list is not read from the others either, because the
+/// planner would take that member for an unhealthy one.
 async fn fetch_membership(
     observed: &Observed,
-    needs_login: &[u32],
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Membership {
+    let locked = observed.pods.iter().filter(|(ordinal, _)| observed.needs_login.contains(ordinal));
+    let (restartable, others): (Vec<_>, Vec<_>) =
+        locked.partition(|(ordinal, pod)| pod.ready && observed.is_pvc_intact(**ordinal));
+    if does_any_confirm_quorum(&restartable, dial, connections).await {
+        return Membership::Withheld;
+    }
     let mut why = "no reachable member has a leader".to_owned();
     let voters = observed.responding_voter_endpoints().into_iter();
     for (endpoint, report) in voters.filter(|(_, report)| report.leader.is_some()) {
@@ -264,13 +268,25 @@ async fn fetch_membership(
             Err(error) => why = error.to_string(),
         }
     }
-    // With authentication enabled, etcd after 3.5.27 and 3.6.8 reveals neither members nor leader without a login.
-    for pod in needs_login.iter().filter_map(|ordinal| observed.pods.get(ordinal)) {
+    if does_any_confirm_quorum(&others, dial, connections).await {
+        return Membership::Withheld;
+    }
+    Membership::Unknown { why }
+}
+
+/// Whether the member in any of `pods` confirms that there is a quorum, which needs no login. With authentication
+/// enabled, etcd after 3.5.27 and 3.6.8 reveals neither members nor leader without one.
+async fn does_any_confirm_quorum(
+    pods: &[(&u32, &PodView)],
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> bool {
+    for (_, pod) in pods {
         if let Ok(client) = connections.connect_to_pod(dial, pod).await
             && client.confirm_quorum().await.is_ok()
         {
-            return Membership::Withheld;
+            return true;
         }
     }
-    Membership::Unknown { why }
+    false
 }

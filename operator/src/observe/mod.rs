@@ -117,6 +117,8 @@ pub struct Observed {
     pub config: Option<BTreeMap<String, String>>,
     /// Each member's status response or error, by ordinal. Absent for pods without an IP address.
     pub reports: BTreeMap<u32, Result<MemberStatusResponse, String>>,
+    /// The ordinals of the members that responded, but refused to report their status without a login.
+    pub needs_login: BTreeSet<u32>,
     /// The ID of a member in split brain: it lost its data and then bootstrapped a separate, empty cluster. Read from
     /// `status.members[].beganAgain`. In `reports`, the operator replaces this member's status response with an error.
     pub second_cluster: Option<u64>,
@@ -490,6 +492,14 @@ impl Observed {
     /// Whether the PVC with this ordinal exists and is not being deleted.
     pub(crate) fn is_pvc_intact(&self, ordinal: u32) -> bool {
         self.claims.get(&ordinal).is_some_and(|claim| !claim.terminating)
+    }
+
+    /// Whether the member's pod is ready, and the member responded, if only to ask for a login. A pod stays ready for a
+    /// while after its node has failed.
+    pub(crate) fn is_member_ready_and_responding(&self, ordinal: u32) -> bool {
+        let has_responded = self.needs_login.contains(&ordinal)
+            || self.status_response_by_ordinal(ordinal).is_some();
+        has_responded && self.pods.get(&ordinal).is_some_and(|pod| pod.ready && !pod.terminating)
     }
 
     /// Returns the external members listed in `status.members`, whether or not they currently respond.

@@ -111,6 +111,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
                     if forcing.contains(why) && is_force_new_cluster_set(observed) => {}
                 Some(action) if is_non_disruptive(observed, action) => {}
                 Some(action) if is_restart_after_ca_loss(desired, observed, action) => {}
+                Some(action) if is_restart_to_enable_login(desired, observed, action) => {}
                 Some(action) => findings.push(AuditFinding::Blind(action.to_string())),
                 None => {}
             }
@@ -170,6 +171,16 @@ fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Act
         && others.all(|(_, pod)| {
             pod.ready || pod.accepted == desired.accepted || !pod.running && !pod.terminating
         })
+}
+
+/// Whether `action` is a permitted restart while etcd authentication locks the operator out. The restart must give the
+/// operator a login, and every member must respond and be ready.
+fn is_restart_to_enable_login(desired: &Desired, observed: &Observed, action: &Action) -> bool {
+    matches!(action, Action::RestartPod { why, .. } if why.can_be_postponed())
+        && observed.membership == Membership::Withheld
+        && desired.requires_client_certificates()
+        && (0..observed.stateful_set_replicas())
+            .all(|it| observed.is_member_ready_and_responding(it))
 }
 
 fn check_every_member_keeps_pod(

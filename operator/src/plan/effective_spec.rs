@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     membership::{data_loss, external_members},
-    pods::{fence, lost_ca, maintenance},
+    pods::{fence, login, lost_ca, maintenance},
     recovery::quorum_loss::outage_start,
     restore::in_place,
 };
@@ -47,6 +47,8 @@ pub(crate) fn choose_effective_spec(
     let is_outside_window = maintenance::is_outside_maintenance_window(desired, now);
     let held = etcd_release_before_pending_change(desired, observed).filter(|running| {
         is_outside_window
+            // The checks before an upgrade need the member list.
+            || login::would_spec_give_operator_a_login(desired, observed)
             || is_waiting_for_pre_upgrade_backup(desired, observed, running.version)
             || external_members::is_any_external_member_on_other_minor(desired, observed)
     });
@@ -179,6 +181,7 @@ fn could_edited_spec_repair_cluster(
     // The repair of a full database is a larger quota.
     observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         || lost_ca::has_member_trusting_only_lost_cas(observed)
+        || login::would_spec_give_operator_a_login(desired, observed)
         || observed.pods.iter().any(is_broken)
         || is_pod_creation_failing(desired, observed, now)
 }

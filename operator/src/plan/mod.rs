@@ -229,9 +229,13 @@ fn plan_for_membership_state(desired: &Desired, observed: &Observed, now: Timest
 }
 
 /// Plans the next step when etcd requires a login and the operator cannot log in. The member list is unknown then, so
-/// only pods and volumes are repaired.
+/// only pods and volumes are repaired, and the spec is applied only if it gives the operator a login.
 fn plan_when_etcd_login_fails(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    Plan::wait(Waiting::LoginRequired)
+    let objects = match pods::login::would_spec_give_operator_a_login(desired, observed) {
+        true => recovery::recover::plan_objects_for_last_known_members(desired, observed),
+        false => Plan::default(),
+    };
+    Plan { waiting: Some(Waiting::LoginRequired), ..objects }
         .with_action_and_rule(rules::find_repair_safe_without_quorum(desired, observed, now))
 }
 

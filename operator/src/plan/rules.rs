@@ -14,7 +14,8 @@ use super::{
     names::{GROW_VOLUMES, OTHER_RULES, RECOVER},
     outcome::PlannerRuleOutcome,
     pods::{
-        blocking_pod, crash_backoff, fence, isolated_member, lost_ca, rollout, startup_deadlock,
+        blocking_pod, crash_backoff, fence, isolated_member, login, lost_ca, rollout,
+        startup_deadlock,
     },
     recovery::recover,
     storage::{defragment, downgrade, volumes},
@@ -118,7 +119,11 @@ const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRu
         None,
     ),
     ("stop fenced members", |cluster, _| fence::stop_next_fenced_member(cluster), None),
-    (ROLLING_RESTART_RULE, rollout::restart_next_outdated_member, None),
+    (
+        ROLLING_RESTART_RULE,
+        rollout::restart_next_outdated_member,
+        Some(|desired, observed, _| login::restart_member_to_enable_login(desired, observed)),
+    ),
     ("prepare an etcd downgrade", downgrade::prepare_downgrade, None),
     ("reclaim database space", defragment::defragment_or_disarm_nospace_alarm, None),
     // Late, because a role or a policy that forbids this must not block the other rules.

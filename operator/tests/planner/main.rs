@@ -13,6 +13,7 @@ mod fence;
 mod founder;
 mod guards;
 mod learner_copies;
+mod login;
 mod lost_ca;
 mod lost_on_the_way;
 mod newer_format;

@@ -4,6 +4,7 @@ pub(super) mod blocking_pod;
 pub(super) mod crash_backoff;
 pub(super) mod fence;
 pub(super) mod isolated_member;
+pub(super) mod login;
 pub(super) mod lost_ca;
 pub(super) mod maintenance;
 pub(super) mod restart;

@@ -66,7 +66,6 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
     now: Timestamp,
     why: &str,
 ) -> Plan {
-    let replicas = observed.stateful_set_replicas();
     if let Some(plan) = continue_recovery(desired, observed, now) {
         return plan;
     }
@@ -87,10 +86,6 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
         let earlier = pod.map(|pod| pod.uid.as_str());
         return plan_force_new_cluster(desired, observed, ordinal, id, earlier);
     }
-    let config = config_files_during_outage(desired, observed);
-    let from_files =
-        config.keys().filter_map(|file| member_config::ordinal_of_file(&desired.identity, file));
-    let pods = from_files.max().map_or(0, |highest| highest + 1);
     let survivor = loss.survivors.first().filter(|_| may_act);
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
     // If an external member blocks the recovery, the status asks the user to stop that member.
@@ -103,9 +98,6 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
     };
     Plan {
         approvals: if has_advice || loss.is_permanent() { approvals } else { Vec::new() },
-        protected_voters: u32::try_from(config.len()).unwrap_or(u32::MAX),
-        // After size 0 or a deleted StatefulSet, start a pod for every configuration file.
-        replicas: Some(replicas.max(pods)),
         waiting: Some(if loss.is_permanent() {
             Waiting::QuorumLost { loss, advice }
         } else {
@@ -115,6 +107,23 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
                 advice: has_advice.then_some(advice),
             }
         }),
+        ..plan_objects_for_last_known_members(desired, observed)
+    }
+}
+
+/// Returns a plan without an action that applies the spec to the members that the operator last knew.
+pub(in crate::plan) fn plan_objects_for_last_known_members(
+    desired: &Desired,
+    observed: &Observed,
+) -> Plan {
+    let config = config_files_during_outage(desired, observed);
+    let from_files =
+        config.keys().filter_map(|file| member_config::ordinal_of_file(&desired.identity, file));
+    let pods = from_files.max().map_or(0, |highest| highest + 1);
+    Plan {
+        protected_voters: u32::try_from(config.len()).unwrap_or(u32::MAX),
+        // After size 0 or a deleted StatefulSet, start a pod for every configuration file.
+        replicas: Some(observed.stateful_set_replicas().max(pods)),
         config: (!config.is_empty()).then_some(config),
         ..Plan::default()
     }

@@ -433,7 +433,9 @@ impl Waiting {
                 "LoginRequired",
                 Fault,
                 message!(
-                    "{LOGIN_REQUIRED_MESSAGE}. To scale, upgrade or repair the cluster, run \
+                    "{LOGIN_REQUIRED_MESSAGE}. It cannot scale, upgrade or repair the cluster. If \
+                     spec.tls requires client certificates and all members are ready and run by \
+                     the operator, it restarts them to get a login. Otherwise, run \
                      `etcdctl auth disable`, and enable authentication again afterwards. In \
                      between, every client can read and write all keys"
                 ),
