@@ -7,11 +7,13 @@ use operator::{
     observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView},
     plan::{Action, Precondition, RestartReason, Task, audit::audit, plan},
     report,
-    tls::CertificatesState,
     validate::Desired,
 };
 
-use crate::sketch::{NOW, read};
+use crate::{
+    lost_ca::with_lost_ca,
+    sketch::{NOW, read},
+};
 
 const THREE_MEMBERS: &str = "want 3 on 3.5.21 bootstrapped
                      demo-0 leader
@@ -159,19 +161,6 @@ fn a_member_that_answers_keeps_its_pod_although_the_kubelet_has_not_reported_it_
     observed.claims.remove(&2);
     observed.pods.get_mut(&2).expect("a pod").running = false;
     assert_eq!(audited_action(&desired, &observed), None);
-}
-
-/// Deletes the PVCs of these members, and the Secrets with the key of the only CA that members trust.
-pub(super) fn with_lost_ca(sketch: &str, deleted: &[u32]) -> (Desired, Observed) {
-    let (desired, mut observed) = read(sketch);
-    observed.pods.values_mut().for_each(|pod| pod.accepted = Some("lost".to_owned()));
-    let useless = ["lost".to_owned()].into();
-    observed.certificates =
-        Some(CertificatesState { useless, not_after: None, trouble: None, note: None });
-    for ordinal in deleted {
-        observed.claims.get_mut(ordinal).expect("a PVC").terminating = true;
-    }
-    (desired, observed)
 }
 
 fn degraded_message(desired: &Desired, observed: &Observed) -> String {

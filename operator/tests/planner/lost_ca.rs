@@ -1,8 +1,26 @@
 //! Tests the restarts that follow the loss of the CA, in a cluster that also has a voter down.
 
-use operator::plan::{Action, RestartReason};
+use operator::{
+    observe::Observed,
+    plan::{Action, RestartReason},
+    tls::CertificatesState,
+    validate::Desired,
+};
 
-use super::deleted_claims::{audited_action, with_lost_ca};
+use super::{deleted_claims::audited_action, sketch::read};
+
+/// Deletes the PVCs of these members, and the Secrets with the key of the only CA that members trust.
+pub(super) fn with_lost_ca(sketch: &str, deleted: &[u32]) -> (Desired, Observed) {
+    let (desired, mut observed) = read(sketch);
+    observed.pods.values_mut().for_each(|pod| pod.accepted = Some("lost".to_owned()));
+    let useless = ["lost".to_owned()].into();
+    observed.certificates =
+        Some(CertificatesState { useless, not_after: None, trouble: None, note: None });
+    for ordinal in deleted {
+        observed.claims.get_mut(ordinal).expect("a PVC").terminating = true;
+    }
+    (desired, observed)
+}
 
 /// Returns the member that is restarted to load the new CA. The pods in `recreated` already have that CA.
 fn restarted_member(members: &str, recreated: &[u32]) -> Option<u32> {

@@ -8,12 +8,8 @@ use jiff::Timestamp;
 
 use super::{fence, restart};
 use crate::{
-    observe::{Observed, PodView, parse_member_id},
-    plan::{
-        Action, RestartReason,
-        membership::{data_loss, deleted_claim},
-        quorum_size,
-    },
+    observe::{Observed, PodView},
+    plan::{Action, QuorumLoss, RestartReason, membership::deleted_claim, quorum_size},
     validate::Desired,
 };
 
@@ -52,14 +48,29 @@ fn lost_ca_members_unsafe_to_restart(desired: &Desired, observed: &Observed) -> 
 /// Returns the voters that are fenced or have lost their data. Waiting for them would never end, because the operator
 /// cannot replace a member before it can connect to the cluster again.
 fn voters_unable_to_start(desired: &Desired, observed: &Observed, now: Timestamp) -> Vec<u32> {
+    let lost = QuorumLoss::from_observed(desired, observed, now).lost;
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let unable = voters.filter_map(|voter| {
         let ordinal = desired.identity.ordinal_of_name(&voter.name)?;
-        let loss = data_loss::detect_data_loss(observed, ordinal, parse_member_id(&voter.id)?, now);
-        (loss.is_some() || fence::is_member_fenced_in_config(desired, observed, ordinal))
+        let is_lost = lost.iter().any(|(name, _)| *name == voter.name);
+        (is_lost || fence::is_member_fenced_in_config(desired, observed, ordinal))
             .then_some(ordinal)
     });
     unable.collect()
+}
+
+/// Whether the pod `next` may restart, given the state of another member's `pod`.
+fn does_member_allow_restart(
+    desired: &Desired,
+    observed: &Observed,
+    (ordinal, pod): (u32, &PodView),
+    next: &PodView,
+) -> bool {
+    let is_voter = observed.voter_status(&desired.identity.member_name(ordinal)).is_some();
+    // A learner with the new CA exits until the voters trust it too.
+    let is_up = pod.is_running_and_not_deleted() || !is_voter;
+    // While neither CA has a majority, no member is ready, and only the next restart can end the outage.
+    is_up && (pod.ready || pod.accepted == desired.accepted || !next.ready)
 }
 
 pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
@@ -84,21 +95,16 @@ pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
     let unable = voters_unable_to_start(desired, observed, now);
     let left_out = unable.len() + pinned.iter().filter(|it| !unable.contains(it)).count();
     let are_others_a_majority = voters.saturating_sub(left_out) >= quorum_size(voters);
-    let allows_restart_of = |next: &PodView, (ordinal, pod): (&u32, &PodView)| {
-        if are_others_a_majority && unable.contains(ordinal) && !pod.running && !pod.terminating {
-            return true;
-        }
-        let is_voter = observed.voter_status(&desired.identity.member_name(*ordinal)).is_some();
-        // A learner with the new CA exits until the voters trust it too.
-        let is_up = pod.is_running_and_not_deleted() || !is_voter;
-        // While neither CA has a majority, no member is ready, and only the next restart can end the outage.
-        is_up && (pod.ready || pod.accepted == desired.accepted || !next.ready)
+    let is_skipped = |ordinal: &u32, pod: &PodView| {
+        are_others_a_majority && unable.contains(ordinal) && !pod.running && !pod.terminating
     };
     let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
-        let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
+        let mut others =
+            observed.pods.iter().filter(|(other, it)| other != ordinal && !is_skipped(other, it));
         pod_trusts_only_lost_cas(observed, pod)
             && !pinned.contains(ordinal)
-            && others.all(|other| allows_restart_of(pod, other))
+            && others
+                .all(|(other, it)| does_member_allow_restart(desired, observed, (*other, it), pod))
     })?;
     restart::action_to_restart_outdated_pod(desired, observed, *ordinal)?;
     Some(Action::RestartPod { ordinal: *ordinal, uid: pod.uid.clone(), why: RestartReason::Locked })
