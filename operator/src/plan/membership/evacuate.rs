@@ -47,7 +47,7 @@ pub(in crate::plan) fn replace_member_whose_pvc_was_deleted(
     }
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
         let step = format!("replace {name} ({})", DataLossEvidence::VolumeGoing);
-        return PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
+        return PlannerRuleOutcome::Wait(fence::quorum_at_risk(cluster, step, refusal));
     }
     let leads = cluster.observed.leader() == Some(member.id);
     let handover = leads.then(|| steps::leadership_transfer_action(cluster, ordinal, member.id));

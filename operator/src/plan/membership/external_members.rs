@@ -15,8 +15,8 @@ use crate::{
     etcd::Member,
     observe::Observed,
     plan::{
-        Action, ClusterWithKnownMembers, Waiting, outcome::PlannerRuleOutcome, quorum_size,
-        recovery::advice::RecoveryAdvice, text::describe_external_members,
+        Action, ClusterWithKnownMembers, Waiting, outcome::PlannerRuleOutcome, pods::fence,
+        quorum_size, recovery::advice::RecoveryAdvice, text::describe_external_members,
     },
     validate::Desired,
 };
@@ -100,7 +100,7 @@ pub(in crate::plan) fn remove_external_member_if_approved(
     }
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
         let step = format!("remove {name}");
-        return PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
+        return PlannerRuleOutcome::Wait(fence::quorum_at_risk(cluster, step, refusal));
     }
     if Some(member.id) == leader
         && let Some((to, id)) = steps::next_leader_ordinal_and_id(cluster, member.id)

@@ -101,10 +101,11 @@ fn promote_learner_if_ready(
     }
     match cluster.gate.check_promotion() {
         Ok(()) => PlannerRuleOutcome::Act(Action::Promote { ordinal, id: member.id }),
-        Err(refusal) => PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk {
-            step: format!("promote {name}"),
+        Err(refusal) => PlannerRuleOutcome::Wait(fence::quorum_at_risk(
+            cluster,
+            format!("promote {name}"),
             refusal,
-        }),
+        )),
     }
 }
 

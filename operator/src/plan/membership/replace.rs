@@ -9,11 +9,10 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{corruption, data_loss, steps};
 use crate::{
-    api::FENCED_ANNOTATION,
     etcd::exit_cause::ExitCause,
     observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView, VolumeReachability},
     plan::{
-        Action, ClusterWithKnownMembers, DataLossEvidence, RemovalReason, RestartReason, Waiting,
+        Action, ClusterWithKnownMembers, DataLossEvidence, RemovalReason, RestartReason,
         outcome::PlannerRuleOutcome,
         pods::{fence, restart},
     },
@@ -44,14 +43,8 @@ pub(in crate::plan) fn remove_member_with_lost_data(
     for (ordinal, member, loss) in lost {
         if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
             let name = cluster.desired.identity.member_name(ordinal);
-            let mut step = format!("replace {name} ({loss})");
-            // Only the user can make a fenced voter healthy again.
-            if let Some(Waiting::Fenced { member, .. }) = fence::why_fence_delays_scaling(cluster) {
-                step = format!(
-                    "{step} while the annotation {FENCED_ANNOTATION} keeps {member} stopped"
-                );
-            }
-            waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
+            let step = format!("replace {name} ({loss})");
+            waiting = waiting.or(Some(fence::quorum_at_risk(cluster, step, refusal)));
             continue;
         }
         if let Some(retain) = corruption::retain_next_diverged_member_volume(cluster) {

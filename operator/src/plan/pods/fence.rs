@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 
 use super::restart;
 use crate::{
+    api::FENCED_ANNOTATION,
     etcd::{Member, exit_cause::ExitCause},
     observe::{Observed, PodView, parse_member_id},
     plan::{
-        Action, ClusterWithKnownMembers, RestartReason, Waiting,
+        Action, ClusterWithKnownMembers, RestartReason, TooFewHealthyVotersError, Waiting,
         membership::{data_loss, steps},
         outcome::PlannerRuleOutcome,
     },
@@ -114,14 +115,33 @@ fn find_member_to_fence<'a>(
 pub(in crate::plan) fn why_fence_delays_scaling(
     cluster: &ClusterWithKnownMembers<'_>,
 ) -> Option<Waiting> {
+    let is_resized = cluster.voter_count() != cluster.desired.size;
+    Some(Waiting::Fenced { member: name_of_fenced_member(cluster)?, is_resized })
+}
+
+/// Returns the reason to wait when `step` would put quorum at risk. Names a fenced voter, because only the user can
+/// make it healthy again.
+pub(in crate::plan) fn quorum_at_risk(
+    cluster: &ClusterWithKnownMembers<'_>,
+    step: String,
+    refusal: TooFewHealthyVotersError,
+) -> Waiting {
+    let step = match name_of_fenced_member(cluster) {
+        Some(member) => {
+            format!("{step} while the annotation {FENCED_ANNOTATION} keeps {member} stopped")
+        }
+        None => step,
+    };
+    Waiting::QuorumAtRisk { step, refusal }
+}
+
+fn name_of_fenced_member(cluster: &ClusterWithKnownMembers<'_>) -> Option<String> {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let mut members = cluster.members.iter();
-    let (ordinal, _) = members.find(|(ordinal, member)| {
+    let (ordinal, _) = cluster.members.iter().find(|(ordinal, member)| {
         is_fence_requested(desired, **ordinal, member.id)
             && is_member_fenced_in_config(desired, observed, **ordinal)
     })?;
-    let is_resized = cluster.voter_count() != desired.size;
-    Some(Waiting::Fenced { member: desired.identity.member_name(*ordinal), is_resized })
+    Some(desired.identity.member_name(*ordinal))
 }
 
 /// Restarts the pod of a member that the user has unfenced (allowed to run again). Without a restart, etcd would stay
