@@ -494,6 +494,12 @@ impl Observed {
         self.claims.get(&ordinal).is_some_and(|claim| !claim.terminating)
     }
 
+    /// Whether the pod has a CA bundle that verifies the certificates in use. It need not be the latest bundle.
+    pub(crate) fn does_pod_trust_active_cas(&self, pod: &PodView) -> bool {
+        let state_and_bundle = self.certificates.as_ref().zip(pod.accepted.as_ref());
+        state_and_bundle.is_some_and(|(state, bundle)| !state.useless.contains(bundle))
+    }
+
     /// Whether the member's pod is ready, and the member responded, if only to ask for a login. A pod stays ready for a
     /// while after its node has failed.
     pub(crate) fn is_member_ready_and_responding(&self, ordinal: u32) -> bool {

@@ -169,7 +169,10 @@ fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Act
     let mut others = observed.pods.iter().filter(|(other, _)| *other != ordinal);
     is_locked
         && others.all(|(_, pod)| {
-            pod.ready || pod.accepted == desired.accepted || !pod.running && !pod.terminating
+            pod.ready
+                || pod.accepted == desired.accepted
+                || observed.does_pod_trust_active_cas(pod)
+                || !pod.running && !pod.terminating
         })
 }
 

@@ -77,3 +77,15 @@ fn restarts_continue_while_neither_ca_has_a_majority() {
         demo-4 voter unready";
     assert_eq!(restarted_member(members, &[0, 3, 4]), Some(2));
 }
+
+#[test]
+fn restarts_continue_if_the_ca_bundle_changes_again() {
+    let members = "demo-0 leader\n demo-1 voter\n demo-2 voter";
+    let sketch = format!("want 3 on 3.5.21 bootstrapped\n membership unknown\n {members}");
+    let (desired, mut observed) = with_lost_ca(&sketch, &[]);
+    observed.reports.clear();
+    let restarted = observed.pods.get_mut(&2).expect("a pod");
+    (restarted.accepted, restarted.ready) = (Some("superseded".to_owned()), false);
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
+}

@@ -69,8 +69,10 @@ fn does_member_allow_restart(
     let is_voter = observed.voter_status(&desired.identity.member_name(ordinal)).is_some();
     // A learner with the new CA exits until the voters trust it too.
     let is_up = pod.is_running_and_not_deleted() || !is_voter;
+    // The CA bundle may change again during these restarts, so a restarted pod need not have the latest one.
+    let is_restarted = pod.accepted == desired.accepted || observed.does_pod_trust_active_cas(pod);
     // While neither CA has a majority, no member is ready, and only the next restart can end the outage.
-    is_up && (pod.ready || pod.accepted == desired.accepted || !next.ready)
+    is_up && (pod.ready || is_restarted || !next.ready)
 }
 
 pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
