@@ -157,8 +157,8 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
 /// Whether `action` is a permitted restart after the loss of the CA private keys.
 ///
 /// The restarted member must trust only the lost CAs, and so need the restart to load a new CA. Every other pod must be
-/// ready, already trust the current CAs, or be down without having been deleted. This makes the members restart one at
-/// a time.
+/// ready or already trust the current CAs, unless it is down or has a deleted PVC and is not terminating. This makes the
+/// members restart one at a time.
 fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
@@ -168,11 +168,11 @@ fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Act
     let is_locked = accepted.is_some_and(|accepted| useless.into_iter().any(|it| it == accepted));
     let mut others = observed.pods.iter().filter(|(other, _)| *other != ordinal);
     is_locked
-        && others.all(|(_, pod)| {
-            pod.ready
-                || pod.accepted == desired.accepted
-                || observed.does_pod_trust_active_cas(pod)
-                || !pod.running && !pod.terminating
+        && others.all(|(other, pod)| {
+            let is_restarted =
+                pod.accepted == desired.accepted || observed.does_pod_trust_active_cas(pod);
+            let has_deleted_pvc = observed.claims.get(other).is_some_and(|it| it.terminating);
+            pod.ready || is_restarted || (!pod.running || has_deleted_pvc) && !pod.terminating
         })
 }
 

@@ -89,3 +89,13 @@ fn restarts_continue_if_the_ca_bundle_changes_again() {
     let action = audited_action(&desired, &observed);
     assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
 }
+
+#[test]
+fn restarts_do_not_wait_for_an_unready_voter_whose_pvc_was_deleted() {
+    let members = "demo-0 leader\n demo-1 voter unready old\n demo-2 voter";
+    let sketch = format!("want 3 on 3.5.21 bootstrapped\n membership unknown\n {members}");
+    let (desired, mut observed) = with_lost_ca(&sketch, &[1]);
+    observed.reports.clear();
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::RestartPod { ordinal: 2, .. })), "{action:?}");
+}

@@ -1,8 +1,8 @@
 //! Restarts members that trust only CAs whose private keys are lost, because the cluster's TLS Secrets were deleted.
 //!
 //! Such members reject all new connections and cannot load another CA while they run. They are restarted one at a time,
-//! while all others are ready, already restarted, or unable to start. Restarted members cannot connect to the remaining
-//! ones, so the cluster has no leader for a few seconds, until a majority has restarted.
+//! while all others are ready, already restarted, or unable to start or restart. Restarted members cannot connect to the
+//! remaining ones, so the cluster has no leader for a few seconds, until a majority has restarted.
 
 use jiff::Timestamp;
 
@@ -90,15 +90,17 @@ pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
     if !pinned.is_empty() && voters.saturating_sub(pinned.len()) < quorum_size(voters) {
         return None;
     }
-    let replicas = usize::try_from(observed.stateful_set.as_ref()?.replicas).ok()?;
-    if observed.pods.len() < replicas {
+    let replicas = observed.stateful_set.as_ref()?.replicas;
+    if !(0..replicas).all(|ordinal| observed.pods.contains_key(&ordinal)) {
         return None;
     }
     let unable = voters_unable_to_start(desired, observed, now);
     let left_out = unable.len() + pinned.iter().filter(|it| !unable.contains(it)).count();
     let are_others_a_majority = voters.saturating_sub(left_out) >= quorum_size(voters);
+    // A member that must keep its pod cannot reconnect either, once it has lost a peer connection.
     let is_skipped = |ordinal: &u32, pod: &PodView| {
-        are_others_a_majority && unable.contains(ordinal) && !pod.running && !pod.terminating
+        let is_down = unable.contains(ordinal) && !pod.running && !pod.terminating;
+        are_others_a_majority && (is_down || pinned.contains(ordinal))
     };
     let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
         let mut others =
