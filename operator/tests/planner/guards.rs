@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use operator::{
     api::TlsMode,
-    cluster::desired::{DesiredTls, RestoreSource},
+    cluster::desired::RestoreSource,
     etcd::DatabaseStatus,
     execute::ActionOutcome,
     observe::{
@@ -19,6 +19,7 @@ use operator::{
 
 use super::{
     backups::with_backups,
+    peers::tls_settings,
     sketch::{NOW, print, read},
 };
 
@@ -240,15 +241,7 @@ fn isolated_members_are_restarted_only_if_they_could_form_a_majority() {
 #[test]
 fn tls_required_cluster_does_not_join_a_plaintext_cluster() {
     let (mut desired, mut observed) = read("want 3 on 3.6.17");
-    let (dns_names, secret, issuer, kept) = (Vec::new(), None, None, None);
-    desired.tls = Some(DesiredTls {
-        mode: TlsMode::Required,
-        client_certificates: false,
-        dns_names,
-        secret,
-        issuer,
-        kept,
-    });
+    desired.tls = Some(tls_settings(TlsMode::Required, false));
     let found = JoinTargetCluster {
         id: 0xc,
         members: Vec::new(),

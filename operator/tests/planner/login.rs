@@ -2,7 +2,6 @@
 
 use operator::{
     api::{Maintenance, TlsMode},
-    cluster::desired::DesiredTls,
     observe::{Membership, Observed, PodView},
     plan::{Action, plan},
     resources::member_config,
@@ -11,6 +10,7 @@ use operator::{
 
 use super::{
     deleted_claims::audited_action,
+    peers::tls_settings,
     sketch::{NOW, OLD, files, read},
 };
 
@@ -23,14 +23,7 @@ fn locked_out_cluster() -> (Desired, Observed) {
     observed.reports.clear();
     observed.needs_login = [0, 1, 2].into();
     observed.membership = Membership::Withheld;
-    desired.tls = Some(DesiredTls {
-        mode: TlsMode::Required,
-        client_certificates: true,
-        dns_names: Vec::new(),
-        secret: None,
-        issuer: None,
-        kept: None,
-    });
+    desired.tls = Some(tls_settings(TlsMode::Required, true));
     (desired, observed)
 }
 

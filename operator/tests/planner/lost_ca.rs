@@ -22,15 +22,20 @@ pub(super) fn with_lost_ca(sketch: &str, deleted: &[u32]) -> (Desired, Observed)
     (desired, observed)
 }
 
+/// Like [`with_lost_ca`], for members that reject the operator's new certificate.
+fn unreachable_cluster(members: &str, deleted: &[u32]) -> (Desired, Observed) {
+    let sketch = format!("want 3 on 3.5.21 bootstrapped\n membership unknown\n {members}");
+    let (desired, mut observed) = with_lost_ca(&sketch, deleted);
+    observed.reports.clear();
+    (desired, observed)
+}
+
 /// Returns the member that is restarted to load the new CA. The pods in `recreated` already have that CA.
 fn restarted_member(members: &str, recreated: &[u32]) -> Option<u32> {
-    let sketch = format!("want 3 on 3.5.21 bootstrapped\n membership unknown\n {members}");
-    let (desired, mut observed) = with_lost_ca(&sketch, &[]);
+    let (desired, mut observed) = unreachable_cluster(members, &[]);
     for ordinal in recreated {
         observed.pods.get_mut(ordinal).expect("a pod").accepted.clone_from(&desired.accepted);
     }
-    // The members reject the operator's new certificate.
-    observed.reports.clear();
     match audited_action(&desired, &observed) {
         Some(Action::RestartPod { ordinal, why: RestartReason::Locked, .. }) => Some(ordinal),
         _ => None,
@@ -81,9 +86,7 @@ fn restarts_continue_while_neither_ca_has_a_majority() {
 #[test]
 fn restarts_continue_if_the_ca_bundle_changes_again() {
     let members = "demo-0 leader\n demo-1 voter\n demo-2 voter";
-    let sketch = format!("want 3 on 3.5.21 bootstrapped\n membership unknown\n {members}");
-    let (desired, mut observed) = with_lost_ca(&sketch, &[]);
-    observed.reports.clear();
+    let (desired, mut observed) = unreachable_cluster(members, &[]);
     let restarted = observed.pods.get_mut(&2).expect("a pod");
     (restarted.accepted, restarted.ready) = (Some("superseded".to_owned()), false);
     let action = audited_action(&desired, &observed);
@@ -93,9 +96,7 @@ fn restarts_continue_if_the_ca_bundle_changes_again() {
 #[test]
 fn restarts_do_not_wait_for_an_unready_voter_whose_pvc_was_deleted() {
     let members = "demo-0 leader\n demo-1 voter unready old\n demo-2 voter";
-    let sketch = format!("want 3 on 3.5.21 bootstrapped\n membership unknown\n {members}");
-    let (desired, mut observed) = with_lost_ca(&sketch, &[1]);
-    observed.reports.clear();
+    let (desired, observed) = unreachable_cluster(members, &[1]);
     let action = audited_action(&desired, &observed);
     assert!(matches!(action, Some(Action::RestartPod { ordinal: 2, .. })), "{action:?}");
 }

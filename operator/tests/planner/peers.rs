@@ -14,17 +14,22 @@ use operator::{
 
 use crate::sketch::{NOW, read};
 
-/// Returns a cluster whose spec requires TLS and whose pods have the given peer listeners.
-fn cluster_migrating_to_tls(sketch: &str, listeners: PeerListenerTlsMode) -> (Desired, Observed) {
-    let (mut desired, mut observed) = read(sketch);
-    desired.tls = Some(DesiredTls {
-        mode: TlsMode::Required,
-        client_certificates: true,
+/// Returns the TLS settings of a cluster that uses the operator's own CA.
+pub(super) fn tls_settings(mode: TlsMode, client_certificates: bool) -> DesiredTls {
+    DesiredTls {
+        mode,
+        client_certificates,
         dns_names: Vec::new(),
         secret: None,
         issuer: None,
         kept: None,
-    });
+    }
+}
+
+/// Returns a cluster whose spec requires TLS and whose pods have the given peer listeners.
+fn cluster_migrating_to_tls(sketch: &str, listeners: PeerListenerTlsMode) -> (Desired, Observed) {
+    let (mut desired, mut observed) = read(sketch);
+    desired.tls = Some(tls_settings(TlsMode::Required, true));
     desired.peers = PeerListenerTlsMode::Both;
     let pods = observed.pods.values_mut();
     pods.for_each(|pod| pod.peers = listeners);

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use operator::{
     api::TlsMode,
-    cluster::desired::{Desired, DesiredTls},
+    cluster::desired::Desired,
     execute::ActionOutcome,
     observe::{
         JoinTargetCluster, LatestBackup, Membership, Observed, ObservedBackupState, PeerTlsProblem,
@@ -14,18 +14,12 @@ use operator::{
 
 use super::{
     others::plan_join,
+    peers::tls_settings,
     sketch::{NOW, read},
 };
 
 fn set_tls(desired: &mut Desired, client_certificates: bool) {
-    desired.tls = Some(DesiredTls {
-        mode: TlsMode::Preferred,
-        client_certificates,
-        dns_names: Vec::new(),
-        secret: None,
-        issuer: None,
-        kept: None,
-    });
+    desired.tls = Some(tls_settings(TlsMode::Preferred, client_certificates));
 }
 
 fn use_peer_tls(desired: &mut Desired, host: &mut JoinTargetCluster) {
