@@ -128,17 +128,11 @@ impl EtcdClusterObjects {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
         let statuses = self.pods.iter().filter_map(|pod| {
             let uid = pod["metadata"]["uid"].as_str()?;
-            Some((is_terminating(pod), runtime.member_status(uid)?.1))
+            Some((&**pod, runtime.member_status(uid)?.1))
         });
-        let statuses: Vec<(bool, StatusSnapshot)> = statuses.collect();
-        // Ignore terminating members of a cluster that was replaced: their membership is obsolete.
-        let stay = statuses.iter().filter(|(terminating, _)| !terminating);
-        let cluster = stay.max_by_key(|(_, it)| it.applied).map(|(_, it)| it.cluster);
-        let of_it = statuses.into_iter().map(|(_, it)| it);
-        let of_it = of_it.filter(|it| cluster.is_none_or(|cluster| it.cluster == cluster));
-        let of_it: Vec<StatusSnapshot> = of_it.collect();
+        let statuses = statuses_of_current_cluster(statuses.collect());
         let (diverged, sound): (Vec<_>, Vec<_>) =
-            of_it.iter().partition(|it| has_raft_log_diverged(it, &of_it));
+            statuses.iter().partition(|it| has_raft_log_diverged(it, &statuses));
         let members = sound.into_iter().max_by_key(|it| it.applied).map(|it| &it.members);
         let mut volumes = self.inspect_volumes(runtime);
         for volume in &mut volumes {
@@ -253,6 +247,19 @@ impl EtcdClusterObjects {
     }
 }
 
+/// Drops the statuses of members whose etcd cluster was replaced by a restore, because their membership is obsolete.
+///
+/// Such members are terminating. If the restored member is terminating too, its pod is the newest one.
+fn statuses_of_current_cluster(statuses: Vec<(&Value, StatusSnapshot)>) -> Vec<StatusSnapshot> {
+    let remaining = statuses.iter().filter(|(pod, _)| !is_terminating(pod));
+    let newest =
+        || statuses.iter().max_by_key(|(pod, _)| pod["metadata"]["creationTimestamp"].as_str());
+    let current = remaining.max_by_key(|(_, status)| status.applied).or_else(newest);
+    let cluster = current.map(|(_, status)| status.cluster);
+    let statuses = statuses.into_iter().map(|(_, status)| status);
+    statuses.filter(|status| Some(status.cluster) == cluster).collect()
+}
+
 /// Whether most voters are in `corrupt`, and `member` is the only voter with intact data according to `placement`.
 ///
 /// False until etcd raises a `CORRUPT` alarm, because until then `placement` counts corrupt copies as intact.
@@ -335,6 +342,33 @@ mod tests {
         assert!(!outvoted(3, &[1, 2, 3], &[2, 3]), "there is no alarm yet");
         assert!(!outvoted(2, &[1], &[2, 3]), "member 3 is not a voter");
         assert!(!outvoted(5, &[1, 2], &[3, 4, 5]), "two intact members agree");
+    }
+
+    #[test]
+    fn a_restored_member_replaces_the_old_members_even_while_its_pod_terminates() {
+        let status = |cluster, applied| StatusSnapshot {
+            cluster,
+            id: cluster,
+            leader: 0,
+            term: 2,
+            learner: false,
+            applied,
+            revision: 1,
+            database: 0,
+            version: "3.5.21".to_owned(),
+            members: Vec::new(),
+        };
+        let pod = |created: &str, deleted: Option<&str>| {
+            let metadata = json!({"creationTimestamp": created, "deletionTimestamp": deleted});
+            json!({"metadata": metadata})
+        };
+        let deleted = Some("2026-01-01T00:05:00Z");
+        let old = pod("2026-01-01T00:00:10Z", deleted);
+        for deleted in [None, deleted] {
+            let restored = pod("2026-01-01T00:03:00Z", deleted);
+            let statuses = vec![(&restored, status(2, 4)), (&old, status(1, 900))];
+            assert_eq!(statuses_of_current_cluster(statuses), [status(2, 4)], "{deleted:?}");
+        }
     }
 
     #[test]
