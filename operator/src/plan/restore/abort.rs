@@ -1,7 +1,7 @@
 //! Aborts an in-place restore whose first member does not start, and returns to the cluster's previous data.
 //!
 //! Invariants:
-//! - A restore is aborted only at the user's request, and only while the restored member is not running.
+//! - A restore is aborted only at the user's request, and only while the restored member is not known to run.
 //! - The old members start only after the restored member's pod is gone and the status records the abort. A missing pod
 //!   alone is no proof, because the cache may not show a pod that was just created.
 
