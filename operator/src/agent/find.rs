@@ -9,7 +9,7 @@ use object_store::{ObjectStore, path::Path};
 use tracing::warn;
 
 use super::{
-    ClusterPathInStore, LATEST_BACKUP,
+    BackupManifest, ClusterPathInStore, LATEST_BACKUP,
     catalog::{
         CatalogError, ClusterBackupFiles, MAX_LISTED_BACKUPS, StoredBackup, find_backups_by_name,
         list_files_by_uid, read_manifest, read_manifest_if_valid,
@@ -286,14 +286,20 @@ fn select_backup_for_revision(
     None
 }
 
-/// Removes the backups taken before a quorum recovery from `backups`, if a backup taken after the recovery contains the
-/// target revision `to`. A recovery can reuse revision numbers, and `to` then refers to the later write.
+/// Removes the backups taken before a quorum recovery from `backups`, if the later backups show that the target
+/// revision `to` belongs to the recovered cluster. A recovery can reuse revision numbers, and `to` then refers to the
+/// later write, even if that write cannot be restored.
 fn drop_superseded_backups(backups: &mut Vec<StoredBackup>, to: i64) {
-    let has_target =
-        |it: &&StoredBackup| (it.manifest.compact_revision..=it.manifest.revision).contains(&to);
-    let histories: Vec<_> = backups.iter().filter(has_target).filter_map(history_id_of).collect();
+    let histories_where = |condition: &dyn Fn(&BackupManifest) -> bool| -> Vec<_> {
+        backups.iter().filter(|it| condition(&it.manifest)).filter_map(history_id_of).collect()
+    };
+    // If every later backup starts after `to`, the write may be from before the recovery.
+    let starts_by_target = histories_where(&|it| it.compact_revision <= to);
+    let reaches_target = histories_where(&|it| it.revision >= to);
     let is_superseded = |own: RevisionHistoryId| {
-        histories.iter().any(|it| it.cluster == own.cluster && it.recoveries > own.recoveries)
+        let is_later =
+            |it: &RevisionHistoryId| it.cluster == own.cluster && it.recoveries > own.recoveries;
+        starts_by_target.iter().any(is_later) && reaches_target.iter().any(is_later)
     };
     backups.retain(|it| !history_id_of(it).is_some_and(is_superseded));
 }
@@ -348,6 +354,13 @@ mod tests {
         let (span, bytes) = file.finish(at_minute(4)).expect("a file");
         let path = span.file_path(&cluster_dir(), TEST_HISTORY_ID);
         store.put(&path, bytes.into()).await.expect("an upload");
+        select_latest_backup_for(&store, to).await.expect("found").stored.manifest.name
+    }
+
+    async fn select_latest_backup_for(
+        store: &Arc<dyn ObjectStore>,
+        to: RestoreTarget,
+    ) -> Result<BackupAndLogToRestore, BackupFetchError> {
         let query = BackupQuery {
             from: LATEST_BACKUP,
             by_name: false,
@@ -358,7 +371,39 @@ mod tests {
             keys: &DecryptionKeys::default(),
         };
         let cluster = "shop/demo/u".parse().expect("a name");
-        select_backup(&store, &query, &cluster).await.expect("found").stored.manifest.name
+        select_backup(store, &query, &cluster).await
+    }
+
+    /// Returns the name of the backup that restores revision 10. The backup `old` has that revision. `later` gives the
+    /// compaction revision and the revision of each backup since a quorum recovery.
+    async fn select_after_quorum_recovery(later: &[(i64, i64)]) -> Option<String> {
+        let store = memory_store();
+        let recovered = RevisionHistoryId { recoveries: 1, ..TEST_HISTORY_ID };
+        let later = later.iter().map(|revisions| ("new", *revisions, recovered));
+        let all = [("old", (-1, 10), TEST_HISTORY_ID)].into_iter().chain(later);
+        for (minute, (name, (compacted, revision), history)) in (0..).zip(all) {
+            let stem = format!("20261220T010{minute}00Z-{revision}-{name}");
+            let mut manifest = manifest_json(name, at_minute(minute), revision, history);
+            manifest["compactRevision"] = compacted.into();
+            put_text_file(&store, &cluster_dir().join(format!("{stem}.db")), "x").await;
+            put_text_file(&store, &cluster_dir().join(format!("{stem}.json")), manifest).await;
+        }
+        match select_latest_backup_for(&store, RestoreTarget::Revision(10)).await {
+            Err(BackupFetchError::NoMoment { .. }) => None,
+            found => Some(found.expect("a backup").stored.manifest.name),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_reused_revision_never_selects_the_discarded_write() {
+        for (later, expected, case) in [
+            (&[(-1, 8), (12, 12)][..], None, "reused, and compacted"),
+            (&[(-1, 8), (9, 12)], Some("new"), "reused, and in a backup"),
+            (&[(-1, 8)], Some("old"), "not reached since the recovery"),
+            (&[(12, 12), (15, 15)], Some("old"), "possibly written before the recovery"),
+        ] {
+            assert_eq!(select_after_quorum_recovery(later).await.as_deref(), expected, "{case}");
+        }
     }
 
     #[tokio::test]
