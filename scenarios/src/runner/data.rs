@@ -41,8 +41,10 @@ impl ScenarioRun<'_> {
             }
             Expectation::MomentStored { within } => {
                 let cluster = self.scenario.cluster.clone();
-                let lacks =
-                    async |user: &User| user.why_restore_target_not_archived(&cluster.name).await;
+                let fault_end = self.faults.last_fault_end();
+                let lacks = async |user: &User| {
+                    user.why_restore_target_not_archived(&cluster.name, fault_end).await
+                };
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupReadable => {
