@@ -47,7 +47,9 @@ impl Invariant for AvailableConditionIsAccurate {
         let applied = observed.member_statuses().map(|member| member.applied).max();
         let before = std::mem::replace(&mut self.applied, applied);
         let commits = before.zip(applied).is_some_and(|(before, now)| now > before);
-        let lost = !commits && voters > 0 && answer + silent_leader < voters / 2 + 1;
+        // So does a leader, because Raft's CheckQuorum makes it step down within two election timeouts otherwise.
+        let leads = observed.member_statuses().any(|member| member.leader == member.id);
+        let lost = !commits && !leads && voters > 0 && answer + silent_leader < voters / 2 + 1;
         if !claims || !lost || observed.hindered || resource.deleting {
             self.claim.reset();
             return None;
@@ -68,8 +70,12 @@ mod tests {
         example::{observation_at, voter},
     };
 
+    /// Member 1 is the leader, but has stepped down if it runs alone.
     fn reported_available(at: u64, running: &[u64]) -> Observation {
         let mut observed = observation_at(at, 10, &[voter(1), voter(2), voter(3)], running);
+        if running == [1] {
+            observed.pods[0].member.as_mut().unwrap().leader = 0;
+        }
         let (kind, holds) = ("Available".to_owned(), Some(true));
         let resource = observed.resource.as_mut().unwrap();
         resource.conditions.push(Condition { kind, holds, ..Condition::default() });
@@ -95,6 +101,17 @@ mod tests {
         let violation = (1..90).find(|&at| {
             let mut observed = reported_available(at, &[1]);
             observed.pods[0].member.as_mut().unwrap().applied = at.min(40);
+            rule.judge(&observed).is_some()
+        });
+        assert_eq!(violation, Some(62));
+    }
+
+    #[test]
+    fn a_leader_proves_quorum_until_it_steps_down() {
+        let mut rule = AvailableConditionIsAccurate::default();
+        let violation = (1..90).find(|&at| {
+            let mut observed = reported_available(at, &[1]);
+            observed.pods[0].member.as_mut().unwrap().leader = u64::from(at <= 40);
             rule.judge(&observed).is_some()
         });
         assert_eq!(violation, Some(62));
