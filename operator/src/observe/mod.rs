@@ -418,6 +418,11 @@ impl Observed {
         self.backups.as_ref().and_then(|it| it.latest.as_ref()).or(self.standalone_backup.as_ref())
     }
 
+    /// Whether the ConfigMap is missing or has no configuration files.
+    pub(crate) fn is_config_missing(&self) -> bool {
+        self.config.as_ref().is_none_or(BTreeMap::is_empty)
+    }
+
     pub(crate) fn stateful_set_replicas(&self) -> u32 {
         self.stateful_set.as_ref().map_or(0, |set| set.replicas)
     }

@@ -184,6 +184,15 @@ fn could_edited_spec_repair_cluster(
         || login::would_spec_give_operator_a_login(desired, observed)
         || observed.pods.iter().any(is_broken)
         || is_pod_creation_failing(desired, observed, now)
+        || is_tls_config_lost(desired, observed)
+}
+
+/// Whether the ConfigMap is lost, and the spec or a pod uses TLS. The operator can recreate the ConfigMap only from the
+/// latest spec, and the pod template must have the same TLS settings: it mounts the certificates and names the TLS mode.
+fn is_tls_config_lost(desired: &Desired, observed: &Observed) -> bool {
+    let involves_tls = |pod: &PodView| pod.tls.is_some() || pod.peers != desired.peers;
+    observed.is_config_missing()
+        && (desired.tls.is_some() || observed.pods.values().any(involves_tls))
 }
 
 /// Whether admission has kept a voter without a pod for `POD_START_TIMEOUT`, for example because of a ResourceQuota.

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::{
-    api::{Maintenance, MemberStatus},
+    api::{Maintenance, MemberStatus, TlsMode},
     cluster::desired::RestoreSource,
     execute::ActionOutcome,
     observe::{Observed, ObservedBackupState, PreRestoreBackupProgress, RestoreView},
@@ -14,7 +14,10 @@ use operator::{
     validate::Desired,
 };
 
-use super::sketch::{NOW, OLD, files, read};
+use super::{
+    peers::tls_settings,
+    sketch::{NOW, OLD, files, read},
+};
 
 /// Builds the sketched cluster with a spec edit that waits for a closed maintenance window.
 fn with_pending_edit(sketch: &str) -> (Desired, Observed) {
@@ -103,6 +106,21 @@ fn lost_trust_is_repaired_outside_the_window() {
     cluster.1.certificates =
         Some(CertificatesState { useless, not_after, trouble: None, note: None });
     assert!(!keeps_template(&cluster));
+}
+
+#[test]
+fn a_lost_config_map_brings_a_pending_edit_into_the_template_only_with_tls() {
+    for config in [None, Some([].into())] {
+        let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
+        let applied = std::mem::replace(&mut cluster.1.config, config);
+        assert!(keeps_template(&cluster), "the new settings work with the old template");
+        cluster.1.pods.values_mut().for_each(|pod| pod.tls = Some(TlsMode::Required));
+        assert!(!keeps_template(&cluster), "the edit turns TLS off");
+        cluster.0.tls = Some(tls_settings(TlsMode::Required, true));
+        assert!(!keeps_template(&cluster), "the edit may require client certificates");
+        cluster.1.config = applied;
+        assert!(keeps_template(&cluster), "the applied settings still exist");
+    }
 }
 
 #[test]

@@ -44,7 +44,7 @@ impl ReconcileRound<'_> {
     ) -> Result<bool, ReconcileFailed> {
         let voters = observed.responding_voters();
         let voter = voters.iter().find(|(pod, _)| pod.tls == Some(TlsMode::Required));
-        let is_due = (observed.config.is_none() || is_client_cert_auth_in_live_config(observed))
+        let is_due = (observed.is_config_missing() || is_client_cert_auth_in_live_config(observed))
             && observed.membership.members().is_some()
             && !observed.status.join.authentication
             && observed.others.urls.is_empty();
