@@ -66,6 +66,10 @@ impl StoredBackup {
     }
 }
 
+pub(super) fn history_id_of(backup: &StoredBackup) -> Option<RevisionHistoryId> {
+    backup.manifest.history.as_ref()?.parse().ok()
+}
+
 impl fmt::Display for StoredBackup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let BackupManifest { name, cluster, time, revision, .. } = &self.manifest;

@@ -7,7 +7,7 @@ use object_store::path::Path;
 
 use super::{
     BackupManifest, RESTORE_NEEDS_CLIENT_CERTS_MESSAGE, StoreError,
-    catalog::{CatalogError, StoredBackup, format_backup_list},
+    catalog::{CatalogError, StoredBackup, format_backup_list, history_id_of},
     log::ChangeLogReadError,
     packing::{DecryptionKeyError, KeyFileError, UnpackError},
     snapshot::SnapshotError,
@@ -217,6 +217,8 @@ fn describe_other_targets(
         Some(it.revision) == nearest.after
             && matches!(to, RestoreTarget::Time(time) if it.time <= time)
     });
+    let may_be_reused =
+        matches!(to, RestoreTarget::Revision(_)) && has_quorum_recovery_between(backups);
     match recommended {
         Some(BackupManifest { name, revision, .. }) => format!(
             "{nearest}. Restore backup \"{name}\" by name to get revision {revision}. That backup \
@@ -224,10 +226,21 @@ fn describe_other_targets(
              you asked for"
         ),
         None => format!(
-            "{nearest}. Choose another restore target. The most recent full backups: {}",
+            "{nearest}. Choose another restore target{}. The most recent full backups: {}",
+            if may_be_reused { DISCARDED_WRITES_HINT } else { "" },
             describe_backup_revisions(backups)
         ),
     }
+}
+
+const DISCARDED_WRITES_HINT: &str = ". etcd reuses revisions after a quorum recovery, so give a \
+    time or a backup name to get a write that the recovery discarded";
+
+fn has_quorum_recovery_between(backups: &[StoredBackup]) -> bool {
+    let histories = || backups.iter().filter_map(history_id_of);
+    histories().any(|one| {
+        histories().any(|other| one.cluster == other.cluster && one.recoveries < other.recoveries)
+    })
 }
 
 fn describe_backup_revisions(backups: &[StoredBackup]) -> String {

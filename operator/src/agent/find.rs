@@ -12,7 +12,7 @@ use super::{
     BackupManifest, ClusterPathInStore, LATEST_BACKUP,
     catalog::{
         CatalogError, ClusterBackupFiles, MAX_LISTED_BACKUPS, StoredBackup, find_backups_by_name,
-        list_files_by_uid, read_manifest, read_manifest_if_valid,
+        history_id_of, list_files_by_uid, read_manifest, read_manifest_if_valid,
     },
     fetch_error::{BackupFetchError, NearestRestorableRevisions},
     latest,
@@ -20,7 +20,7 @@ use super::{
     packing::DecryptionKeys,
     revision_at_time::find_revision_at_time,
     selection::{
-        BackupAndLogToRestore, ChangeLogFilesByHistoryId, history_id_of, log_files_for_backup,
+        BackupAndLogToRestore, ChangeLogFilesByHistoryId, log_files_for_backup,
         select_backup_and_following_log_files,
     },
 };
@@ -149,6 +149,8 @@ async fn find_matching_backups(
             return Ok(vec![select_backup_and_following_log_files(backup, &files.log)]);
         }
     };
+    // Backups on both sides of the target prove that it was written after a quorum recovery, even if they are unusable.
+    drop_superseded_backups(&mut backups, &[&|it| it.revision < to, &|it| it.revision >= to]);
     backups.retain(|it| query.is_etcd_version_compatible(it));
     // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
     let (backups, missing): (Vec<_>, Vec<_>) =
@@ -254,7 +256,10 @@ fn select_backup_for_revision(
     to: i64,
     nearest: &mut NearestRestorableRevisions,
 ) -> Option<BackupAndLogToRestore> {
-    drop_superseded_backups(&mut backups, to);
+    drop_superseded_backups(
+        &mut backups,
+        &[&|it| (it.compact_revision..=it.revision).contains(&to)],
+    );
     backups.sort_by_key(|it| it.manifest.revision);
     let mut found: BTreeMap<Option<RevisionHistoryId>, BackupAndLogToRestore> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
@@ -286,20 +291,20 @@ fn select_backup_for_revision(
     None
 }
 
-/// Removes the backups taken before a quorum recovery from `backups`, if the later backups show that the target
-/// revision `to` belongs to the recovered cluster. A recovery can reuse revision numbers, and `to` then refers to the
-/// later write, even if that write cannot be restored.
-fn drop_superseded_backups(backups: &mut Vec<StoredBackup>, to: i64) {
-    let histories_where = |condition: &dyn Fn(&BackupManifest) -> bool| -> Vec<_> {
-        backups.iter().filter(|it| condition(&it.manifest)).filter_map(history_id_of).collect()
-    };
-    // If every later backup starts after `to`, the write may be from before the recovery.
-    let starts_by_target = histories_where(&|it| it.compact_revision <= to);
-    let reaches_target = histories_where(&|it| it.revision >= to);
+/// Removes the backups taken before a quorum recovery from `backups`, if each of the `conditions` holds for some backup
+/// taken after it. A recovery can reuse revision numbers, and a target revision then refers to the later write.
+fn drop_superseded_backups(
+    backups: &mut Vec<StoredBackup>,
+    conditions: &[&dyn Fn(&BackupManifest) -> bool],
+) {
+    let matching = conditions.iter().map(|holds| {
+        backups.iter().filter(|it| holds(&it.manifest)).filter_map(history_id_of).collect()
+    });
+    let matching: Vec<Vec<RevisionHistoryId>> = matching.collect();
     let is_superseded = |own: RevisionHistoryId| {
         let is_later =
             |it: &RevisionHistoryId| it.cluster == own.cluster && it.recoveries > own.recoveries;
-        starts_by_target.iter().any(is_later) && reaches_target.iter().any(is_later)
+        matching.iter().all(|histories| histories.iter().any(is_later))
     };
     backups.retain(|it| !history_id_of(it).is_some_and(is_superseded));
 }
@@ -375,8 +380,8 @@ mod tests {
     }
 
     /// Returns the name of the backup that restores revision 10. The backup `old` has that revision. `later` gives the
-    /// compaction revision and the revision of each backup since a quorum recovery.
-    async fn select_after_quorum_recovery(later: &[(i64, i64)]) -> Option<String> {
+    /// compaction revision and the revision of each backup since a quorum recovery. The snapshot of revision 13 is missing.
+    async fn select_after_quorum_recovery(later: &[(i64, i64)]) -> Result<String, String> {
         let store = memory_store();
         let recovered = RevisionHistoryId { recoveries: 1, ..TEST_HISTORY_ID };
         let later = later.iter().map(|revisions| ("new", *revisions, recovered));
@@ -385,24 +390,33 @@ mod tests {
             let stem = format!("20261220T010{minute}00Z-{revision}-{name}");
             let mut manifest = manifest_json(name, at_minute(minute), revision, history);
             manifest["compactRevision"] = compacted.into();
-            put_text_file(&store, &cluster_dir().join(format!("{stem}.db")), "x").await;
+            if revision != 13 {
+                put_text_file(&store, &cluster_dir().join(format!("{stem}.db")), "x").await;
+            }
             put_text_file(&store, &cluster_dir().join(format!("{stem}.json")), manifest).await;
         }
-        match select_latest_backup_for(&store, RestoreTarget::Revision(10)).await {
-            Err(BackupFetchError::NoMoment { .. }) => None,
-            found => Some(found.expect("a backup").stored.manifest.name),
-        }
+        let found = select_latest_backup_for(&store, RestoreTarget::Revision(10)).await;
+        found.map(|it| it.stored.manifest.name).map_err(|error| error.to_string())
     }
 
     #[tokio::test]
-    async fn a_reused_revision_never_selects_the_discarded_write() {
+    async fn a_revision_that_is_known_to_be_reused_does_not_select_the_discarded_write() {
         for (later, expected, case) in [
-            (&[(-1, 8), (12, 12)][..], None, "reused, and compacted"),
-            (&[(-1, 8), (9, 12)], Some("new"), "reused, and in a backup"),
-            (&[(-1, 8)], Some("old"), "not reached since the recovery"),
-            (&[(12, 12), (15, 15)], Some("old"), "possibly written before the recovery"),
+            (&[(-1, 8), (9, 12)][..], "new", "reused, and in a backup"),
+            (&[(-1, 8)], "old", "not reached since the recovery"),
+            (&[(12, 12), (15, 15)], "old", "possibly written before the recovery"),
+            (&[(9, 13)], "old", "possibly written before the recovery, and a snapshot is missing"),
         ] {
-            assert_eq!(select_after_quorum_recovery(later).await.as_deref(), expected, "{case}");
+            assert_eq!(
+                select_after_quorum_recovery(later).await.as_deref(),
+                Ok(expected),
+                "{case}"
+            );
+        }
+        for compacted_or_missing in [(12, 12), (9, 13)] {
+            let selected = select_after_quorum_recovery(&[(-1, 8), compacted_or_missing]).await;
+            let error = selected.expect_err("no backup has the later write");
+            assert!(error.contains("a write that the recovery discarded"), "{error}");
         }
     }
 

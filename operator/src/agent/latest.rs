@@ -9,13 +9,13 @@ use object_store::ObjectStore;
 use super::{
     ArchiveChangeLogJob,
     catalog::{
-        ClusterBackupFiles, StoredBackup, list_files_by_uid, read_manifest, read_manifest_if_valid,
+        ClusterBackupFiles, StoredBackup, history_id_of, list_files_by_uid, read_manifest,
+        read_manifest_if_valid,
     },
     fetch_error::{BackupFetchError, LatestStateNotRestorableError},
     log::RevisionHistoryId,
     selection::{
-        BackupAndLogToRestore, history_id_of, log_files_for_backup,
-        select_backup_and_following_log_files,
+        BackupAndLogToRestore, log_files_for_backup, select_backup_and_following_log_files,
     },
 };
 use crate::restorable::{RestorableRevisions, RevisionGap, RevisionsInBackupsAndVolumes};

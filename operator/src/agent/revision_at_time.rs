@@ -10,11 +10,11 @@ use object_store::{ObjectStore, path::Path};
 
 use super::{
     BackupManifest,
-    catalog::StoredBackup,
+    catalog::{StoredBackup, history_id_of},
     fetch_error::{BackupFetchError, NearestRestorableRevisions},
     log::{BackupLogEntry, LogFileRange, LogFileRangeAndPath, RevisionHistoryId, read_entries},
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
-    selection::{ChangeLogFilesByHistoryId, history_id_of},
+    selection::ChangeLogFilesByHistoryId,
 };
 
 /// The longest allowed gap between a restore's target time and the preceding timestamp in the change log.

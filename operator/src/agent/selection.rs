@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use object_store::{ObjectStore, path::Path};
 
 use super::{
-    catalog::{MAX_LISTED_BACKUPS, StoredBackup},
+    catalog::{MAX_LISTED_BACKUPS, StoredBackup, history_id_of},
     fetch_error::BackupFetchError,
     log::{
         ContiguousLogFiles, LogFileRangeAndPath, RevisionHistoryId, RevisionPutsFingerprint,
@@ -80,10 +80,6 @@ impl From<StoredBackup> for BackupAndLogToRestore {
 }
 
 pub(super) type ChangeLogFilesByHistoryId = BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>>;
-
-pub(super) fn history_id_of(backup: &StoredBackup) -> Option<RevisionHistoryId> {
-    backup.manifest.history.as_ref()?.parse().ok()
-}
 
 pub(super) fn log_files_for_backup<'a>(
     backup: &StoredBackup,

@@ -11,13 +11,12 @@ use super::{ArchiverError, watch::WriteEventsInRevision};
 use crate::{
     agent::{
         ArchiveChangeLogJob,
-        catalog::{CatalogError, list_cluster_files, read_manifest_if_valid},
+        catalog::{CatalogError, history_id_of, list_cluster_files, read_manifest_if_valid},
         log::{
             BackupLogEntry, LogFileRange, RevisionHistoryId, RevisionPutsFingerprint, read_entries,
         },
         manifest::{MANIFEST_SUFFIX, revision_in_file_name},
         packing::stream_raw_file,
-        selection::history_id_of,
     },
     restorable::{RestorableRevisions, RevisionsInBackupsAndVolumes},
 };

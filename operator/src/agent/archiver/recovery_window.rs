@@ -15,11 +15,10 @@ use crate::{
     agent::{
         ArchiveChangeLogJob,
         catalog::{
-            CatalogError, group_log_files_by_history, list_complete_backups_and_files,
-            restorable_revision_ranges,
+            CatalogError, group_log_files_by_history, history_id_of,
+            list_complete_backups_and_files, restorable_revision_ranges,
         },
         log::RevisionHistoryId,
-        selection::history_id_of,
     },
     error::error_chain_to_string,
 };
