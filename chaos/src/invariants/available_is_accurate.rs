@@ -48,7 +48,7 @@ impl Invariant for AvailableConditionIsAccurate {
         let before = std::mem::replace(&mut self.applied, applied);
         let commits = before.zip(applied).is_some_and(|(before, now)| now > before);
         // So does a leader, because Raft's CheckQuorum makes it step down within two election timeouts otherwise.
-        let leads = observed.member_statuses().any(|member| member.leader == member.id);
+        let leads = observed.member_statuses().any(|member| member.is_leader());
         let lost = !commits && !leads && voters > 0 && answer + silent_leader < voters / 2 + 1;
         if !claims || !lost || observed.hindered || resource.deleting {
             self.claim.reset();

@@ -238,9 +238,7 @@ const DISCARDED_WRITES_HINT: &str = ". etcd reuses revisions after a quorum reco
 
 fn has_quorum_recovery_between(backups: &[StoredBackup]) -> bool {
     let histories = || backups.iter().filter_map(history_id_of);
-    histories().any(|one| {
-        histories().any(|other| one.cluster == other.cluster && one.recoveries < other.recoveries)
-    })
+    histories().any(|earlier| histories().any(|it| it.supersedes(earlier)))
 }
 
 fn describe_backup_revisions(backups: &[StoredBackup]) -> String {

@@ -302,9 +302,7 @@ fn drop_superseded_backups(
     });
     let matching: Vec<Vec<RevisionHistoryId>> = matching.collect();
     let is_superseded = |own: RevisionHistoryId| {
-        let is_later =
-            |it: &RevisionHistoryId| it.cluster == own.cluster && it.recoveries > own.recoveries;
-        matching.iter().all(|histories| histories.iter().any(is_later))
+        matching.iter().all(|histories| histories.iter().any(|it| it.supersedes(own)))
     };
     backups.retain(|it| !history_id_of(it).is_some_and(is_superseded));
 }

@@ -15,7 +15,7 @@ use tracing::warn;
 use super::{
     AgentOutcome, BackupJob,
     catalog::{
-        CatalogError, StoredBackup, group_log_files_by_history, list_cluster_files,
+        CatalogError, StoredBackup, group_log_files_by_history, history_id_of, list_cluster_files,
         read_manifest_if_valid, restorable_revision_ranges,
     },
     log::RevisionHistoryId,
@@ -155,7 +155,7 @@ fn first_backup_times_after_log_gaps(
     let mut logs = group_log_files_by_history(files.iter().map(|it| &it.location));
     let mut histories: BTreeMap<RevisionHistoryId, Vec<&StoredBackup>> = BTreeMap::new();
     for backup in backups {
-        if let Some(history) = backup.manifest.history.as_ref().and_then(|it| it.parse().ok()) {
+        if let Some(history) = history_id_of(backup) {
             histories.entry(history).or_default().push(backup);
         }
     }

@@ -48,6 +48,13 @@ pub struct RevisionHistoryId {
     pub recoveries: u32,
 }
 
+impl RevisionHistoryId {
+    /// Whether a later quorum recovery of the same etcd cluster started this history.
+    pub(super) fn supersedes(self, earlier: Self) -> bool {
+        self.cluster == earlier.cluster && self.recoveries > earlier.recoveries
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is not a valid cluster history ID. Expected a value such as 7c1e-0, where 7c1e is the \
