@@ -431,8 +431,9 @@ fn the_data_of_a_cancelled_restore_is_discarded_without_quorum() {
     let tasks = plan(&desired, &observed, NOW).tasks;
     assert!(matches!(tasks[..], [Task::DiscardRestoredData { .. }]), "{tasks:?}");
     let without_config = Observed { config: None, ..observed.clone() };
+    let with_emptied_config = Observed { config: Some([].into()), ..observed.clone() };
     observed.reports.insert(0, Err("timed out".to_owned()));
-    for state in [without_config, observed] {
+    for state in [without_config, with_emptied_config, observed] {
         assert_eq!(plan(&desired, &state, NOW).tasks, [], "member 0 may run on the restored data");
     }
 }

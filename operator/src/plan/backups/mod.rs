@@ -102,7 +102,7 @@ fn task_to_discard_restored_data(desired: &Desired, observed: &Observed) -> Opti
 fn could_member_0_run_on_restored_data(desired: &Desired, observed: &Observed) -> bool {
     let reported = observed.status_response_by_ordinal(0).map(|it| format!("{:x}", it.cluster_id));
     let is_running = observed.pods.get(&0).is_some_and(|pod| pod.running);
-    observed.config.is_none()
+    observed.is_config_missing()
         || lost_data::restored_cluster_and_member_id_in_config(desired, observed).is_some()
         || is_running && reported != observed.status.cluster_id
 }
