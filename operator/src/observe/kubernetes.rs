@@ -167,7 +167,7 @@ fn rebuild_member_statuses_from_pvcs(
     observed: &mut Observed,
     recovery_token: Option<&str>,
 ) {
-    let is_new = observed.status.cluster_id.is_none() && observed.config.is_none();
+    let is_new = observed.status.cluster_id.is_none() && observed.is_config_missing();
     if !is_new || !observed.left.is_empty() {
         return;
     }
@@ -250,4 +250,25 @@ fn has_overdue_learner(observed: &Observed, timeout: SignedDuration, now: Timest
     let members = observed.status.members.iter();
     let mut learner_times = members.filter_map(|member| member.learner_since.as_ref());
     learner_times.any(|since| now.duration_since(since.0) >= timeout)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::{ClusterIdentity, LiveObjects, Observed, rebuild_member_statuses_from_pvcs};
+    use crate::observe::ClaimView;
+
+    #[test]
+    fn a_lost_status_is_rebuilt_if_the_config_map_is_deleted_or_emptied() {
+        let (identity, live) = (ClusterIdentity::example(), LiveObjects::default());
+        for config in [None, Some(BTreeMap::new())] {
+            let data_of = Some("c/a1/u/3.6.17".parse().expect("an annotation"));
+            let claims = [(0, ClaimView { data_of, ..ClaimView::default() })].into();
+            let mut observed = Observed { claims, config, ..Observed::default() };
+            rebuild_member_statuses_from_pvcs(&identity, &live, &mut observed, None);
+            let ids: Vec<_> = observed.status.members.iter().map(|it| it.id.as_str()).collect();
+            assert_eq!((observed.status.cluster_id.as_deref(), ids), (Some("c"), vec!["a1"]));
+        }
+    }
 }
