@@ -93,6 +93,7 @@ fn plan_to_record_restored_cluster_id(desired: &Desired, observed: &Observed) ->
     // Only the restore pod shows that the data directory fits the current peer URL. An earlier release deleted it first.
     let has_succeeded = |pod: &AgentPod| matches!(pod.state, AgentState::Succeeded { .. });
     let is_done = observed.restore.as_ref().is_none_or(|it| it.pod.iter().any(has_succeeded));
+    // A ConfigMap, even an emptied one, shows that an earlier release may have started the member.
     let is_confirmed = observed.config.is_some() || !claim.terminating && is_done;
     let cluster = InitialCluster::for_restore_from_backup(&desired.identity, backup);
     is_confirmed.then(|| Plan {
