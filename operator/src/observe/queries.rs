@@ -95,10 +95,17 @@ impl Observed {
         self.claims.get(&ordinal).is_some_and(|claim| !claim.terminating)
     }
 
-    /// Whether the pod has a CA bundle that verifies the certificates in use. It need not be the latest bundle.
-    pub(crate) fn does_pod_trust_active_cas(&self, pod: &PodView) -> bool {
+    /// Whether the pod has the desired CA bundle, or another one that verifies the certificates in use.
+    pub(crate) fn does_pod_trust_active_cas(&self, desired: &Desired, pod: &PodView) -> bool {
         let state_and_bundle = self.certificates.as_ref().zip(pod.accepted.as_ref());
-        state_and_bundle.is_some_and(|(state, bundle)| !state.useless.contains(bundle))
+        pod.accepted == desired.accepted
+            || state_and_bundle.is_some_and(|(state, bundle)| !state.useless.contains(bundle))
+    }
+
+    /// Whether the pod has a CA bundle that contains none of the cluster's current CAs.
+    pub(crate) fn has_obsolete_ca_bundle(&self, pod: &PodView) -> bool {
+        let state_and_bundle = self.certificates.as_ref().zip(pod.accepted.as_ref());
+        state_and_bundle.is_some_and(|(state, bundle)| state.useless.contains(bundle))
     }
 
     /// Whether the member's pod is ready, and the member responded, if only to ask for a login. A pod stays ready for a

@@ -163,14 +163,12 @@ fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Act
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
     };
-    let useless = observed.certificates.iter().flat_map(|it| &it.useless);
-    let accepted = observed.pods.get(ordinal).and_then(|pod| pod.accepted.as_ref());
-    let is_locked = accepted.is_some_and(|accepted| useless.into_iter().any(|it| it == accepted));
+    let pod = observed.pods.get(ordinal);
+    let is_locked = pod.is_some_and(|pod| observed.has_obsolete_ca_bundle(pod));
     let mut others = observed.pods.iter().filter(|(other, _)| *other != ordinal);
     is_locked
         && others.all(|(other, pod)| {
-            let is_restarted =
-                pod.accepted == desired.accepted || observed.does_pod_trust_active_cas(pod);
+            let is_restarted = observed.does_pod_trust_active_cas(desired, pod);
             let has_deleted_pvc = observed.claims.get(other).is_some_and(|it| it.terminating);
             pod.ready || is_restarted || (!pod.running || has_deleted_pvc) && !pod.terminating
         })

@@ -18,8 +18,7 @@ pub(in crate::plan) fn has_member_trusting_only_lost_cas(observed: &Observed) ->
 }
 
 pub(in crate::plan) fn pod_trusts_only_lost_cas(observed: &Observed, pod: &PodView) -> bool {
-    let mut useless = observed.certificates.iter().flat_map(|it| &it.useless);
-    !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
+    !pod.terminating && observed.has_obsolete_ca_bundle(pod)
 }
 
 /// Whether the operator must leave it to the user to restart `pod`, a running pod that trusts only lost CAs. The
@@ -70,7 +69,7 @@ fn does_member_allow_restart(
     // A learner with the new CA exits until the voters trust it too.
     let is_up = pod.is_running_and_not_deleted() || !is_voter;
     // The CA bundle may change again during these restarts, so a restarted pod need not have the latest one.
-    let is_restarted = pod.accepted == desired.accepted || observed.does_pod_trust_active_cas(pod);
+    let is_restarted = observed.does_pod_trust_active_cas(desired, pod);
     // While neither CA has a majority, no member is ready, and only the next restart can end the outage.
     is_up && (pod.ready || is_restarted || !next.ready)
 }
