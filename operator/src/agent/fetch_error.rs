@@ -7,8 +7,9 @@ use object_store::path::Path;
 
 use super::{
     BackupManifest, RESTORE_NEEDS_CLIENT_CERTS_MESSAGE, StoreError,
-    catalog::{CatalogError, StoredBackup, format_backup_list, history_id_of},
+    catalog::{CatalogError, StoredBackup, format_backup_list},
     log::ChangeLogReadError,
+    other_targets::{NearestRestorableRevisions, describe_other_targets},
     packing::{DecryptionKeyError, KeyFileError, UnpackError},
     snapshot::SnapshotError,
 };
@@ -206,50 +207,6 @@ fn describe_rewrite_error(name: &str, why: &DatabaseRewriteError) -> String {
     }
 }
 
-/// Says what to restore instead of `to`. If the nearest revision is that of a full backup requested by the target time,
-/// recommends that backup.
-fn describe_other_targets(
-    to: RestoreTarget,
-    nearest: NearestRestorableRevisions,
-    backups: &[StoredBackup],
-) -> String {
-    let recommended = backups.iter().map(|it| &it.manifest).find(|it| {
-        Some(it.revision) == nearest.after
-            && matches!(to, RestoreTarget::Time(time) if it.time <= time)
-    });
-    let may_be_reused =
-        matches!(to, RestoreTarget::Revision(_)) && has_quorum_recovery_between(backups);
-    match recommended {
-        Some(BackupManifest { name, revision, .. }) => format!(
-            "{nearest}. Restore backup \"{name}\" by name to get revision {revision}. That backup \
-             was not taken at exactly the requested time, so its data may be older or newer than \
-             you asked for"
-        ),
-        None => format!(
-            "{nearest}. Choose another restore target{}. The most recent full backups: {}",
-            if may_be_reused { DISCARDED_WRITES_HINT } else { "" },
-            describe_backup_revisions(backups)
-        ),
-    }
-}
-
-const DISCARDED_WRITES_HINT: &str = ". etcd reuses revisions after a quorum recovery, so give a \
-    time or a backup name to get a write that the recovery discarded";
-
-fn has_quorum_recovery_between(backups: &[StoredBackup]) -> bool {
-    let histories = || backups.iter().filter_map(history_id_of);
-    histories().any(|earlier| histories().any(|it| it.supersedes(earlier)))
-}
-
-fn describe_backup_revisions(backups: &[StoredBackup]) -> String {
-    let describe = |backup: &StoredBackup| {
-        let BackupManifest { name, compact_revision, revision, time, .. } = &backup.manifest;
-        let first = (*compact_revision).max(1);
-        format!("\"{name}\" with revisions {first} to {revision}, taken at {time}")
-    };
-    backups.iter().map(describe).collect::<Vec<_>>().join("; ")
-}
-
 fn describe_missing_backup(name: &str, cluster: &str, available: &[String]) -> String {
     match available {
         [] => format!(
@@ -267,36 +224,6 @@ pub(super) fn describe_restore_target(target: RestoreTarget) -> String {
     match target {
         RestoreTarget::Revision(revision) => format!("revision {revision}"),
         RestoreTarget::Time(time) => format!("the state at {time}"),
-    }
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NearestRestorableRevisions {
-    pub(super) before: Option<i64>,
-    pub(super) after: Option<i64>,
-}
-
-impl NearestRestorableRevisions {
-    pub(super) fn record_revision_if_nearer(&mut self, revision: i64, target: i64) {
-        if revision <= target {
-            self.before = self.before.max(Some(revision));
-        } else {
-            self.after = Some(self.after.map_or(revision, |it| it.min(revision)));
-        }
-    }
-}
-
-impl fmt::Display for NearestRestorableRevisions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.before, self.after) {
-            (Some(before), Some(after)) => {
-                write!(f, ". The nearest restorable revisions are {before} and {after}")
-            }
-            (Some(it), None) | (None, Some(it)) => {
-                write!(f, ". The nearest restorable revision is {it}")
-            }
-            (None, None) => Ok(()),
-        }
     }
 }
 

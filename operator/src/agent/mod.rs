@@ -8,6 +8,7 @@
 mod archiver;
 mod backup;
 mod backup_error;
+mod backup_for_revision;
 mod catalog;
 mod data_dir;
 mod fetch;
@@ -20,6 +21,7 @@ mod latest;
 mod log;
 mod manifest;
 mod mounted_dir;
+mod other_targets;
 mod packing;
 pub mod protocol;
 mod proxy;

@@ -11,8 +11,9 @@ use object_store::{ObjectStore, path::Path};
 use super::{
     BackupManifest,
     catalog::{StoredBackup, history_id_of},
-    fetch_error::{BackupFetchError, NearestRestorableRevisions},
+    fetch_error::BackupFetchError,
     log::{BackupLogEntry, LogFileRange, LogFileRangeAndPath, RevisionHistoryId, read_entries},
+    other_targets::NearestRestorableRevisions,
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     selection::ChangeLogFilesByHistoryId,
 };
