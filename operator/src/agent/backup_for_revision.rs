@@ -5,34 +5,77 @@
 use std::collections::BTreeMap;
 
 use super::{
-    BackupManifest,
     catalog::{StoredBackup, history_id_of},
     log::{ContiguousLogFiles, RevisionHistoryId, select_contiguous_log_files},
     other_targets::NearestRestorableRevisions,
     selection::{BackupAndLogToRestore, ChangeLogFilesByHistoryId, log_files_for_backup},
 };
 
+/// The revisions that each history is known to have, as `(after, last)`: those above `after`, up to `last`. They need
+/// not be restorable.
+pub(super) struct RevisionsByHistory(BTreeMap<RevisionHistoryId, (i64, i64)>);
+
+impl RevisionsByHistory {
+    /// Collects the revisions that each history has passed through.
+    ///
+    /// A backup proves that the cluster was at the backup's revision. A log file proves that the cluster was at the
+    /// revision before the file's first one, and later at its last one. A backup that `is_usable` also counts for the
+    /// revisions that it can be rolled back to, because it has the later write if there is one.
+    pub(super) fn collect(
+        backups: &[StoredBackup],
+        is_usable: impl Fn(&StoredBackup) -> bool,
+        log: Option<&ChangeLogFilesByHistoryId>,
+    ) -> Self {
+        let mut revisions = BTreeMap::<RevisionHistoryId, (i64, i64)>::new();
+        let mut record = |history: RevisionHistoryId, after: i64, last: i64| {
+            let known = revisions.entry(history).or_insert((after, last));
+            *known = (known.0.min(after), known.1.max(last));
+        };
+        for backup in backups {
+            let Some(history) = history_id_of(backup) else { continue };
+            let (compacted, last) = (backup.manifest.compact_revision, backup.manifest.revision);
+            record(history, if is_usable(backup) { compacted.max(1) - 1 } else { last }, last);
+        }
+        for (history, files) in log.into_iter().flatten() {
+            for (span, _) in files {
+                record(*history, span.first - 1, span.last);
+            }
+        }
+        Self(revisions)
+    }
+
+    /// Whether `revision` refers to a history that a quorum recovery started after `backup` was taken.
+    ///
+    /// The later histories count as one, because each continues from a member of the previous one.
+    pub(super) fn is_superseded(&self, backup: &StoredBackup, revision: i64) -> bool {
+        let Some(own) = history_id_of(backup) else { return false };
+        let later = || self.0.iter().filter(move |(it, _)| it.supersedes(own)).map(|(_, it)| *it);
+        later().any(|(after, _)| after < revision) && later().any(|(_, last)| revision <= last)
+    }
+}
+
 /// Selects a backup from which revision `to` can be restored. In order of preference:
 /// 1. A backup at or before `to`, rolled forward with the change log.
 /// 2. A later backup, rolled back to `to`. This is less exact, because it lacks the TTLs of leases that had already
 ///    ended.
+///
+/// `backups` must not include any that is superseded for `to`.
 pub(super) fn select_backup_for_revision(
     mut backups: Vec<StoredBackup>,
     log: &ChangeLogFilesByHistoryId,
+    revisions: &RevisionsByHistory,
     to: i64,
     nearest: &mut NearestRestorableRevisions,
 ) -> Option<BackupAndLogToRestore> {
-    drop_superseded_backups(
-        &mut backups,
-        &[&|it| (it.compact_revision..=it.revision).contains(&to)],
-    );
     backups.sort_by_key(|it| it.manifest.revision);
     let mut found: BTreeMap<Option<RevisionHistoryId>, BackupAndLogToRestore> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
         let log = log_files_for_backup(backup, log);
         let ContiguousLogFiles { files, last } =
             select_contiguous_log_files(log, backup.manifest.revision, to);
-        nearest.record_revision_if_nearer(last, to);
+        if !revisions.is_superseded(backup, last) {
+            nearest.record_revision_if_nearer(last, to);
+        }
         let history = history_id_of(backup);
         if last == to && !found.contains_key(&history) {
             found.insert(history, BackupAndLogToRestore::with_log_files(backup.clone(), files, to));
@@ -52,23 +95,9 @@ pub(super) fn select_backup_for_revision(
             // Roll back the first backup after the target.
             return Some(BackupAndLogToRestore { to: Some(to), time: None, ..backup.into() });
         }
-        nearest.record_revision_if_nearer(first, to);
+        if first > to && !revisions.is_superseded(&backup, first) {
+            nearest.record_revision_if_nearer(first, to);
+        }
     }
     None
-}
-
-/// Removes the backups taken before a quorum recovery from `backups`, if each of the `conditions` holds for some backup
-/// taken after it. A recovery can reuse revision numbers, and a target revision then refers to the later write.
-pub(super) fn drop_superseded_backups(
-    backups: &mut Vec<StoredBackup>,
-    conditions: &[&dyn Fn(&BackupManifest) -> bool],
-) {
-    let matching = conditions.iter().map(|holds| {
-        backups.iter().filter(|it| holds(&it.manifest)).filter_map(history_id_of).collect()
-    });
-    let matching: Vec<Vec<RevisionHistoryId>> = matching.collect();
-    let is_superseded = |own: RevisionHistoryId| {
-        matching.iter().all(|histories| histories.iter().any(|it| it.supersedes(own)))
-    };
-    backups.retain(|it| !history_id_of(it).is_some_and(is_superseded));
 }

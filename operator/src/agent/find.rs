@@ -10,7 +10,7 @@ use tracing::warn;
 
 use super::{
     ClusterPathInStore, LATEST_BACKUP,
-    backup_for_revision::{drop_superseded_backups, select_backup_for_revision},
+    backup_for_revision::{RevisionsByHistory, select_backup_for_revision},
     catalog::{
         CatalogError, ClusterBackupFiles, MAX_LISTED_BACKUPS, StoredBackup, find_backups_by_name,
         history_id_of, list_files_by_uid, read_manifest, read_manifest_if_valid,
@@ -150,19 +150,38 @@ async fn find_matching_backups(
             return Ok(vec![select_backup_and_following_log_files(backup, &files.log)]);
         }
     };
-    // Backups on both sides of the target prove that it was written after a quorum recovery, even if they are unusable.
-    drop_superseded_backups(&mut backups, &[&|it| it.revision < to, &|it| it.revision >= to]);
-    backups.retain(|it| query.is_etcd_version_compatible(it));
-    // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
-    let (backups, missing): (Vec<_>, Vec<_>) =
-        backups.into_iter().partition(|it| is_named || files.has_snapshot(it));
-    let found = select_backup_for_revision(backups.clone(), &files.log, to, nearest);
+    let found = find_backup_for_revision(store, query, files, backups, to, nearest).await?;
     let Some(found) = found else { return Ok(Vec::new()) };
+    Ok(vec![BackupAndLogToRestore { time: time.or(found.time), ..found }])
+}
+
+/// Searches `backups` for one that `query` can use to restore revision `to`. If there is none, updates `nearest`.
+async fn find_backup_for_revision(
+    store: &Arc<dyn ObjectStore>,
+    query: &BackupQuery<'_>,
+    files: &ClusterBackupFiles,
+    mut backups: Vec<StoredBackup>,
+    to: i64,
+    nearest: &mut NearestRestorableRevisions,
+) -> Result<Option<BackupAndLogToRestore>, BackupFetchError> {
+    let is_named = query.is_for_named_backup();
+    // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
+    let is_present = |it: &StoredBackup| is_named || files.has_snapshot(it);
+    let is_usable = |it: &StoredBackup| is_present(it) && query.is_etcd_version_compatible(it);
+    // A backup name or a time chooses the history, so the log of a later history must not overrule it.
+    let is_history_chosen = is_named || matches!(query.to, Some(RestoreTarget::Time(_)));
+    let log = (!is_history_chosen).then_some(&files.log);
+    let revisions = RevisionsByHistory::collect(&backups, is_usable, log);
+    nearest.is_target_reused |= backups.iter().any(|it| revisions.is_superseded(it, to));
+    backups.retain(|it| !revisions.is_superseded(it, to) && query.is_etcd_version_compatible(it));
+    let (backups, missing): (Vec<_>, Vec<_>) = backups.into_iter().partition(is_present);
+    let found = select_backup_for_revision(backups.clone(), &files.log, &revisions, to, nearest);
+    let Some(found) = found else { return Ok(None) };
     let found = break_revision_tie(store, query, files, backups, found).await?;
     let better = found.stored.manifest.revision + 1..=to;
     let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
     let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
-    Ok(vec![BackupAndLogToRestore { time: time.or(found.time), skipped, ..found }])
+    Ok(Some(BackupAndLogToRestore { skipped, ..found }))
 }
 
 /// Replaces the backup in `found` with the best of the `backups` that have the same history and revision. They can
@@ -259,7 +278,8 @@ mod tests {
                 TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, put_text_file,
                 time_at_hour,
             },
-            log::{LogFileBuilder, RevisionHistoryId},
+            log::{LogFileBuilder, LogFileRange, RevisionHistoryId},
+            manifest::backup_file_stem,
             packing::EncryptionRecipients,
         },
         database::{KeyValue, PutOrDeleteEvent},
@@ -297,15 +317,16 @@ mod tests {
         let (span, bytes) = file.finish(at_minute(4)).expect("a file");
         let path = span.file_path(&cluster_dir(), TEST_HISTORY_ID);
         store.put(&path, bytes.into()).await.expect("an upload");
-        select_latest_backup_for(&store, to).await.expect("found").stored.manifest.name
+        select_backup_name(&store, LATEST_BACKUP, to).await.expect("found")
     }
 
-    async fn select_latest_backup_for(
+    async fn select_backup_name(
         store: &Arc<dyn ObjectStore>,
+        from: &str,
         to: RestoreTarget,
-    ) -> Result<BackupAndLogToRestore, BackupFetchError> {
+    ) -> Result<String, String> {
         let query = BackupQuery {
-            from: LATEST_BACKUP,
+            from,
             by_name: false,
             to: Some(to),
             prefix: "",
@@ -314,18 +335,23 @@ mod tests {
             keys: &DecryptionKeys::default(),
         };
         let cluster = "shop/demo/u".parse().expect("a name");
-        select_backup(store, &query, &cluster).await
+        let found = select_backup(store, &query, &cluster).await;
+        found.map(|it| it.stored.manifest.name).map_err(|error| error.to_string())
     }
 
-    /// Returns the name of the backup that restores revision 10. The backup `old` has that revision. `later` gives the
-    /// compaction revision and the revision of each backup since a quorum recovery. The snapshot of revision 13 is missing.
-    async fn select_after_quorum_recovery(later: &[(i64, i64)]) -> Result<String, String> {
+    /// Returns a store in which the backup `old` has revision 10. After a quorum recovery, `later` gives the compaction
+    /// revision and the revision of each backup named `new`, and `log` gives the first and last revision of each log
+    /// file. The snapshot of revision 13 is missing.
+    async fn store_after_quorum_recovery(
+        later: &[(i64, i64)],
+        log: &[(i64, i64)],
+    ) -> Arc<dyn ObjectStore> {
         let store = memory_store();
         let recovered = RevisionHistoryId { recoveries: 1, ..TEST_HISTORY_ID };
         let later = later.iter().map(|revisions| ("new", *revisions, recovered));
         let all = [("old", (-1, 10), TEST_HISTORY_ID)].into_iter().chain(later);
         for (minute, (name, (compacted, revision), history)) in (0..).zip(all) {
-            let stem = format!("20261220T010{minute}00Z-{revision}-{name}");
+            let stem = backup_file_stem(at_minute(minute), revision, name);
             let mut manifest = manifest_json(name, at_minute(minute), revision, history);
             manifest["compactRevision"] = compacted.into();
             if revision != 13 {
@@ -333,29 +359,65 @@ mod tests {
             }
             put_text_file(&store, &cluster_dir().join(format!("{stem}.json")), manifest).await;
         }
-        let found = select_latest_backup_for(&store, RestoreTarget::Revision(10)).await;
-        found.map(|it| it.stored.manifest.name).map_err(|error| error.to_string())
+        for &(first, last) in log {
+            let span = LogFileRange { first, last, until: at_minute(9) };
+            put_text_file(&store, &span.file_path(&cluster_dir(), recovered), "x").await;
+        }
+        store
     }
 
     #[tokio::test]
     async fn a_revision_that_is_known_to_be_reused_does_not_select_the_discarded_write() {
-        for (later, expected, case) in [
-            (&[(-1, 8), (9, 12)][..], "new", "reused, and in a backup"),
-            (&[(-1, 8)], "old", "not reached since the recovery"),
-            (&[(12, 12), (15, 15)], "old", "possibly written before the recovery"),
-            (&[(9, 13)], "old", "possibly written before the recovery, and a snapshot is missing"),
+        let to = RestoreTarget::Revision(10);
+        for (later, log, expected, case) in [
+            (&[(-1, 8), (9, 12)][..], &[][..], Some("new"), "reused, and in a backup"),
+            (&[(9, 12)], &[], Some("new"), "possibly reused, and in a backup"),
+            (&[(-1, 8)], &[(9, 12)], Some("new"), "reused, and in the log"),
+            (&[(-1, 8)], &[], Some("old"), "not reached since the recovery"),
+            (&[(-1, 8)], &[(9, 9), (10, 9)], Some("old"), "not reached by the log"),
+            (&[(12, 12), (15, 15)], &[], Some("old"), "possibly written before the recovery"),
+            (&[(9, 13)], &[], Some("old"), "possibly written before, and a snapshot is missing"),
+            (&[], &[(11, 12)], Some("old"), "possibly written before the log starts"),
+            (&[(-1, 8), (12, 12)], &[], None, "compacted"),
+            (&[(-1, 8), (9, 13)], &[], None, "in a missing snapshot"),
+            (&[(-1, 8)], &[(9, 9), (11, 12)], None, "in a gap of the log"),
+            (&[(-1, 8)], &[(11, 12)], None, "between a backup and the log"),
+            (&[(-1, 8)], &[(11, 10)], None, "between a backup and a log file without writes"),
+            (&[(12, 12)], &[(9, 9)], None, "between the log and a backup"),
+            (&[], &[(9, 12)], None, "in a log without a backup"),
+            (&[], &[(10, 10)], None, "the only write in a log without a backup"),
         ] {
-            assert_eq!(
-                select_after_quorum_recovery(later).await.as_deref(),
-                Ok(expected),
-                "{case}"
-            );
+            let store = store_after_quorum_recovery(later, log).await;
+            let selected = select_backup_name(&store, LATEST_BACKUP, to).await;
+            assert_eq!(selected.as_deref().ok(), expected, "{case}");
+            if let Err(error) = selected {
+                assert!(error.contains("a write that the recovery discarded"), "{case}: {error}");
+            }
         }
-        for compacted_or_missing in [(12, 12), (9, 13)] {
-            let selected = select_after_quorum_recovery(&[(-1, 8), compacted_or_missing]).await;
-            let error = selected.expect_err("no backup has the later write");
-            assert!(error.contains("a write that the recovery discarded"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_backup_name_or_a_time_selects_the_discarded_write() {
+        let store = store_after_quorum_recovery(&[], &[(9, 12)]).await;
+        let mut file = LogFileBuilder::new_after_revision(10).expect("a file");
+        file.append_timestamp_line(at_minute(1)).expect("a line");
+        let (span, bytes) = file.finish(at_minute(1)).expect("a file");
+        let path = span.file_path(&cluster_dir(), TEST_HISTORY_ID);
+        store.put(&path, bytes.into()).await.expect("an upload");
+        for (from, to) in [
+            ("old", RestoreTarget::Revision(10)),
+            (LATEST_BACKUP, RestoreTarget::Time(at_minute(1))),
+        ] {
+            assert_eq!(select_backup_name(&store, from, to).await.as_deref(), Ok("old"), "{to}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_discarded_write_is_not_advised_as_the_nearest_revision() {
+        let store = store_after_quorum_recovery(&[(-1, 8)], &[(11, 12)]).await;
+        let selected = select_backup_name(&store, LATEST_BACKUP, RestoreTarget::Revision(20)).await;
+        let error = selected.expect_err("no history has reached the target");
+        assert!(error.contains("The nearest restorable revision is 8."), "{error}");
     }
 
     #[tokio::test]

@@ -2,16 +2,15 @@
 
 use std::fmt;
 
-use super::{
-    BackupManifest,
-    catalog::{StoredBackup, history_id_of},
-};
+use super::{BackupManifest, catalog::StoredBackup};
 use crate::api::restore_target::RestoreTarget;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NearestRestorableRevisions {
     pub(super) before: Option<i64>,
     pub(super) after: Option<i64>,
+    /// Whether backups from before a quorum recovery were ignored, because the cluster wrote the target revision again.
+    pub(super) is_target_reused: bool,
 }
 
 impl NearestRestorableRevisions {
@@ -49,8 +48,6 @@ pub(super) fn describe_other_targets(
         Some(it.revision) == nearest.after
             && matches!(to, RestoreTarget::Time(time) if it.time <= time)
     });
-    let may_be_reused =
-        matches!(to, RestoreTarget::Revision(_)) && has_quorum_recovery_between(backups);
     match recommended {
         Some(BackupManifest { name, revision, .. }) => format!(
             "{nearest}. Restore backup \"{name}\" by name to get revision {revision}. That backup \
@@ -59,7 +56,7 @@ pub(super) fn describe_other_targets(
         ),
         None => format!(
             "{nearest}. Choose another restore target{}. The most recent full backups: {}",
-            if may_be_reused { DISCARDED_WRITES_HINT } else { "" },
+            if nearest.is_target_reused { DISCARDED_WRITES_HINT } else { "" },
             describe_backup_revisions(backups)
         ),
     }
@@ -67,11 +64,6 @@ pub(super) fn describe_other_targets(
 
 const DISCARDED_WRITES_HINT: &str = ". etcd reuses revisions after a quorum recovery, so give a \
     time or a backup name to get a write that the recovery discarded";
-
-fn has_quorum_recovery_between(backups: &[StoredBackup]) -> bool {
-    let histories = || backups.iter().filter_map(history_id_of);
-    histories().any(|earlier| histories().any(|it| it.supersedes(earlier)))
-}
 
 fn describe_backup_revisions(backups: &[StoredBackup]) -> String {
     let describe = |backup: &StoredBackup| {
