@@ -72,7 +72,9 @@ impl KubernetesObserver<'_> {
         // This must come before the cluster ID is rebuilt.
         reject_restore_request_from_before_adoption(self.cluster, observed);
         let recovery_token = self.desired.recovery_token.as_deref();
-        rebuild_member_statuses_from_pvcs(identity, live, observed, recovery_token);
+        if is_record_of_members_missing(observed, self.desired.has_others) {
+            rebuild_member_statuses_from_pvcs(identity, live, observed, recovery_token);
+        }
         refresh_possibly_stale_pvcs(kube, identity, observed).await;
         let (stores, status) = (self.stores, &observed.status);
         observed.backups =
@@ -157,6 +159,16 @@ impl KubernetesObserver<'_> {
     }
 }
 
+/// Whether neither the status nor the ConfigMap shows that the cluster has members.
+///
+/// The operator itself empties the ConfigMap of a cluster that has left its external members. That cluster must join
+/// again, even if it still has its PVCs.
+fn is_record_of_members_missing(observed: &Observed, has_external_members: bool) -> bool {
+    let has_left =
+        has_external_members && observed.config.is_some() && observed.stateful_set_replicas() == 0;
+    observed.status.cluster_id.is_none() && observed.is_config_missing() && !has_left
+}
+
 /// Rebuilds `status.members` from the annotations on the PVCs, after the status was lost.
 ///
 /// Also marks `recovery_token`, the value of the `recover-quorum` annotation, as used. Otherwise the user's approval
@@ -167,8 +179,7 @@ fn rebuild_member_statuses_from_pvcs(
     observed: &mut Observed,
     recovery_token: Option<&str>,
 ) {
-    let is_new = observed.status.cluster_id.is_none() && observed.is_config_missing();
-    if !is_new || !observed.left.is_empty() {
+    if !observed.left.is_empty() {
         return;
     }
     let claims = observed.claims.iter().filter(|(_, claim)| !claim.terminating);
@@ -256,19 +267,25 @@ fn has_overdue_learner(observed: &Observed, timeout: SignedDuration, now: Timest
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::{ClusterIdentity, LiveObjects, Observed, rebuild_member_statuses_from_pvcs};
-    use crate::observe::ClaimView;
+    use super::{Observed, is_record_of_members_missing};
+    use crate::observe::StatefulSetView;
 
     #[test]
     fn a_lost_status_is_rebuilt_if_the_config_map_is_deleted_or_emptied() {
-        let (identity, live) = (ClusterIdentity::example(), LiveObjects::default());
-        for config in [None, Some(BTreeMap::new())] {
-            let data_of = Some("c/a1/u/3.6.17".parse().expect("an annotation"));
-            let claims = [(0, ClaimView { data_of, ..ClaimView::default() })].into();
-            let mut observed = Observed { claims, config, ..Observed::default() };
-            rebuild_member_statuses_from_pvcs(&identity, &live, &mut observed, None);
-            let ids: Vec<_> = observed.status.members.iter().map(|it| it.id.as_str()).collect();
-            assert_eq!((observed.status.cluster_id.as_deref(), ids), (Some("c"), vec!["a1"]));
+        let (deleted, empty) = (None, Some(BTreeMap::new()));
+        let intact = Some([("demo-0".to_owned(), String::new())].into());
+        for (config, replicas, joins, expected, case) in [
+            (&deleted, 3, false, true, "deleted"),
+            (&deleted, 0, true, true, "deleted while stopped"),
+            (&empty, 3, false, true, "emptied"),
+            (&empty, 0, false, true, "emptied while stopped"),
+            (&empty, 3, true, true, "emptied after a join"),
+            (&empty, 0, true, false, "emptied by the operator, after leaving"),
+            (&intact, 3, false, false, "intact"),
+        ] {
+            let stateful_set = Some(StatefulSetView { replicas, ..StatefulSetView::default() });
+            let observed = Observed { config: config.clone(), stateful_set, ..Observed::default() };
+            assert_eq!(is_record_of_members_missing(&observed, joins), expected, "{case}");
         }
     }
 }
