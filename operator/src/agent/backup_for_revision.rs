@@ -45,12 +45,34 @@ impl RevisionsByHistory {
     }
 
     /// Whether `revision` refers to a history that a quorum recovery started after `backup` was taken.
-    ///
-    /// The later histories count as one, because each continues from a member of the previous one.
     pub(super) fn is_superseded(&self, backup: &StoredBackup, revision: i64) -> bool {
-        let Some(own) = history_id_of(backup) else { return false };
-        let later = || self.0.iter().filter(move |(it, _)| it.supersedes(own)).map(|(_, it)| *it);
-        later().any(|(after, _)| after < revision) && later().any(|(_, last)| revision <= last)
+        self.since_recovery(backup)
+            .is_some_and(|(after, last)| after < revision && revision <= last)
+    }
+
+    /// Returns `(after, last)` for the histories that quorum recoveries started after `backup` was taken. They count as
+    /// one, because each continues from a member of the previous one.
+    fn since_recovery(&self, backup: &StoredBackup) -> Option<(i64, i64)> {
+        let own = history_id_of(backup)?;
+        let later = self.0.iter().filter(|(it, _)| it.supersedes(own)).map(|(_, it)| *it);
+        later.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)))
+    }
+}
+
+/// Records in `nearest` the highest revision that the backups `superseded` for `to` can restore below the reused ones.
+pub(super) fn record_nearest_revision_before_reuse(
+    superseded: Vec<StoredBackup>,
+    log: &ChangeLogFilesByHistoryId,
+    revisions: &RevisionsByHistory,
+    to: i64,
+    nearest: &mut NearestRestorableRevisions,
+) {
+    let reused = superseded.iter().filter_map(|it| revisions.since_recovery(it));
+    let Some(highest) = reused.map(|(after, _)| after).min() else { return };
+    let mut others = NearestRestorableRevisions::default();
+    let found = select_backup_for_revision(superseded, log, revisions, highest, &mut others);
+    if let Some(revision) = found.map(|_| highest).or(others.before) {
+        nearest.record_revision_if_nearer(revision, to);
     }
 }
 

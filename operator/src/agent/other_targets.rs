@@ -9,8 +9,8 @@ use crate::api::restore_target::RestoreTarget;
 pub struct NearestRestorableRevisions {
     pub(super) before: Option<i64>,
     pub(super) after: Option<i64>,
-    /// Whether backups from before a quorum recovery were ignored, because the cluster wrote the target revision again.
-    pub(super) is_target_reused: bool,
+    /// Whether a quorum recovery may have reused the target revision or the nearest ones.
+    pub(super) may_be_reused: bool,
 }
 
 impl NearestRestorableRevisions {
@@ -56,7 +56,7 @@ pub(super) fn describe_other_targets(
         ),
         None => format!(
             "{nearest}. Choose another restore target{}. The most recent full backups: {}",
-            if nearest.is_target_reused { DISCARDED_WRITES_HINT } else { "" },
+            if nearest.may_be_reused { DISCARDED_WRITES_HINT } else { "" },
             describe_backup_revisions(backups)
         ),
     }

@@ -42,6 +42,8 @@ pub(super) async fn find_revision_at_time(
 ) -> Result<Option<(RevisionHistoryId, i64, Timestamp)>, BackupFetchError> {
     let Some(history) = history_at_time(backups, time) else { return Ok(None) };
     let Some(files) = log.get(&history) else { return Ok(None) };
+    let mut histories = backups.iter().filter_map(history_id_of).chain(log.keys().copied());
+    nearest.may_be_reused |= histories.any(|it| it.supersedes(history));
     // Writes acknowledged before `time` are in the first file whose `until` reaches `time`, or in an earlier one.
     let next = files.iter().position(|(span, _)| span.until >= time);
     let next = next.unwrap_or(files.len());
