@@ -51,6 +51,11 @@ impl Observed {
         self.all_reports().find(|report| report.member_id == id)
     }
 
+    /// Whether the member with this ordinal responds and reports a leader.
+    pub(crate) fn does_member_see_leader(&self, ordinal: u32) -> bool {
+        self.status_response_by_ordinal(ordinal).is_some_and(|report| report.leader.is_some())
+    }
+
     /// Returns the status responses of all members, including external ones.
     pub fn all_reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
         self.reports.values().flatten().chain(self.others.reports())

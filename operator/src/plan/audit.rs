@@ -156,9 +156,9 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
 
 /// Whether `action` is a permitted restart after the loss of the CA private keys.
 ///
-/// The restarted member must trust only the lost CAs, and so need the restart to load a new CA. Every other pod must be
-/// ready or already trust the current CAs, unless it is down or has a deleted PVC and is not terminating. This makes the
-/// members restart one at a time.
+/// The restarted member must trust only the lost CAs, and so need the restart to load a new CA. Every other member must
+/// be ready, see a leader or already trust the current CAs, unless it is down or has a deleted PVC and is not
+/// terminating. This makes the members restart one at a time.
 fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
@@ -169,8 +169,11 @@ fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Act
     is_locked
         && others.all(|(other, pod)| {
             let is_restarted = observed.does_pod_trust_active_cas(desired, pod);
-            let has_deleted_pvc = observed.claims.get(other).is_some_and(|it| it.terminating);
-            pod.ready || is_restarted || (!pod.running || has_deleted_pvc) && !pod.terminating
+            let report = observed.status_response_by_ordinal(*other);
+            let has_deleted_pvc = observed.claims.get(other).is_some_and(|it| it.terminating)
+                || report.is_some_and(|it| !has_original_pvc(observed, *other, it.member_id));
+            let is_up = pod.ready || observed.does_member_see_leader(*other);
+            is_up || is_restarted || (!pod.running || has_deleted_pvc) && !pod.terminating
         })
 }
 

@@ -100,3 +100,43 @@ fn restarts_do_not_wait_for_an_unready_voter_whose_pvc_was_deleted() {
     let action = audited_action(&desired, &observed);
     assert!(matches!(action, Some(Action::RestartPod { ordinal: 2, .. })), "{action:?}");
 }
+
+#[test]
+fn an_unready_member_that_sees_a_leader_is_not_restarted_beside_one_that_does_not() {
+    for (members, expected) in [
+        ("demo-0 voter unready alone\n demo-1 voter unready\n demo-2 leader unready", 0),
+        ("demo-0 leader unready\n demo-1 voter unready alone\n demo-2 voter unready", 1),
+        ("demo-0 leader unready\n demo-1 voter unready\n demo-2 voter unready", 2),
+    ] {
+        let sketch = format!("want 3 on 3.5.21 bootstrapped\n {members}");
+        let (desired, observed) = with_lost_ca(&sketch, &[]);
+        let action = audited_action(&desired, &observed);
+        let is_expected =
+            matches!(action, Some(Action::RestartPod { ordinal, .. }) if ordinal == expected);
+        assert!(is_expected, "{members}: {action:?}");
+    }
+}
+
+#[test]
+fn restarts_continue_while_the_members_with_the_lost_ca_have_a_leader_but_are_unready() {
+    let sketch = "want 3 on 3.5.21 bootstrapped
+        demo-0 leader unready
+        demo-1 voter unready
+        demo-2 voter unready down";
+    let (desired, mut observed) = with_lost_ca(sketch, &[]);
+    observed.pods.get_mut(&2).expect("a pod").accepted.clone_from(&desired.accepted);
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
+}
+
+#[test]
+fn restarts_do_not_wait_for_an_unready_voter_whose_pvc_was_force_deleted() {
+    let sketch = "want 3 on 3.5.21 bootstrapped
+        demo-0 leader
+        demo-1 voter unready alone
+        demo-2 voter";
+    let (desired, mut observed) = with_lost_ca(sketch, &[]);
+    observed.claims.remove(&1);
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::RestartPod { ordinal: 2, .. })), "{action:?}");
+}

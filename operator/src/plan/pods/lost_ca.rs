@@ -63,7 +63,7 @@ fn does_member_allow_restart(
     desired: &Desired,
     observed: &Observed,
     (ordinal, pod): (u32, &PodView),
-    next: &PodView,
+    (next_ordinal, next): (u32, &PodView),
 ) -> bool {
     let is_voter = observed.voter_status(&desired.identity.member_name(ordinal)).is_some();
     // A learner with the new CA exits until the voters trust it too.
@@ -71,7 +71,10 @@ fn does_member_allow_restart(
     // The CA bundle may change again during these restarts, so a restarted pod need not have the latest one.
     let is_restarted = observed.does_pod_trust_active_cas(desired, pod);
     // While neither CA has a majority, no member is ready, and only the next restart can end the outage.
-    is_up && (pod.ready || is_restarted || !next.ready)
+    // Readiness lags behind etcd, so an unready member that sees a leader may be needed for quorum.
+    let is_needed =
+        observed.does_member_see_leader(next_ordinal) && !observed.does_member_see_leader(ordinal);
+    is_up && (pod.ready || is_restarted || !next.ready && !is_needed)
 }
 
 pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
@@ -106,8 +109,9 @@ pub(in crate::plan) fn restart_member_trusting_only_lost_cas(
             observed.pods.iter().filter(|(other, it)| other != ordinal && !is_skipped(other, it));
         pod_trusts_only_lost_cas(observed, pod)
             && !pinned.contains(ordinal)
-            && others
-                .all(|(other, it)| does_member_allow_restart(desired, observed, (*other, it), pod))
+            && others.all(|(other, it)| {
+                does_member_allow_restart(desired, observed, (*other, it), (**ordinal, pod))
+            })
     })?;
     restart::action_to_restart_outdated_pod(desired, observed, *ordinal)?;
     Some(Action::RestartPod { ordinal: *ordinal, uid: pod.uid.clone(), why: RestartReason::Locked })
