@@ -34,6 +34,7 @@ mod secure_join;
 mod seed_volume;
 mod sketch;
 mod space;
+mod stale_pod_status;
 mod surroundings;
 mod survivors;
 mod unready_voter;

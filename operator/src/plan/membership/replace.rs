@@ -87,7 +87,8 @@ pub(in crate::plan) fn restart_pod_that_cannot_start_etcd(
         let claim = observed.claims.get(ordinal);
         let holds_old_volume = member.learner && claim.is_some_and(|claim| claim.terminating);
         let lacks_file = is_pod_stuck_starting(pod, now)
-            && data_loss::last_exit_cause(pod) == Some(ExitCause::NoConfiguration);
+            && data_loss::last_exit_cause(pod) == Some(ExitCause::NoConfiguration)
+            && observed.status_response_by_member_id(member.id).is_none();
         let unusable = holds_old_volume || lacks_file;
         unusable.then(|| {
             restart::action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)

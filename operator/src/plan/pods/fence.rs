@@ -154,6 +154,8 @@ pub(in crate::plan) fn restart_unfenced_member(
         has_exited_due_to_fence(pod)
             && !pod.terminating
             && !is_member_fenced_in_config(desired, observed, **ordinal)
+            // The member may have started before the kubelet has reported it.
+            && observed.status_response_by_ordinal(**ordinal).is_none()
     })?;
     restart::action_to_restart_pod(observed, *ordinal, RestartReason::Released)
 }
