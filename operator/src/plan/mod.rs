@@ -185,7 +185,7 @@ fn plan_next_step_for_members(desired: &Desired, observed: &Observed, now: Times
     if plan.waiting.as_ref().is_some_and(Waiting::awaits_pod) {
         plan.waiting = wait_reason_for_rejected_pod(desired, observed).or(plan.waiting);
     }
-    last_copy::retain_last_copy_before_pod_deletion(plan, observed)
+    last_copy::retain_last_copy_before_pod_deletion(plan, desired, observed)
 }
 
 /// Adds a pod repair, such as a restart, to the `plan` of an in-place restore, if the plan has nothing else to do and

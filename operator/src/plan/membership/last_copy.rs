@@ -5,14 +5,16 @@
 
 use super::deleted_claim::{has_member_lost_volume, is_deleted_without_retaining_volume, is_voter};
 use crate::{
-    observe::{ClaimView, Observed},
+    observe::{ClaimView, Observed, PodView},
     plan::{Action, Plan, recovery::recover},
+    validate::Desired,
 };
 
 /// Returns `plan` unchanged, unless it deletes a pod whose Terminating PVC holds the last durable copy of the data. In
 /// that case, returns a plan that marks the volume as retained instead. A later reconcile deletes the pod.
 pub(in crate::plan) fn retain_last_copy_before_pod_deletion(
     plan: Plan,
+    desired: &Desired,
     observed: &Observed,
 ) -> Plan {
     let deletes_pod = |pod: u32| {
@@ -21,7 +23,9 @@ pub(in crate::plan) fn retain_last_copy_before_pod_deletion(
     };
     let mut claims = observed.claims.iter();
     let released = claims.find(|(ordinal, claim)| {
-        deletes_pod(**ordinal) && is_terminating_pvc_of_removed_member(observed, claim)
+        deletes_pod(**ordinal)
+            && (is_terminating_pvc_of_removed_member(observed, claim)
+                || may_be_unannotated_pvc_of_removed_member(desired, observed, **ordinal, claim))
     });
     match released.filter(|_| !has_voter_with_durable_data(observed)) {
         Some((ordinal, claim)) => {
@@ -37,10 +41,10 @@ pub(in crate::plan) fn voter_making_pod_deletion_safe(
     observed: &Observed,
     ordinal: u32,
 ) -> Option<u32> {
-    observed
-        .claims
-        .get(&ordinal)
-        .filter(|it| is_terminating_pvc_of_removed_member(observed, it))?;
+    observed.claims.get(&ordinal).filter(|it| {
+        is_terminating_pvc_of_removed_member(observed, it)
+            || !observed.membership.is_quorum_confirmed() && is_terminating_and_unannotated(it)
+    })?;
     ordinal_of_voter_with_intact_pvc(observed)
 }
 
@@ -55,6 +59,29 @@ fn is_terminating_pvc_of_removed_member(observed: &Observed, claim: &ClaimView) 
     is_deleted_without_retaining_volume(claim)
         && observed.status.cluster_id.as_ref() == Some(&data.cluster)
         && !is_member()
+}
+
+/// Like [`is_terminating_pvc_of_removed_member`], for a PVC that was deleted before the operator could annotate it.
+///
+/// False while the cluster has quorum, or else a learner that cannot join would leave a retained volume after each
+/// attempt.
+fn may_be_unannotated_pvc_of_removed_member(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+    claim: &ClaimView,
+) -> bool {
+    let (name, members) = (desired.identity.member_name(ordinal), &observed.status.members);
+    // A new learner can have the removed member's name before it has a pod of its own.
+    let is_removed = !members.is_empty() && members.iter().all(|it| it.name != name || it.learner);
+    is_terminating_and_unannotated(claim)
+        && is_removed
+        && observed.pods.get(&ordinal).is_some_and(PodView::has_run)
+        && !observed.membership.is_quorum_confirmed()
+}
+
+fn is_terminating_and_unannotated(claim: &ClaimView) -> bool {
+    claim.data_of.is_none() && is_deleted_without_retaining_volume(claim)
 }
 
 /// Whether some responding voter has a durable copy of the data: it is an external member, or its PVC was not deleted.

@@ -307,11 +307,12 @@ pub(in crate::plan) fn retain_non_survivor_volumes(
     observed: &Observed,
     survivor: u32,
 ) -> Option<Action> {
-    // After a stale cache, the status may record no PVC for the member, or another one.
+    // After a stale cache, the status may record no PVC for the member, or another one. A PVC without a member in the
+    // status has the data of a removed member.
     let holds_data = |ordinal: u32, claim: &ClaimView| {
         let name = desired.identity.member_name(ordinal);
         let mut members = observed.status.members.iter();
-        members.any(|it| it.name == name && it.volume.as_ref().is_none_or(|it| *it == claim.uid))
+        members.all(|it| it.name != name || it.volume.as_ref().is_none_or(|it| *it == claim.uid))
             || is_running_from_current_pvc(observed, ordinal)
     };
     let claims = observed.claims.iter().filter(|(it, _)| **it != survivor);
