@@ -179,8 +179,7 @@ impl ReconcileRound<'_> {
 const VOTER_CONNECTED_BEFORE_ADD_PERIOD: SignedDuration = SignedDuration::from_secs(5);
 
 fn time_until_etcd_allows_member_add(observed: &Observed, now: Timestamp) -> Duration {
-    let voters = observed.responding_voters().into_iter();
-    let youngest = voters.filter_map(|(pod, _)| pod.started).max();
+    let youngest = observed.newest_responding_voter().and_then(|(pod, _)| pod.started);
     // A node's clock may be ahead.
     let left = youngest.map(|started| {
         VOTER_CONNECTED_BEFORE_ADD_PERIOD

@@ -9,6 +9,7 @@
 //! - All other updates use the observed `resourceVersion` as a precondition. Otherwise a stale cache would repeat the
 //!   write in a hot loop.
 
+mod add_learner;
 mod apply;
 mod backup;
 mod claim_ownership;
@@ -157,10 +158,11 @@ impl Executor<'_> {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
-        Ok(match self.check_preconditions_and_drain(action, began, observed).await? {
-            Ok(()) => self.send_action_to_member(&member, action).await,
-            Err(why) => Err(why),
-        })
+        if let Err(why) = self.check_preconditions_and_drain(action, began, observed).await? {
+            return Ok(Err(why));
+        }
+        let result = self.send_action_to_member(&member, action).await;
+        Ok(self.retry_add_on_newest_voter(action, result, observed).await)
     }
 
     /// Checks the preconditions of `action`. If they hold and `action` stops a member, also drains that member: takes

@@ -18,12 +18,9 @@ use super::{
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
-    backend::{
-        Dial,
-        http_get::{parse_labelled_metric, parse_metric},
-    },
+    backend::{Dial, http_get::parse_metric},
     cluster::{
-        identity::{ClusterIdentity, METRICS_PORT, REMOVE_MEMBERS_ANNOTATION},
+        identity::{ClusterIdentity, REMOVE_MEMBERS_ANNOTATION},
         quorum::quorum_size,
     },
     error::error_chain_to_string,
@@ -273,10 +270,8 @@ async fn fetch_member_details(
 }
 
 const QUOTA_METRIC: &str = "etcd_server_quota_backend_bytes";
-/// etcd's metric that shows which peers a member is connected to. It has one series per peer.
-const ACTIVE_PEERS_METRIC: &str = "etcd_network_active_peers";
 
-async fn fetch_metrics_at(
+pub(super) async fn fetch_metrics_at(
     url: &str,
     dial: &dyn Dial,
     connections: &ConnectionPool,
@@ -304,56 +299,6 @@ async fn fetch_metrics_at(
         }
     }
     None
-}
-
-/// Returns the IDs of members that the leader has no connection to, or `None` if the leader's metrics are unreadable.
-///
-/// Only two kinds of member are checked:
-/// - Learners, because etcd would promote a disconnected learner and count it towards quorum.
-/// - Unresponsive voters that this operator does not run, because etcd rejects new members while a voter is
-///   disconnected.
-pub(super) async fn find_members_disconnected_from_leader(
-    identity: &ClusterIdentity,
-    observed: &Observed,
-    dial: &dyn Dial,
-    connections: &ConnectionPool,
-) -> Option<BTreeSet<u64>> {
-    let members = observed.membership.members().unwrap_or_default();
-    let is_in_doubt = |member: &&Member| {
-        if member.learner {
-            return !member.client_urls.is_empty();
-        }
-        identity.ordinal_of_member(&member.peer_urls).is_none()
-            && observed.status_response_by_member_id(member.id).is_none()
-    };
-    let in_doubt: BTreeSet<u64> = members.iter().filter(is_in_doubt).map(|it| it.id).collect();
-    if in_doubt.is_empty() || observed.others.urls.is_empty() {
-        return Some(BTreeSet::new());
-    }
-    let page = fetch_leader_metrics(observed, dial, connections).await?;
-    let is_reached = |id: &u64| {
-        let label = format!("Remote=\"{id:x}\"");
-        parse_labelled_metric(&page, ACTIVE_PEERS_METRIC, &label).is_some_and(|count| count > 0)
-    };
-    Some(in_doubt.into_iter().filter(|id| !is_reached(id)).collect())
-}
-
-async fn fetch_leader_metrics(
-    observed: &Observed,
-    dial: &dyn Dial,
-    connections: &ConnectionPool,
-) -> Option<String> {
-    let leader = observed.leader();
-    let leads = |answer: &Result<MemberStatusResponse, String>| {
-        answer.as_ref().is_ok_and(|it| Some(it.member_id) == leader)
-    };
-    let mut others = observed.others.answers.iter();
-    if let Some((url, _)) = others.find(|(_, answer)| leads(answer)) {
-        return fetch_metrics_at(url, dial, connections).await;
-    }
-    let (ordinal, _) = observed.reports.iter().find(|(_, answer)| leads(answer))?;
-    let ip = observed.pods.get(ordinal)?.ip.as_deref()?;
-    dial.page(ip, METRICS_PORT, "/metrics").await.ok()
 }
 
 #[cfg(test)]

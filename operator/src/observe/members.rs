@@ -10,8 +10,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{
     ConnectionPool, ExternalClusterToJoin, LogArchiverPodView, Membership, Observed, PodView,
     corruption::identify_corrupt_members,
-    external_members::{self, find_members_disconnected_from_leader},
-    foreign_cluster, seeds,
+    external_members, foreign_cluster,
+    leader_connections::find_members_disconnected_from_leader,
+    seeds,
     status_request::{MIN_UNHEALTHY_MEMBER_STATUS_TIMEOUT, STATUS_TIMEOUT, StatusRequestError},
 };
 use crate::{

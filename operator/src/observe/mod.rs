@@ -16,6 +16,7 @@ mod join_access;
 mod join_permission;
 mod join_target;
 mod kubernetes;
+mod leader_connections;
 mod live_claims;
 mod live_pods;
 mod members;
@@ -88,6 +89,7 @@ pub use join_target::{
     PeerTlsProblem,
 };
 pub(crate) use kubernetes::KubernetesObserver;
+pub(crate) use leader_connections::is_leader_connected_to_all_voters;
 pub use live_pods::list_live_pods;
 pub use members::{members_receiving_snapshot, observe_etcd_members};
 pub use packed::{CompressedObject, ObjectCompressor};

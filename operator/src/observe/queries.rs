@@ -56,6 +56,11 @@ impl Observed {
         self.status_response_by_ordinal(ordinal).is_some_and(|report| report.leader.is_some())
     }
 
+    /// Whether the member with this ID, which may be an external member, responds and reports a leader.
+    pub(crate) fn does_member_with_id_see_leader(&self, id: u64) -> bool {
+        self.status_response_by_member_id(id).is_some_and(|report| report.leader.is_some())
+    }
+
     /// Returns the status responses of all members, including external ones.
     pub fn all_reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
         self.reports.values().flatten().chain(self.others.reports())
@@ -72,6 +77,11 @@ impl Observed {
         let mut voters: Vec<_> = responding.filter(|(_, report)| !report.learner).collect();
         voters.sort_by_key(|(_, report)| Some(report.member_id) != leader);
         voters
+    }
+
+    /// Returns the one of [`Self::responding_voters`] whose etcd container started last.
+    pub(crate) fn newest_responding_voter(&self) -> Option<(&PodView, &MemberStatusResponse)> {
+        self.responding_voters().into_iter().max_by_key(|(pod, _)| pod.started)
     }
 
     /// Returns all voters that responded, including external ones, with their endpoints. The leader comes first.

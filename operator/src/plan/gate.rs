@@ -47,9 +47,7 @@ impl QuorumSafetyChecker {
                 && staying.contains(&id)
                 && !observed.corruption.is_member_corrupt(id)
         };
-        let sees_leader = |id: &u64| {
-            observed.status_response_by_member_id(*id).is_some_and(|it| it.leader.is_some())
-        };
+        let sees_leader = |id: &u64| observed.does_member_with_id_see_leader(*id);
         let voters = ids.clone().map(|id| (id, is_healthy(id))).collect();
         Self { voters, with_leader: ids.filter(sees_leader).collect() }
     }

@@ -26,6 +26,7 @@ mod repair;
 mod restore_edge_cases;
 mod restores;
 mod routine_operations;
+mod scale_up;
 mod slow_api_server;
 mod snapshots;
 mod stage;

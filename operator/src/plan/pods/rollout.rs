@@ -296,10 +296,8 @@ fn is_member_rejoining(
     pod: &PodView,
     now: Timestamp,
 ) -> bool {
-    let report = observed.status_response_by_member_id(member.id);
-    let sees_leader = report.is_some_and(|report| report.leader.is_some());
     let long = |since| now.duration_since(since) >= UNREADY_MEMBER_OUTAGE_GRACE_PERIOD;
-    sees_leader && !pod.withdrawn.is_some_and(long)
+    observed.does_member_with_id_see_leader(member.id) && !pod.withdrawn.is_some_and(long)
 }
 
 fn is_pod_unready_during_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
