@@ -177,12 +177,14 @@ async fn find_backup_for_revision(
     let (mut superseded, mut backups): (Vec<_>, Vec<_>) =
         backups.into_iter().partition(|it| revisions.is_superseded(it, to));
     nearest.may_be_reused |= !superseded.is_empty();
-    superseded.retain(is_usable);
-    record_nearest_revision_before_reuse(superseded, &files.log, &revisions, to, nearest);
     backups.retain(|it| query.is_etcd_version_compatible(it));
     let (backups, missing): (Vec<_>, Vec<_>) = backups.into_iter().partition(is_present);
     let found = select_backup_for_revision(backups.clone(), &files.log, &revisions, to, nearest);
-    let Some(found) = found else { return Ok(None) };
+    let Some(found) = found else {
+        superseded.retain(is_usable);
+        record_nearest_revision_before_reuse(superseded, &files.log, &revisions, to, nearest);
+        return Ok(None);
+    };
     let found = break_revision_tie(store, query, files, backups, found).await?;
     let better = found.stored.manifest.revision + 1..=to;
     let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
