@@ -29,12 +29,12 @@ impl RevisionsByHistory {
         let mut revisions = BTreeMap::<RevisionHistoryId, (i64, i64)>::new();
         let mut record = |history: RevisionHistoryId, after: i64, last: i64| {
             let known = revisions.entry(history).or_insert((after, last));
-            *known = (known.0.min(after), known.1.max(last));
+            *known = merge_ranges(*known, (after, last));
         };
         for backup in backups {
             let Some(history) = history_id_of(backup) else { continue };
-            let (compacted, last) = (backup.manifest.compact_revision, backup.manifest.revision);
-            record(history, if is_usable(backup) { compacted.max(1) - 1 } else { last }, last);
+            let (first, last) = (backup.manifest.first_revision(), backup.manifest.revision);
+            record(history, if is_usable(backup) { first - 1 } else { last }, last);
         }
         for (history, files) in log.into_iter().flatten() {
             for (span, _) in files {
@@ -55,8 +55,13 @@ impl RevisionsByHistory {
     fn since_recovery(&self, backup: &StoredBackup) -> Option<(i64, i64)> {
         let own = history_id_of(backup)?;
         let later = self.0.iter().filter(|(it, _)| it.supersedes(own)).map(|(_, it)| *it);
-        later.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)))
+        later.reduce(merge_ranges)
     }
+}
+
+/// Returns the smallest `(after, last)` range that covers both ranges.
+fn merge_ranges(one: (i64, i64), other: (i64, i64)) -> (i64, i64) {
+    (one.0.min(other.0), one.1.max(other.1))
 }
 
 /// Records in `nearest` the highest revision that the backups `superseded` for `to` can restore below the reused ones.
@@ -112,7 +117,7 @@ pub(super) fn select_backup_for_revision(
         return Some(latest);
     }
     for backup in backups {
-        let first = backup.manifest.compact_revision.max(1);
+        let first = backup.manifest.first_revision();
         if backup.manifest.revision >= to && first <= to {
             // Roll back the first backup after the target.
             return Some(BackupAndLogToRestore { to: Some(to), time: None, ..backup.into() });

@@ -44,6 +44,11 @@ impl BackupManifest {
     pub(super) fn snapshot_suffix(&self) -> &'static str {
         snapshot_suffix(self.compressed, &self.recipients)
     }
+
+    /// Returns the lowest revision that the backup can be rolled back to.
+    pub(super) fn first_revision(&self) -> i64 {
+        self.compact_revision.max(1)
+    }
 }
 
 /// Identifies a cluster in a backup store, as `NAMESPACE/NAME` or `NAMESPACE/NAME/UID`.

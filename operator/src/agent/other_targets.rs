@@ -67,8 +67,8 @@ const DISCARDED_WRITES_HINT: &str = ". etcd reuses revisions after a quorum reco
 
 fn describe_backup_revisions(backups: &[StoredBackup]) -> String {
     let describe = |backup: &StoredBackup| {
-        let BackupManifest { name, compact_revision, revision, time, .. } = &backup.manifest;
-        let first = (*compact_revision).max(1);
+        let BackupManifest { name, revision, time, .. } = &backup.manifest;
+        let first = backup.manifest.first_revision();
         format!("\"{name}\" with revisions {first} to {revision}, taken at {time}")
     };
     backups.iter().map(describe).collect::<Vec<_>>().join("; ")
