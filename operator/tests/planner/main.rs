@@ -28,6 +28,7 @@ mod report;
 mod restart;
 mod restore;
 mod restore_request;
+mod restore_retention;
 mod rollout;
 mod second_cluster;
 mod secure_join;
