@@ -8,12 +8,19 @@
 //! Invariant: the operator retries only if the leader is connected to every voter. The leader's rejection thus still
 //! stops a scale-up after a member that cannot accept connections, which the newest voter would not notice.
 
+use std::time::Duration;
+
+use tokio::time::timeout;
+
 use super::{ActionDeferralReason, Executor};
 use crate::{
     etcd::EtcdCallError,
-    observe::{MemberEndpoint, Observed, PodView, is_leader_connected_to_all_voters},
+    observe::{MemberEndpoint, Membership, Observed, PodView, is_leader_connected_to_all_voters},
     plan::Action,
 };
+
+/// How long to wait for the leader's metrics. A longer wait would cost more than the retry saves.
+const LEADER_METRICS_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Executor<'_> {
     /// Sends `action` to the newest voter if it adds a learner and `first_result` is etcd's "unhealthy cluster".
@@ -33,7 +40,8 @@ impl Executor<'_> {
             return first_result;
         };
         let dial = self.backend.etcd.as_ref();
-        if !is_leader_connected_to_all_voters(observed, dial, self.connections).await {
+        let is_connected = is_leader_connected_to_all_voters(observed, dial, self.connections);
+        if !timeout(LEADER_METRICS_TIMEOUT, is_connected).await.unwrap_or(false) {
             return first_result;
         }
         match self.connections.connect(dial, MemberEndpoint::Pod(pod)).await {
@@ -46,11 +54,14 @@ impl Executor<'_> {
 /// Returns the pod of the newest voter, unless it is the leader, which was asked first. Returns `None` if any voter
 /// is down or sees no leader, because the leader's rejection is then justified.
 fn voter_to_retry_on(observed: &Observed) -> Option<&PodView> {
-    let mut voters = observed.membership.members()?.iter().filter(|member| !member.learner);
+    let Membership::Known { cluster_id, members } = &observed.membership else { return None };
+    let voter_ids = || members.iter().filter(|member| !member.learner).map(|member| member.id);
     let (pod, report) = observed.newest_responding_voter()?;
+    // With `hostNetwork`, a member of another etcd cluster may answer at the pod's address.
+    let is_ours = report.cluster_id == *cluster_id && voter_ids().any(|id| id == report.member_id);
     let is_leader = observed.leader() == Some(report.member_id);
-    (!is_leader && voters.all(|voter| observed.does_member_with_id_see_leader(voter.id)))
-        .then_some(pod)
+    let all_see_leader = voter_ids().all(|id| observed.does_member_with_id_see_leader(id));
+    (is_ours && !is_leader && all_see_leader).then_some(pod)
 }
 
 #[cfg(test)]
@@ -58,10 +69,7 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::{
-        etcd::{Member, MemberStatusResponse},
-        observe::Membership,
-    };
+    use crate::etcd::{Member, MemberStatusResponse};
 
     /// Returns three voters whose IDs are their ordinals. Member 0 leads, and member `newest` started last.
     fn three_voters(newest: u32) -> Observed {
@@ -78,7 +86,7 @@ mod tests {
             let (peer_urls, client_urls) = (Vec::new(), Vec::new());
             members.push(Member { id, name, peer_urls, client_urls, learner: false });
         }
-        Observed { membership: Membership::Known { cluster_id: 1, members }, ..observed }
+        Observed { membership: Membership::Known { cluster_id: 0xc, members }, ..observed }
     }
 
     fn chosen(observed: &Observed) -> Option<&str> {
@@ -90,6 +98,19 @@ mod tests {
         assert_eq!(chosen(&three_voters(1)), Some("demo-1"));
         assert_eq!(chosen(&three_voters(2)), Some("demo-2"));
         assert_eq!(chosen(&three_voters(0)), None);
+    }
+
+    #[test]
+    fn a_pod_that_answers_as_an_unlisted_member_or_for_another_cluster_is_not_chosen() {
+        for (member_id, cluster_id) in [(7, 0xc), (2, 0xd)] {
+            let mut observed = three_voters(2);
+            let started = Timestamp::from_second(2).ok();
+            observed.pods.insert(3, PodView { started, ..PodView::default() });
+            let example = MemberStatusResponse::example(member_id);
+            let report = MemberStatusResponse { cluster_id, leader: Some(0), ..example };
+            observed.reports.insert(3, Ok(report));
+            assert_eq!(chosen(&observed), None, "member {member_id} of cluster {cluster_id}");
+        }
     }
 
     #[test]
