@@ -1,7 +1,7 @@
 //! Compares the operator with a script that scales a cluster with `kubectl` and `etcdctl`, on a real cluster.
 //!
-//! With the operator, a scaling step ends when the EtcdCluster's status and all members report the new membership. With
-//! the script, a step ends when `etcdctl` reports every member as healthy.
+//! With the operator, a scaling step ends when the EtcdCluster's status and all members report the new membership, and
+//! the pods of removed members are gone. With the script, a step ends when `etcdctl` reports every member as healthy.
 
 pub use crate::compat::by_hand::*;
 use std::{
