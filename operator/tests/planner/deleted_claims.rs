@@ -223,6 +223,20 @@ fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
 }
 
 #[test]
+fn a_survivor_that_loses_its_volume_before_its_last_restart_is_replaced() {
+    let (desired, observed) = read(
+        "want 3 on 3.5.21 bootstrapped
+         recovered 1
+         demo-0 leader
+         demo-1 voter
+         demo-2 voter dead recovery-1
+         claim 2 other",
+    );
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::RemoveMember { ordinal: 2, .. })), "{action:?}");
+}
+
+#[test]
 fn a_learner_that_cannot_join_does_not_hold_up_the_repair_of_a_lost_ca() {
     let sketch = format!("{}\n demo-3 learner", THREE_MEMBERS.replace("want 3", "want 4"));
     let (desired, mut observed) = with_lost_ca(&sketch, &[]);

@@ -265,7 +265,7 @@ pub(in crate::plan) fn finish_recovery(
             PlannerRuleOutcome::Wait(Waiting::Recovering { member, trouble: None })
         };
     }
-    // The survivor is the only member, unless one was added manually.
+    // The survivor is the only member, unless members were added manually or because its PVC was deleted.
     if let Err(refusal) = cluster.gate.check_restart(id) {
         let step = format!("finish the quorum recovery by restarting {member}");
         return PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
@@ -277,6 +277,11 @@ pub(in crate::plan) fn finish_recovery(
     let restart = action_to_restart_pod(cluster.observed, ordinal, RestartReason::RecoveryOver);
     if let Some(action) = restart.filter(|_| is_named) {
         return PlannerRuleOutcome::Act(action);
+    }
+    // The survivor may never start again, for example after its PVC was deleted. The other rules must be able to
+    // replace it.
+    if !cluster.gate.is_healthy(id) && cluster.gate.has_quorum() {
+        return PlannerRuleOutcome::Settled;
     }
     PlannerRuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
 }
