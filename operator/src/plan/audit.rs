@@ -402,8 +402,9 @@ fn check_no_member_change_during_recovery(
     let runs = members.iter().any(|member| {
         let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
         // A member whose PVC was deleted is exempt. Restarting it to clear the flag would lose its data, so it has to
-        // be replaced instead.
+        // be replaced instead. So may a member that does not respond.
         member.name.contains(".recovery-")
+            && observed.status_response_by_member_id(member.id).is_some()
             && ordinal.is_none_or(|it| has_original_pvc(observed, it, member.id))
     });
     let action = plan.action.as_ref().filter(|_| runs)?;

@@ -223,17 +223,19 @@ fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
 }
 
 #[test]
-fn a_survivor_that_loses_its_volume_before_its_last_restart_is_replaced() {
-    let (desired, observed) = read(
-        "want 3 on 3.5.21 bootstrapped
-         recovered 1
-         demo-0 leader
-         demo-1 voter
-         demo-2 voter dead recovery-1
-         claim 2 other",
-    );
-    let action = audited_action(&desired, &observed);
-    assert!(matches!(action, Some(Action::RemoveMember { ordinal: 2, .. })), "{action:?}");
+fn a_survivor_that_loses_its_data_before_its_last_restart_is_replaced() {
+    for survivor in ["dead recovery-1\n claim 2 other", "down says no-data recovery-1"] {
+        let (desired, observed) = read(&format!(
+            "want 3 on 3.5.21 bootstrapped
+             recovered 1
+             demo-0 leader
+             demo-1 voter
+             demo-2 voter {survivor}"
+        ));
+        let action = audited_action(&desired, &observed);
+        let is_removal = matches!(action, Some(Action::RemoveMember { ordinal: 2, .. }));
+        assert!(is_removal, "{survivor}: {action:?}");
+    }
 }
 
 #[test]

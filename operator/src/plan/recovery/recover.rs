@@ -2,8 +2,8 @@
 //!
 //! Invariants: nothing happens without a valid approval (see `approval.rs`). `force-new-cluster` is used exactly once,
 //! because a later start with it would remove healthy members. While it runs with the flag, the survivor has a special
-//! recovery name, and no member is added as long as etcd's member list shows that name. The other members' volumes are
-//! retained first: they may hold writes that the survivor lacks.
+//! recovery name, and no member is added as long as etcd's member list shows that name, unless the survivor itself has
+//! to be replaced. The other members' volumes are retained first: they may hold writes that the survivor lacks.
 //!
 //! Each stage is derived from the observed state:
 //! 1. No quorum, a survivor and a valid approval: the configuration lists only the survivor, with `force-new-cluster`.
@@ -280,7 +280,7 @@ pub(in crate::plan) fn finish_recovery(
     }
     // The survivor may never start again, for example after its PVC was deleted. The other rules must be able to
     // replace it.
-    if !cluster.gate.is_healthy(id) && cluster.gate.has_quorum() {
+    if cluster.observed.status_response_by_member_id(id).is_none() && cluster.gate.has_quorum() {
         return PlannerRuleOutcome::Settled;
     }
     PlannerRuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
