@@ -15,6 +15,8 @@ pub const BACKED_UP: &str = "BackedUp";
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
 /// Condition type: the external members have bootstrapped a second cluster. Absent unless that is suspected or confirmed.
 pub(crate) const SPLIT_BRAIN: &str = "SplitBrain";
+/// Condition type: the cluster has yet to restore a backup or join another cluster. Absent otherwise.
+pub(crate) const BOOTSTRAP_SOURCE_PENDING: &str = "BootstrapSourcePending";
 
 /// Reason for `Available=False`: the cluster had quorum and has lost it.
 pub(crate) const REASON_QUORUM_LOST: &str = "QuorumLost";

@@ -2,15 +2,19 @@
 //!
 //! A cluster that was meant to restore a backup or join another cluster would otherwise start with the wrong data, or
 //! with none. Adding the fields again later could not correct that.
+//!
+//! The operator remembers the fields in memory. The condition `BootstrapSourcePending` tells the next leader that there
+//! was a source at all. It is a condition because the older CRD would prune a new status field too.
 
+use jiff::Timestamp;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{Api, Client, CustomResourceExt};
 use serde_json::{Value, json};
 
 use super::{ReconcileContext, ReconcileFailed};
 use crate::{
-    api::{EtcdCluster, crd_schema_revision},
-    report::BOOTSTRAP_FIELD_PRUNED_REASON,
+    api::{BOOTSTRAP_SOURCE_PENDING, EtcdCluster, EtcdClusterStatus, crd_schema_revision},
+    report::{BOOTSTRAP_FIELD_PRUNED_REASON, new_condition, set_transition_times},
     validate::InvalidSpec,
 };
 
@@ -48,15 +52,40 @@ async fn was_bootstrap_spec_pruned(
             last.generation == generation || is_reported && !has_new_source
         }
         // After a restart of the operator, only the status shows that fields are missing.
-        None if is_reported => {
-            let has_source =
-                bootstrap.as_ref().is_some_and(|it| it.join.is_some() || !it.restore.is_unset());
-            status.observed_generation == generation || !has_source
-        }
-        None => return Ok(false),
+        None if is_reported => status.observed_generation == generation || !names_source(&current),
+        None => match status.conditions.iter().find(|it| it.type_ == BOOTSTRAP_SOURCE_PENDING) {
+            Some(pending) if !names_source(&current) => pending.observed_generation == generation,
+            _ => return Ok(false),
+        },
     };
     // Under a current CRD, the user removed the fields on purpose.
     Ok(is_certain || does_installed_crd_prune_bootstrap(&context.backend.kube).await?)
+}
+
+/// Whether `spec.bootstrap`, given as JSON, names a backup to restore or a cluster to join.
+fn names_source(bootstrap: &Value) -> bool {
+    !bootstrap["restore"].is_null() || !bootstrap["join"].is_null()
+}
+
+/// Adds the condition `BootstrapSourcePending` to `status` if it applies. `previous` is the stored status.
+pub(super) fn with_pending_source_condition(
+    mut status: EtcdClusterStatus,
+    previous: &EtcdClusterStatus,
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+    now: Timestamp,
+) -> EtcdClusterStatus {
+    status.conditions.retain(|it| it.type_ != BOOTSTRAP_SOURCE_PENDING);
+    // `cluster` may hold the last valid spec. The remembered fields are those of the current spec.
+    let request = context.memory.last_bootstrap_request(cluster);
+    let pending = request.filter(|it| names_source(&it.fields) && status.cluster_id.is_none());
+    if let Some(request) = pending {
+        let message = "the cluster will get its data from the source in spec.bootstrap";
+        let added = vec![new_condition(BOOTSTRAP_SOURCE_PENDING, true, "SourceSpecified", message)];
+        let added = set_transition_times(&previous.conditions, added, request.generation, now);
+        status.conditions.extend(added);
+    }
+    status
 }
 
 fn sets_all_earlier_fields(current: &Value, earlier: &Value) -> bool {

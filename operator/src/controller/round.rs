@@ -12,6 +12,7 @@ use super::{
     ReconcileFailed, events,
     fleet::PendingRestartAfterOperatorUpgrade,
     observation::ReconcileObservation,
+    pruned_bootstrap::with_pending_source_condition,
     reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextReconcileTiming, ReconcileRound},
     status_patch::drop_fields_unknown_to_crd,
 };
@@ -155,6 +156,8 @@ impl ReconcileRound<'_> {
         } else {
             report::compute_status(desired, observed, plan, outcome, now)
         };
+        let status =
+            with_pending_source_condition(status, &observed.status, self.cluster, context, now);
         let status = drop_fields_unknown_to_crd(context, status);
         let metrics = &context.options.metrics;
         metrics.record_observation(desired, observed, plan, &status);
