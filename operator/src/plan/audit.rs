@@ -402,9 +402,10 @@ fn check_no_member_change_during_recovery(
     let runs = members.iter().any(|member| {
         let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
         // A member whose PVC was deleted is exempt. Restarting it to clear the flag would lose its data, so it has to
-        // be replaced instead. So may a member that does not respond.
+        // be replaced instead. A member that does not respond is exempt too, unless it is the only voter.
         member.name.contains(".recovery-")
-            && observed.status_response_by_member_id(member.id).is_some()
+            && (observed.status_response_by_member_id(member.id).is_some()
+                || members.iter().all(|it| it.learner || it.id == member.id))
             && ordinal.is_none_or(|it| has_original_pvc(observed, it, member.id))
     });
     let action = plan.action.as_ref().filter(|_| runs)?;
