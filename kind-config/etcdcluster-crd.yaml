@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "41"
+    etcd.etcd.io/crd-revision: "42"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1754,7 +1754,8 @@ spec:
               conditions:
                 description: |-
                   Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
-                  CertificatesValid if TLS is used, and SplitBrain if external members have formed a second cluster.
+                  CertificatesValid if TLS is used, BootstrapSourcePending until a new cluster has restored or joined its source,
+                  and SplitBrain if external members have formed a second cluster.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

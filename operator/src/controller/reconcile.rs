@@ -12,7 +12,7 @@ use super::{
     ReconcileContext, ReconcileFailed, certificates,
     desired_state::load_desired_state,
     events,
-    pruned_bootstrap::check_bootstrap_spec_not_pruned,
+    pruned_bootstrap::{check_bootstrap_spec_not_pruned, with_pending_source_condition},
     queue::Requeue,
     reconcile_state::{NextReconcileTiming, ReconcileRound, StateBetweenReconcileRounds},
     shard::ShardOwnershipDecision,
@@ -136,12 +136,14 @@ async fn report_invalid_spec(
     invalid: &InvalidSpec,
 ) -> Result<Requeue, ReconcileFailed> {
     let before = context.memory.status_at_reconcile_start(cluster);
-    let mut status = report::status_for_invalid_spec(&before, invalid, context.backend.clock.now());
+    let now = context.backend.clock.now();
+    let mut status = report::status_for_invalid_spec(&before, invalid, now);
     // GitOps health checks show a condition only once the status has caught up with the spec.
     status.observed_generation = cluster.metadata.generation;
     for condition in &mut status.conditions {
         condition.observed_generation = cluster.metadata.generation;
     }
+    let status = with_pending_source_condition(status, &before, cluster, context, now);
     if status != before {
         apply_status(context, cluster, &before, &status).await.map_err(ReconcileFailed::Status)?;
         context.memory.record_status_write(cluster, status);
