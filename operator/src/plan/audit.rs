@@ -68,7 +68,8 @@ pub enum AuditFinding {
     /// once, or without the user's approval.
     #[error("the plan sets force-new-cluster {0}")]
     Forced(&'static str),
-    /// The plan changes the membership while a member is running with `force-new-cluster`.
+    /// The plan changes the membership while a member is running with `force-new-cluster`, other than by removing a
+    /// member that has lost its data.
     #[error("the plan would {0} while a member runs with force-new-cluster")]
     BesideForced(String),
     /// The plan changes a peer URL to one on which the pod does not listen.
@@ -392,7 +393,9 @@ fn check_pod_deletion_keeps_data(
     has_data.then_some(AuditFinding::DataGoesWithPod(ordinal))
 }
 
-/// Checks that the membership does not change while a member runs with `force-new-cluster`.
+/// Checks that the membership does not change while a member runs with `force-new-cluster`. Removing a member that has
+/// lost its data is allowed, because that member would block the restart that clears the flag. So is the leadership
+/// transfer that precedes the removal of a leader.
 fn check_no_member_change_during_recovery(
     desired: &Desired,
     observed: &Observed,
@@ -414,6 +417,9 @@ fn check_no_member_change_during_recovery(
         Action::KeepVolume { .. }
             | Action::GrowVolume { .. }
             | Action::RestartPod { why: RestartReason::RecoveryOver, .. }
+            | Action::RemoveMember { why: RemovalReason::DataLost(_), .. }
+            | Action::MoveLeader { .. }
+            | Action::PassLeadership { .. }
     );
     (!harmless).then(|| AuditFinding::BesideForced(action.to_string()))
 }

@@ -161,7 +161,7 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
         let action = corruption::block_scaling_during_corrupt_alarm(cluster, action)?;
         evacuate::replace_restart_that_would_lose_data(desired, observed, action)
     };
-    match recover::finish_recovery(cluster, now) {
+    match finish_recovery_or_remove_lost_voter(cluster, now) {
         PlannerRuleOutcome::Settled => {}
         PlannerRuleOutcome::Act(action) => {
             return (
@@ -192,6 +192,22 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
         (PlannerRuleOutcome::Settled, decided) | (decided, _) => decided,
     };
     (settled, None)
+}
+
+/// Ends a quorum recovery, whose last restart needs all other voters to be healthy. A voter that has lost its data
+/// never becomes healthy, so it is removed first.
+fn finish_recovery_or_remove_lost_voter(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
+    let outcome = recover::finish_recovery(cluster, now);
+    if matches!(outcome, PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { .. }))
+        && let step @ PlannerRuleOutcome::Act(_) =
+            replace::remove_member_with_lost_data(cluster, now)
+    {
+        return step;
+    }
+    outcome
 }
 
 /// Returns the first repair action that is safe without quorum, and the name of the rule that proposed it. If no rule

@@ -239,6 +239,25 @@ fn a_survivor_that_loses_its_data_before_its_last_restart_is_replaced() {
 }
 
 #[test]
+fn a_voter_that_loses_its_data_does_not_block_the_last_restart_of_a_survivor() {
+    for voter in ["down says no-data", "corrupt"] {
+        let (desired, observed) = read(&format!(
+            "want 3 on 3.5.21 bootstrapped
+             recovered 1
+             demo-0 leader recovery-1
+             demo-1 voter
+             demo-2 voter {voter}"
+        ));
+        let action = audited_action(&desired, &observed);
+        let is_removal_step = matches!(
+            action,
+            Some(Action::RemoveMember { ordinal: 2, .. } | Action::KeepVolume { ordinal: 2, .. })
+        );
+        assert!(is_removal_step, "{voter}: {action:?}");
+    }
+}
+
+#[test]
 fn a_learner_that_cannot_join_does_not_hold_up_the_repair_of_a_lost_ca() {
     let sketch = format!("{}\n demo-3 learner", THREE_MEMBERS.replace("want 3", "want 4"));
     let (desired, mut observed) = with_lost_ca(&sketch, &[]);
