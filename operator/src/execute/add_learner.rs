@@ -36,7 +36,7 @@ impl Executor<'_> {
                 first_result,
                 Err(ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster))
             );
-        let Some(pod) = voter_to_retry_on(observed).filter(|_| was_rejected) else {
+        let Some(pod) = was_rejected.then(|| voter_to_retry_on(observed)).flatten() else {
             return first_result;
         };
         let dial = self.backend.etcd.as_ref();
