@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use operator::{
-    api::{BackupWaitReason, RestorePhase, restore_target::RestoreTarget},
+    api::{BackupWaitReason, RestorePhase, RestoreStatus, restore_target::RestoreTarget},
     cluster::desired::RestoreSource,
     etcd::DatabaseStatus,
     execute::ActionOutcome,
@@ -12,6 +12,7 @@ use operator::{
     },
     plan::{Plan, Task, plan},
     report,
+    resources::member_config,
     validate::Desired,
 };
 
@@ -436,4 +437,80 @@ fn the_data_of_a_cancelled_restore_is_discarded_without_quorum() {
     for state in [without_config, with_emptied_config, observed] {
         assert_eq!(plan(&desired, &state, NOW).tasks, [], "member 0 may run on the restored data");
     }
+}
+
+/// Returns a cluster whose restored member does not respond, and whose ConfigMap is lost.
+fn restored_member_without_config_map() -> RestoreFixture {
+    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 voter\n membership unknown";
+    let mut cluster = RestoreFixture::new(sketch, None, PreRestoreBackupProgress::Done);
+    let observed = &mut cluster.observed;
+    observed.config = None;
+    observed.reports.insert(0, Err("timed out".to_owned()));
+    let (phase, request) = (RestorePhase::Restoring, Some("c/b".to_owned()));
+    observed.status.restore =
+        Some(RestoreStatus { phase, request, revision: Some(90), ..RestoreStatus::default() });
+    let claim = observed.claims.get_mut(&0).expect("a PVC");
+    (claim.restored, claim.replaces) = (Some("b".into()), Some("c".into()));
+    cluster
+}
+
+fn member_ids_in_config(plan: &Plan) -> Vec<u64> {
+    let files = plan.config.iter().flat_map(|files| files.values());
+    files.filter_map(|file| member_config::member_id(file)).collect()
+}
+
+#[test]
+fn a_lost_config_map_is_recreated_for_a_restored_member_that_may_be_serving() {
+    let edits: [(&str, fn(&mut RestoreFixture)); 3] = [
+        ("the request is unchanged", |_| {}),
+        ("its backup was deleted", |it| it.restore_view_mut().source = Err("not found".into())),
+        ("it was cancelled", |it| {
+            (it.observed.restore, it.observed.restore_request) = (None, None)
+        }),
+    ];
+    for (case, edit) in edits {
+        let mut cluster = restored_member_without_config_map();
+        edit(&mut cluster);
+        let identity = &cluster.desired.identity;
+        let (_, restored) = identity.cluster_and_member_id_after_restore("b", Some(&"c".into()));
+        let plan = cluster.reconcile(0);
+        assert_eq!(
+            (member_ids_in_config(&plan), plan.replicas),
+            (vec![restored], Some(1)),
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn without_a_config_map_a_cancelled_restore_still_stops_its_failing_member_first() {
+    let mut cluster = restored_member_without_config_map();
+    (cluster.observed.restore, cluster.observed.restore_request) = (None, None);
+    let pod = cluster.observed.pods.get_mut(&0).expect("a pod");
+    (pod.running, pod.ready, pod.joined) = (false, false, false);
+    pod.trouble = Some("CrashLoopBackOff".to_owned());
+    let plan = cluster.reconcile(0);
+    assert_eq!((plan.config, plan.replicas), (None, Some(0)));
+    cluster.observed.stateful_set.as_mut().expect("a StatefulSet").replicas = 0;
+    cluster.observed.pods.get_mut(&0).expect("a pod").terminating = true;
+    assert_eq!(cluster.reconcile(0).config, None, "the pod still exists");
+    cluster.observed.pods.clear();
+    assert!(cluster.reconcile(0).config.is_some(), "the old members get their files");
+}
+
+#[test]
+fn a_member_that_reports_the_old_cluster_id_is_not_moved_to_the_restored_data() {
+    let mut cluster = restored_member_without_config_map();
+    (cluster.observed.restore, cluster.observed.restore_request) = (None, None);
+    cluster.observed.reports = read(THREE_VOTERS).1.reports;
+    let old_id = cluster.observed.status_response_by_ordinal(0).expect("a response").member_id;
+    assert_eq!(member_ids_in_config(&cluster.reconcile(0)), [old_id]);
+}
+
+#[test]
+fn the_data_of_an_earlier_request_is_not_started_while_the_old_member_is_being_stopped() {
+    let mut cluster = restored_member_without_config_map();
+    cluster.observed.claims.get_mut(&0).expect("a PVC").restored = Some("earlier".into());
+    cluster.observed.status.restore.as_mut().expect("a restore").revision = None;
+    assert_eq!(cluster.reconcile(0).replicas, Some(0));
 }

@@ -19,17 +19,39 @@ use crate::{
         identity::{ClusterIdentity, DATA_MOUNT, RESTORE_ANNOTATION, data_dir},
     },
     observe::{AgentPod, Observed, parse_member_id},
-    resources::member_config,
+    resources::{member_config, stateful_set::BACKUP_NAME_OF_DISCARDED_RESTORE},
 };
 
-/// Whether an in-place restore has already configured member 0 to start from the restored data.
+/// Whether an in-place restore has already configured member 0 to start from the restored data. The answer is
+/// inferred if the ConfigMap is lost.
 pub(crate) fn has_member_0_been_restored(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let Some(claim) = observed.claims.get(&0).filter(|it| !it.terminating) else { return false };
     let (Some(replaces), Some(backup)) = (&claim.replaces, &claim.restored) else { return false };
     let (_, member) = identity.cluster_and_member_id_after_restore(backup, Some(replaces));
     let mut files = observed.config.iter().flat_map(|files| files.values());
-    observed.status.cluster_id.as_ref() == Some(replaces)
-        && files.any(|file| member_config::member_id(file) == Some(member))
+    let is_configured = if observed.is_config_missing() {
+        backup != BACKUP_NAME_OF_DISCARDED_RESTORE
+            && did_lost_config_map_name_restored_member(observed)
+    } else {
+        files.any(|file| member_config::member_id(file) == Some(member))
+    };
+    observed.status.cluster_id.as_ref() == Some(replaces) && is_configured
+}
+
+/// Infers from the status and the StatefulSet whether a lost ConfigMap had the restored member's file. That member
+/// keeps serving from its mounted copy, so the old members must not start beside it.
+fn did_lost_config_map_name_restored_member(observed: &Observed) -> bool {
+    let Some(restore) = &observed.status.restore else { return false };
+    let is_likely = match (restore.phase, observed.stateful_set_replicas()) {
+        // The revision shows that this request's data is written. After that, only the restored member gets a pod.
+        (RestorePhase::Restoring, 1) => restore.revision.is_some(),
+        // An abort stops the restored member before it changes the ConfigMap.
+        (RestorePhase::Reverting, 0) => true,
+        _ => false,
+    };
+    // Only a response with the old cluster ID disproves it.
+    let reported = observed.status_response_by_ordinal(0).map(|it| format!("{:x}", it.cluster_id));
+    is_likely && reported != observed.status.cluster_id
 }
 
 /// Rejects a restore request for the data on the PVCs if the status has no cluster ID yet, as during PVC adoption.
