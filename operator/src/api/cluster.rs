@@ -2,7 +2,10 @@
 //!
 //! Invariants: invalid fields never fail deserialization. They are recorded in the spec as validation errors.
 
-use std::sync::LazyLock;
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::LazyLock,
+};
 
 use k8s_openapi::{
     api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity,
@@ -16,6 +19,7 @@ use super::{
     Maintenance, NetworkPolicyOptions, PodTemplate, Storage, TlsOptions,
     encryption::{mentions_encryption, redact_secret_keys},
     input::{ParsedSpec, spec_schema},
+    pod_template::OPERATOR_METADATA_KEY_PREFIX,
     schema,
     version::DEFAULT_VERSION,
 };
@@ -217,6 +221,17 @@ impl EtcdCluster {
         let list = self.annotations().get(FENCED_ANNOTATION);
         let names = list.into_iter().flat_map(|names| names.split([',', ' ']));
         names.map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    }
+
+    /// Hashes the `etcd.etcd.io/` annotations, which hold the user's requests and approvals. Editing them does not
+    /// change the generation.
+    pub(crate) fn hash_request_annotations(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        let annotations = self.annotations().iter();
+        annotations
+            .filter(|(key, _)| key.starts_with(OPERATOR_METADATA_KEY_PREFIX))
+            .for_each(|annotation| annotation.hash(&mut hasher));
+        hasher.finish()
     }
 
     pub(crate) fn shard_lease_name(&self) -> Option<&str> {

@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 
 use super::schema;
 
-const OPERATOR_METADATA_KEY_PREFIX: &str = "etcd.etcd.io/";
+pub(super) const OPERATOR_METADATA_KEY_PREFIX: &str = "etcd.etcd.io/";
 
 /// Pod labels that users cannot set, because the pod selector uses them or the StatefulSet controller sets them.
 const RESERVED_LABELS: [&str; 6] = [

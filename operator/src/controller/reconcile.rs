@@ -1,7 +1,7 @@
 //! Reconciles one cluster by running rounds ([`ReconcileRound::run_reconcile_round`]) until there is nothing to do immediately.
 //!
-//! Invariants: the spec is validated before anything is observed. A spec change ends the reconcile and starts a new
-//! one.
+//! Invariants: the spec is validated before anything is observed. A change of the spec or of an `etcd.etcd.io/`
+//! annotation ends the reconcile and starts a new one.
 
 use std::{sync::Arc, time::Duration};
 
@@ -120,12 +120,14 @@ async fn prepare_and_run_reconcile_round(
     reconcile.run_reconcile_round(objects).await
 }
 
-/// Whether the cluster still exists, is still in this shard, and has the spec that the reconcile started with.
+/// Whether the cluster still exists, is still in this shard, and has the spec and the `etcd.etcd.io/` annotations that
+/// the reconcile started with.
 fn is_still_managed_with_same_spec(cluster: &EtcdCluster, context: &ReconcileContext) -> bool {
     let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
     let version = DesiredStateFingerprint::from_cluster;
     cached.is_some_and(|cached| {
         version(&cached) == version(cluster)
+            && cached.hash_request_annotations() == cluster.hash_request_annotations()
             && context.shard.decide_ownership(&cached) == ShardOwnershipDecision::Manage
     })
 }

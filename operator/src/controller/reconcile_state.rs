@@ -58,8 +58,8 @@ pub(super) struct ReconcileRound<'a> {
     pub(super) desired: &'a Desired,
     pub(super) connections: &'a ConnectionPool,
     pub(super) certificates: &'a Certificates,
-    /// Whether the spec that this reconcile started from is still the latest one on the API server. The cell is filled
-    /// when the answer is first needed, and then reused.
+    /// Whether the spec and the `etcd.etcd.io/` annotations that this reconcile started from are still the latest ones on
+    /// the API server. The cell is filled when the answer is first needed, and then reused.
     pub(super) latest: &'a OnceCell<bool>,
     pub(super) progress: &'a mut StateBetweenReconcileRounds,
 }

@@ -17,7 +17,7 @@ use super::{
     status_patch::drop_fields_unknown_to_crd,
 };
 use crate::{
-    api::{EtcdClusterStatus, MemberStatus},
+    api::{EtcdClusterStatus, MemberStatus, RestorePhase},
     error::error_chain_to_string,
     execute::{
         ActionDeferralReason, ActionOutcome, BackupTaskResult, WriteFailed, with_task_results,
@@ -174,12 +174,13 @@ impl ReconcileRound<'_> {
             context.memory.set_status_annotated_on_pvcs(self.cluster, None);
         }
         let may_skip = status == self.progress.written || can_wait || self.progress.status_is_due;
-        if may_skip || !self.executor().is_spec_current().await? {
+        if may_skip || !self.executor().can_record_observations().await? {
             return Ok(true);
         }
         if self.reload_status_if_stale().await? {
             return Ok(false);
         }
+        let status = self.keep_rejection_if_request_is_outdated(status).await?;
         // A user who sees this status may delete the cluster at once, and a new cluster adopts what the PVCs record.
         if observed.refused_write.is_none() && has_new_members {
             context.memory.set_status_annotated_on_pvcs(self.cluster, Some(&status));
@@ -191,6 +192,21 @@ impl ReconcileRound<'_> {
         self.write_status(status).await?;
         context.memory.set_status_annotated_on_pvcs(self.cluster, None);
         Ok(true)
+    }
+
+    /// Keeps a rejection in `status.restore` if the cached annotations are outdated. The cache may not show the rejected
+    /// request yet, and without its rejection, that request would start once the cache has caught up.
+    async fn keep_rejection_if_request_is_outdated(
+        &self,
+        mut status: EtcdClusterStatus,
+    ) -> Result<EtcdClusterStatus, WriteFailed> {
+        let stored = self.progress.written.restore.as_ref();
+        if let Some(rejection) = stored.filter(|it| it.phase == RestorePhase::Rejected)
+            && !self.executor().is_spec_current().await?
+        {
+            status.restore = Some(rejection.clone());
+        }
+        Ok(status)
     }
 
     /// Checks the plan's preconditions, applies the Kubernetes objects and performs the plan's action.

@@ -107,6 +107,8 @@ impl Executor<'_> {
     ) -> u64 {
         let mut hasher = DefaultHasher::new();
         DesiredStateFingerprint::from_cluster(self.cluster).hash(&mut hasher);
+        // Writes that were skipped because of a changed annotation must be tried again.
+        self.cluster.hash_request_annotations().hash(&mut hasher);
         // The template also depends on more than the spec, such as the trusted CAs.
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);

@@ -85,7 +85,8 @@ impl Executor<'_> {
             let as_is = is_owned == delete && is_marked && is_noted;
             // For a paused cluster, only remove owner references so that volumes are retained.
             let is_left_alone = self.desired.paused && (delete || !is_owned);
-            if as_is || may_wait || terminating || is_left_alone || !self.is_spec_current().await? {
+            let is_skipped = as_is || may_wait || terminating || is_left_alone;
+            if is_skipped || !self.can_record_observations().await? {
                 continue;
             }
             let written = if is_owned && !delete {

@@ -4,7 +4,7 @@
 //! Invariants:
 //! - A managed object is written only when it has drifted.
 //! - Before the first change of a reconcile, the EtcdCluster is checked against the API server, because the cache may
-//!   show an outdated spec.
+//!   show an outdated spec, or a request or approval that the user has since withdrawn.
 //! - The preconditions of a destructive step are rechecked immediately before it.
 //! - All other updates use the observed `resourceVersion` as a precondition. Otherwise a stale cache would repeat the
 //!   write in a hot loop.
@@ -218,8 +218,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Whether this reconcile uses the latest spec, and not an outdated one from a stale cache. The answer is computed
-    /// once per reconcile.
+    /// Whether this reconcile uses the latest spec and `etcd.etcd.io/` annotations, and not outdated ones from a stale
+    /// cache. The answer is computed once per reconcile.
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
@@ -227,10 +227,22 @@ impl Executor<'_> {
         // Acting on an outdated spec is the "time travel" bug of the Sieve paper on testing Kubernetes controllers.
         let ask = || async {
             // Skip the read if a recent API server response already confirmed this version.
-            Ok(self.memory.is_cached_spec_current(self.cluster)
-                || self.is_live_spec_unchanged().await?)
+            if self.memory.is_cached_spec_current(self.cluster) {
+                return Ok(true);
+            }
+            Ok(self.read_live_cluster().await?.is_some_and(|live| {
+                self.memory.record_live_and_check_cached_spec(self.cluster, &live)
+                    && live.hash_request_annotations() == self.cluster.hash_request_annotations()
+            }))
         };
         self.latest.get_or_try_init(ask).await.copied()
+    }
+
+    /// Whether this reconcile may write the status and the PVCs' metadata. False if the EtcdCluster is gone, or its spec
+    /// or shard has changed. A changed annotation does not count, because a later restore relies on these records to
+    /// tell whether it would erase writes.
+    pub(crate) async fn can_record_observations(&self) -> Result<bool, WriteFailed> {
+        Ok(self.is_spec_current().await? || self.is_live_spec_unchanged().await?)
     }
 
     async fn read_live_cluster(&self) -> Result<Option<EtcdCluster>, WriteFailed> {
@@ -240,6 +252,7 @@ impl Executor<'_> {
     }
 
     /// Fetches the EtcdCluster, and returns whether it still exists with the spec that this reconcile started from.
+    /// Ignores annotations other than `paused`.
     async fn is_live_spec_unchanged(&self) -> Result<bool, WriteFailed> {
         let live = self.read_live_cluster().await?;
         Ok(live

@@ -148,3 +148,23 @@ async fn restored_data_is_discarded_only_under_the_observed_configuration() {
         assert_eq!(is_patched, expected, "{live_file}");
     }
 }
+
+#[tokio::test]
+async fn a_changed_request_annotation_stops_changes_but_not_status_writes() {
+    for (key, is_current) in [
+        ("etcd.etcd.io/fenced", false),
+        ("etcd.etcd.io/maintenance-approved-at", false),
+        ("etcd.etcd.io/recover-quorum", false),
+        ("etcd.etcd.io/start-empty", false),
+        ("etcd.etcd.io/use-volumes", false),
+        ("argocd.argoproj.io/tracking-id", true),
+    ] {
+        let mut live = cluster_json();
+        live["metadata"]["annotations"] = json!({key: "new"});
+        let check = async |it: &Executor<'_>| {
+            (it.is_spec_current().await.ok(), it.can_record_observations().await.ok())
+        };
+        let answers = with_executor(move |_| live.clone(), check).await;
+        assert_eq!(answers, (Some(is_current), Some(true)), "{key}");
+    }
+}

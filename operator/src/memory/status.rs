@@ -36,6 +36,7 @@ struct LastWrittenStatus {
 
 struct RecentEtcdClusterResponse {
     spec: DesiredStateFingerprint,
+    annotations_hash: u64,
     version: Option<String>,
     status: EtcdClusterStatus,
     at: Instant,
@@ -140,6 +141,7 @@ impl ReconcileMemory {
     pub fn record_cluster_from_api_server(&self, cluster: &EtcdCluster) {
         let response = RecentEtcdClusterResponse {
             spec: DesiredStateFingerprint::from_cluster(cluster),
+            annotations_hash: cluster.hash_request_annotations(),
             version: cluster.resource_version(),
             status: cluster.status.clone().unwrap_or_default(),
             at: Instant::now(),
@@ -163,11 +165,18 @@ impl ReconcileMemory {
         self.read_recent_api_response(cluster, |response| response.version.clone())?
     }
 
-    /// Whether a recent API server response confirms that the spec of the cached `cluster` is still current.
+    /// Whether a recent API server response confirms that the spec, the `etcd.etcd.io/` annotations and the operator
+    /// shard of the cached `cluster` are still current.
     #[must_use]
     pub fn is_cached_spec_current(&self, cluster: &EtcdCluster) -> bool {
         let spec = DesiredStateFingerprint::from_cluster(cluster);
-        self.read_recent_api_response(cluster, |it| it.spec == spec) == Some(true)
+        let annotations_hash = cluster.hash_request_annotations();
+        let is_same = |it: &RecentEtcdClusterResponse| {
+            it.spec == spec
+                && it.annotations_hash == annotations_hash
+                && it.status.shard_lease.as_deref() == cluster.shard_lease_name()
+        };
+        self.read_recent_api_response(cluster, is_same) == Some(true)
     }
 
     /// Whether the `cached` EtcdCluster has the same spec and operator shard as `live`, which the API server just
@@ -233,5 +242,17 @@ mod tests {
         assert_eq!(memory.status_at_reconcile_start(&demo), status(3));
         demo.metadata.resource_version = Some("2".to_owned());
         assert_eq!(memory.status_at_reconcile_start(&demo), status(0), "the cache has caught up");
+    }
+
+    #[test]
+    fn a_response_with_another_request_or_shard_does_not_confirm_the_cached_cluster() {
+        let ((memory, _), cached) = (demo_memory(), test_cluster("demo", "7"));
+        let (mut annotated, mut moved) = (cached.clone(), cached.clone());
+        annotated.annotations_mut().insert("etcd.etcd.io/fenced".to_owned(), "demo-0".to_owned());
+        moved.status.get_or_insert_default().shard_lease = Some("other".to_owned());
+        for (live, is_current) in [(&cached, true), (&annotated, false), (&moved, false)] {
+            memory.record_cluster_from_api_server(live);
+            assert_eq!(memory.is_cached_spec_current(&cached), is_current);
+        }
     }
 }

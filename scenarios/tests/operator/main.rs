@@ -30,6 +30,7 @@ mod scale_up;
 mod slow_api_server;
 mod snapshots;
 mod stage;
+mod stale_annotations;
 mod status;
 mod typos;
 mod unready_members;

@@ -245,12 +245,14 @@ impl BackupContext {
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
-    /// Whether the `cached` EtcdCluster has the same spec as the one on the API server. With an outdated spec, a backup
-    /// could be stored unencrypted, or could prune backups that the user wants to keep.
+    /// Whether the `cached` EtcdCluster has the same spec and `etcd.etcd.io/` annotations as the one on the API server.
+    /// Otherwise a backup could be stored unencrypted, or could prune backups that the user wants to keep or restore.
     async fn is_cluster_spec_current(&self, cached: &EtcdCluster) -> Result<bool, BackupError> {
         let namespace = cached.namespace().unwrap_or_default();
         let live = self.read_live_cluster(&namespace, &cached.name_any()).await?;
-        let version = DesiredStateFingerprint::from_cluster;
+        let version = |it: &EtcdCluster| {
+            (DesiredStateFingerprint::from_cluster(it), it.hash_request_annotations())
+        };
         Ok(live.is_some_and(|live| version(&live) == version(cached)))
     }
 
