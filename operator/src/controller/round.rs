@@ -194,15 +194,16 @@ impl ReconcileRound<'_> {
         Ok(true)
     }
 
-    /// Keeps a rejection in `status.restore` if the cached annotations are outdated. The cache may not show the rejected
-    /// request yet, and without its rejection, that request would start once the cache has caught up.
+    /// Keeps the rejection in `status.restore` if the API server has its request and the cache is outdated. Without its
+    /// rejection, that request would start once the cache has caught up.
     async fn keep_rejection_if_request_is_outdated(
         &self,
         mut status: EtcdClusterStatus,
     ) -> Result<EtcdClusterStatus, WriteFailed> {
-        let stored = self.progress.written.restore.as_ref();
+        let (executor, stored) = (self.executor(), self.progress.written.restore.as_ref());
         if let Some(rejection) = stored.filter(|it| it.phase == RestorePhase::Rejected)
-            && !self.executor().is_spec_current().await?
+            && !executor.is_spec_current().await?
+            && executor.read_live_restore_request().await? == rejection.request
         {
             status.restore = Some(rejection.clone());
         }

@@ -133,6 +133,12 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
+    /// Fetches the EtcdCluster, and returns its `restore` annotation.
+    pub(crate) async fn read_live_restore_request(&self) -> Result<Option<String>, WriteFailed> {
+        let live = self.read_live_cluster().await?;
+        Ok(live.and_then(|it| it.annotations().get(RESTORE_ANNOTATION).cloned()))
+    }
+
     /// Whether the live EtcdCluster still has the observed UID, cluster ID and `restore` annotation.
     pub(in crate::execute) async fn is_observed_restore_state_current(
         &self,

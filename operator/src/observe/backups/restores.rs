@@ -43,7 +43,7 @@ pub(crate) fn has_member_0_been_restored(identity: &ClusterIdentity, observed: &
 fn did_lost_config_map_name_restored_member(observed: &Observed) -> bool {
     let Some(restore) = &observed.status.restore else { return false };
     let is_likely = match (restore.phase, observed.stateful_set_replicas()) {
-        // The revision shows that this request's data is written. After that, only the restored member gets a pod.
+        // The revision shows that this request's data is written, so the next step was to start the restored member.
         (RestorePhase::Restoring, 1) => restore.revision.is_some(),
         // An abort stops the restored member before it changes the ConfigMap.
         (RestorePhase::Reverting, 0) => true,
