@@ -461,7 +461,8 @@ fn member_ids_in_config(plan: &Plan) -> Vec<u64> {
 
 #[test]
 fn a_lost_config_map_is_recreated_for_a_restored_member_that_may_be_serving() {
-    let edits: [(&str, fn(&mut RestoreFixture)); 3] = [
+    type Edit = fn(&mut RestoreFixture);
+    let edits: [(&str, Edit); 3] = [
         ("the request is unchanged", |_| {}),
         ("its backup was deleted", |it| it.restore_view_mut().source = Err("not found".into())),
         ("it was cancelled", |it| {
