@@ -175,6 +175,24 @@ impl EtcdClusterObjects {
         }
     }
 
+    /// Removes the data of `member` from `placement` if its volume was rolled back, and its etcd is too old to replay the
+    /// lost entries. The operator is allowed to replace such a member.
+    pub(super) fn exclude_member_data_if_unable_to_catch_up(
+        &self,
+        runtime: &SimRuntime,
+        placement: &mut ClusterDataPlacement,
+        member: u64,
+    ) {
+        let disks =
+            self.volumes.iter().filter_map(|it| runtime.persistent_volume_disk(object_name(it)));
+        let mut summaries = disks.flat_map(|disk| disk.data_dir_summaries());
+        if summaries.any(|it| it.member == member && it.has_failed_to_catch_up) {
+            for volume in &mut placement.volumes {
+                volume.data.retain(|data| data.member != member);
+            }
+        }
+    }
+
     fn inspect_volumes(&self, runtime: &SimRuntime) -> Vec<VolumeWithMemberData> {
         // Until etcd raises an alarm, the operator cannot know that a database is corrupt.
         let has_alarm =

@@ -7,6 +7,7 @@
 mod call_target;
 mod data_copies;
 mod desired_size;
+mod pvc_reads;
 mod restrictions;
 mod unowned;
 
@@ -18,6 +19,7 @@ use data_copies::{
     EtcdClusterObjects, cluster_containing_member, is_terminating, object_name, pod_claim_names,
 };
 use parking_lot::Mutex;
+use pvc_reads::PvcReads;
 use restrictions::find_violated_restriction;
 use serde_json::Value;
 use simulator::{
@@ -51,6 +53,7 @@ struct RecorderState {
     /// instead of recorded.
     pending: Vec<(String, DestructiveCall)>,
     done: Vec<DestructiveCall>,
+    pvc_reads: PvcReads,
 }
 
 impl CallRecorder {
@@ -128,6 +131,7 @@ impl CallRecorder {
         let mut placement = objects.member_data_placement(pods);
         if let DestructiveCallEffect::RemovesMember(member) = act {
             objects.exclude_member_data_if_outvoted(pods, &mut placement, member);
+            objects.exclude_member_data_if_unable_to_catch_up(pods, &mut placement, member);
         }
         Some(self.new_record(format!("{} {what}", call.name), act, placement))
     }
@@ -188,7 +192,9 @@ impl CallRecorder {
             }
             "DELETE pods" | "POST pods/eviction" => {
                 let objects = around()?;
-                (objects.pvcs_losing_data_on_pod_deletion(is_meant, false), objects)
+                let mut claims = objects.pvcs_losing_data_on_pod_deletion(is_meant, false);
+                self.exclude_pvcs_deleted_just_after_read(&mut claims, &objects);
+                (claims, objects)
             }
             "PATCH statefulsets"
             | "PATCH statefulsets/scale"
@@ -223,6 +229,18 @@ impl CallRecorder {
             _ => return None,
         };
         (!claims.is_empty()).then_some((claims, objects))
+    }
+
+    fn exclude_pvcs_deleted_just_after_read(
+        &self,
+        claims: &mut BTreeSet<String>,
+        objects: &EtcdClusterObjects,
+    ) {
+        let now = self.world.clock().now();
+        let reads = &self.state.lock().pvc_reads;
+        for pvc in objects.claims.iter().filter(|it| reads.was_deleted_just_after_read(it, now)) {
+            claims.remove(object_name(pvc));
+        }
     }
 }
 
@@ -325,6 +343,7 @@ impl OutgoingCallInterceptor for CallRecorder {
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let mut state = self.state.lock();
+        state.pvc_reads.record(&call.name, body, self.world.clock().now());
         // A call to an unreachable host stays pending forever, so match the response to the latest call.
         let pending = state.pending.iter().rposition(|(path, _)| *path == call.path);
         if let Some(pending) = pending.filter(|_| call.writes) {

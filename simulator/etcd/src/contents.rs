@@ -18,6 +18,9 @@ pub struct DataDirSummary {
     /// Whether the Raft log has lost committed entries because the volume was restored from an older snapshot. Becomes
     /// `false` once the member has caught up to its former commit index.
     pub is_rolled_back: bool,
+    /// Whether etcd exited after a rollback because it replayed an upgrade that the cluster has since reverted. Becomes
+    /// `false` if the member runs again and commits a further entry.
+    pub has_failed_to_catch_up: bool,
     /// Whether no client could ever connect to an etcd process that used this directory.
     pub was_always_isolated: bool,
 }
@@ -67,6 +70,7 @@ fn summarize_data_dir(dir: &DataDir) -> Option<DataDirSummary> {
         member: identity.member,
         cluster: identity.cluster,
         is_rolled_back: index < dir.commit_before_rollback,
+        has_failed_to_catch_up: dir.commit_at_failed_catch_up.is_some_and(|at| index <= at),
         was_always_isolated: dir.was_always_isolated,
         committed: LogEntryId { index, term, data: entry_data(&dir.log, index) },
     })
@@ -147,6 +151,22 @@ mod tests {
         current.roll_back_to(&snapshot);
         let contents = &current.data_dir_summaries()[0];
         assert_eq!((contents.committed.index, contents.is_rolled_back), (2, true));
+    }
+
+    #[test]
+    fn a_downgrade_error_on_a_rolled_back_entry_marks_the_member_until_it_commits_more() {
+        let is_marked_after_error = |index, commit_index| {
+            let disk = disk_with_entries(&[1, 1, 2, 2], "");
+            let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
+            DataDirHandle::locate(&disks, "/data/1").update(|dir| {
+                dir.commit_before_rollback = 3;
+                dir.record_downgrade_error(index, commit_index);
+            });
+            disk.data_dir_summaries()[0].has_failed_to_catch_up
+        };
+        assert!(is_marked_after_error(3, 4));
+        assert!(!is_marked_after_error(3, 3), "it has committed another entry");
+        assert!(!is_marked_after_error(4, 4), "it had caught up before the error");
     }
 
     #[test]

@@ -57,6 +57,8 @@ pub(super) struct DataDir {
     pub(super) damaged: bool,
     /// The commit index that this directory had before [`Disk::roll_back_to`], or 0 if it was never rolled back.
     pub(super) commit_before_rollback: u64,
+    /// The commit index at which etcd last exited with a downgrade error while it caught up after a rollback.
+    pub(super) commit_at_failed_catch_up: Option<u64>,
     /// Whether every etcd process that used this directory listened on ports that no client knows.
     pub(super) was_always_isolated: bool,
 }
@@ -66,6 +68,13 @@ impl DataDir {
     /// clean shutdown.
     pub(super) fn mark_commit_index_durable(&mut self) {
         self.synced_commit = self.log.hard_state().commit;
+    }
+
+    /// Records that etcd exited because the entry at `index` raised the cluster version above its own version.
+    pub(super) fn record_downgrade_error(&mut self, index: u64, commit_index: u64) {
+        if index <= self.commit_before_rollback {
+            self.commit_at_failed_catch_up = Some(commit_index);
+        }
     }
 }
 

@@ -67,6 +67,7 @@ impl Member {
         // `mustDetectDowngrade` in etcd's `membership/cluster.go`.
         let left_behind = |it: &Version| *it > self.version.to_cluster_version();
         if let Some(determined) = self.cluster_version().filter(left_behind) {
+            self.dir.update(|dir| dir.record_downgrade_error(entry.index, self.commit_index()));
             self.stop(MemberExitReason::LeftBehind(determined));
         }
     }
