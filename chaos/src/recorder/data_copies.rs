@@ -160,9 +160,7 @@ impl EtcdClusterObjects {
         placement: &mut ClusterDataPlacement,
         member: u64,
     ) {
-        let disks =
-            self.volumes.iter().filter_map(|it| runtime.persistent_volume_disk(object_name(it)));
-        let flipped = disks.filter(Disk::has_bit_flip);
+        let flipped = self.disks(runtime).filter(Disk::has_bit_flip);
         let data = flipped.flat_map(|disk| disk.without_bit_flips().data_dir_summaries());
         let corrupt: BTreeSet<u64> = data.map(|it| it.member).collect();
         if !is_outvoted_by_corrupt_majority(placement, member, &corrupt) {
@@ -183,14 +181,16 @@ impl EtcdClusterObjects {
         placement: &mut ClusterDataPlacement,
         member: u64,
     ) {
-        let disks =
-            self.volumes.iter().filter_map(|it| runtime.persistent_volume_disk(object_name(it)));
-        let mut summaries = disks.flat_map(|disk| disk.data_dir_summaries());
+        let mut summaries = self.disks(runtime).flat_map(|disk| disk.data_dir_summaries());
         if summaries.any(|it| it.member == member && it.has_failed_to_catch_up) {
             for volume in &mut placement.volumes {
                 volume.data.retain(|data| data.member != member);
             }
         }
+    }
+
+    fn disks(&self, runtime: &SimRuntime) -> impl Iterator<Item = Disk> {
+        self.volumes.iter().filter_map(|it| runtime.persistent_volume_disk(object_name(it)))
     }
 
     fn inspect_volumes(&self, runtime: &SimRuntime) -> Vec<VolumeWithMemberData> {
