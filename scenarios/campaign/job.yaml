@@ -16,10 +16,10 @@
 #
 # Run `kubectl delete -f` on this file before the next campaign; that deletes the results.
 #
-# To count the causes of saved scenarios that are marked `known to fail` as known, create this first. It leaves out
-# the HTML pages, because a ConfigMap holds only 1 MiB.
+# To count the causes of saved scenarios that are marked `known to fail` as known, create this first. A ConfigMap
+# holds at most 1 MiB.
 #
-#   printf -- '--from-file=%s\0' report/found/*.scenario | xargs -0 kubectl create configmap campaign-known
+#   printf -- '--from-file=%s\0' scenarios/regressions/*.scenario | xargs -0 kubectl create configmap campaign-known
 #
 # The claim is ReadWriteOnce, so all pods run on one node. To spread them over nodes, make it ReadWriteMany, name a
 # StorageClass that supports that, and remove `affinity` from both Jobs.
