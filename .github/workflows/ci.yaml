@@ -16,7 +16,7 @@ jobs:
         etcd: ["3.5.21", "3.6.16"]
       fail-fast: false
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
         with: {components: "clippy,rustfmt"}
       - uses: Swatinem/rust-cache@v2
@@ -44,12 +44,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - run: cargo build --locked --release --workspace --bin scenarios
         env: {BUILD_COMMIT: "${{ github.sha }}"}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: program, path: target/release/scenarios, retention-days: 7, overwrite: true}
 
   scenarios:
@@ -61,8 +61,8 @@ jobs:
         shard: [1, 2, 3, 4]
       fail-fast: false
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: {name: program, path: bin}
       - run: chmod +x bin/scenarios
       - uses: ./.github/actions/scenarios
@@ -78,8 +78,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: {name: program, path: bin}
       - run: chmod +x bin/scenarios
       - uses: ./.github/actions/merge
@@ -88,7 +88,7 @@ jobs:
   oldest-rust:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
       - run: rustup toolchain install 1.90 --profile minimal && cargo +1.90 check --workspace
 
@@ -96,7 +96,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
@@ -115,7 +115,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - uses: helm/kind-action@v1

@@ -11,13 +11,13 @@ jobs:
     outputs:
       seed: ${{ steps.seed.outputs.seed }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
         with: {components: llvm-tools}
       - uses: Swatinem/rust-cache@v2
       - run: scenarios/campaign/build
         env: {BUILD_COMMIT: "${{ github.sha }}"}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: program, path: target/guided/scenarios, retention-days: 7, overwrite: true}
       # Chosen once, because all shards need the same first seed even if they start on different days.
       - id: seed
@@ -32,8 +32,8 @@ jobs:
         shard: [1, 2, 3, 4]
       fail-fast: false
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: {name: program, path: bin}
       - run: chmod +x bin/scenarios
       - uses: ./.github/actions/scenarios
@@ -50,8 +50,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: {name: program, path: bin}
       - run: chmod +x bin/scenarios
       - uses: ./.github/actions/merge
@@ -61,14 +61,14 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with: {go-version: stable, cache-dependency-path: chaos/porcupine/go.sum}
       - run: SEED=$(( $(date +%s) / 86400 * 100 )) chaos/porcupine/cross-check
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with: {name: histories, path: target/release/porcupine-histories.jsonl}
 
   # The searches of model/README.md, which are too slow for the tests.
@@ -76,7 +76,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - run: cargo build --locked --release --bin model
@@ -93,7 +93,7 @@ jobs:
   advisories:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - uses: taiki-e/install-action@v2
         with: {tool: cargo-deny}
@@ -102,5 +102,5 @@ jobs:
   etcd-release:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: .ci/etcd-release

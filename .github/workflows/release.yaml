@@ -22,7 +22,7 @@ jobs:
       IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY || format('ghcr.io/{0}/etcd-operator', github.repository_owner) }}
       SYFT_CHECK_FOR_APP_UPDATE: "false"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - uses: sigstore/cosign-installer@v4.1.2 # there is no v4 tag
       - uses: anchore/sbom-action/download-syft@v0
@@ -62,12 +62,13 @@ jobs:
           echo "image=$image" >>"$GITHUB_OUTPUT"
           echo "digest=$(cat digest)" >>"$GITHUB_OUTPUT"
       - name: Attest the provenance of the files
-        uses: actions/attest-build-provenance@v2
+        uses: actions/attest-build-provenance@v4
         with: {subject-checksums: release/SHA256SUMS}
       - name: Attest the provenance of the image
-        uses: actions/attest-build-provenance@v2
+        uses: actions/attest-build-provenance@v4
         with:
           subject-name: ${{ steps.push.outputs.image }}
           subject-digest: ${{ steps.push.outputs.digest }}
           push-to-registry: true
+          create-storage-record: false # needs another permission, and works only in organizations
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes release/*

@@ -48,7 +48,7 @@ runs:
       with:
         path: ${{ steps.program.outputs.path }}
         key: ${{ steps.program.outputs.cache-key }}
-    - uses: actions/download-artifact@v4
+    - uses: actions/download-artifact@v8
       with:
         pattern: ${{ inputs.shards }}-*-of-*
         path: ${{ runner.temp }}/shards
@@ -62,7 +62,7 @@ runs:
         if [ "$REQUIRE_COVERAGE" = true ]; then options+=(--require-coverage); fi
         exec "$PROGRAM" merge "${options[@]}" "$RUNNER_TEMP/shards"
     - if: always()
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v7
       with:
         name: ${{ inputs.artifact }}
         path: ${{ inputs.out }}

@@ -80,7 +80,7 @@ runs:
         exec "$PROGRAM" ci --color always --jobs "$(nproc)" --shard "$SHARD" --for "$FOR" --seed "$SEED" \
           "${options[@]}" -- "${names[@]}"
     - if: always() && steps.ci.outputs.share != ''
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v7
       with:
         name: ${{ inputs.artifact }}-${{ steps.ci.outputs.share }}
         path: ${{ inputs.out }}
