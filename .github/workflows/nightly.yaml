@@ -92,6 +92,7 @@ jobs:
 
   advisories:
     runs-on: ubuntu-24.04
+    timeout-minutes: 15
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
@@ -101,6 +102,7 @@ jobs:
 
   etcd-release:
     runs-on: ubuntu-24.04
+    timeout-minutes: 5
     steps:
       - uses: actions/checkout@v7
       - run: .ci/etcd-release
