@@ -9,35 +9,27 @@ concurrency:
 
 jobs:
   test:
+    name: test (${{ matrix.etcd }})
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     strategy:
       matrix:
-        etcd: ["3.5.21", "3.6.16"]
+        include:
+          - {etcd: 3.5.21, etcdctl: 3.5.21}
+          - {etcd: 3.6.16, etcdctl: 3.6.16}
+          - {etcd: 3.7.5, etcdctl: 3.6.16} # etcdctl 3.7 has no recordings
       fail-fast: false
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
         with: {components: "clippy,rustfmt"}
       - uses: Swatinem/rust-cache@v2
-      - name: Allow the user namespaces that real etcd processes run in
-        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Install etcd, etcdctl and kubectl
-        run: |
-          tools=$RUNNER_TEMP/tools
-          mkdir "$tools"
-          url=https://github.com/etcd-io/etcd/releases/download/v${{ matrix.etcd }}
-          curl -fsSL "$url/etcd-v${{ matrix.etcd }}-linux-amd64.tar.gz" | tar xz --strip-components=1 -C "$tools"
-          curl -fsSL -o "$tools/kubectl" https://dl.k8s.io/release/v1.32.4/bin/linux/amd64/kubectl
-          chmod +x "$tools/kubectl"
-          "$tools/etcdctl" version
-          "$tools/kubectl" version --client
-          echo "ETCD_BIN=$tools/etcd" >>"$GITHUB_ENV"
-          echo "$tools" >>"$GITHUB_PATH"
+      - uses: ./.github/actions/test-tools
+        with:
+          etcd: ${{ matrix.etcd }}
+          etcdctl: ${{ matrix.etcdctl }}
       - uses: taiki-e/install-action@v2
         with: {tool: cargo-deny}
-      - name: Install promtool for the alert tests
-        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends prometheus
       - run: .ci/run
 
   build:
