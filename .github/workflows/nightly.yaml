@@ -90,6 +90,19 @@ jobs:
           target/release/model --sizes 4 --edits 1 --faults 0 --version 3.6.16
           target/release/model --sizes 5 --edits 0 --faults 1
 
+  # Debug assertions enable the standard library's checks of unsafe preconditions. Other builds omit them for speed.
+  debug-assertions:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    env:
+      CARGO_PROFILE_DEV_DEBUG_ASSERTIONS: "true"
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/rust
+      - uses: Swatinem/rust-cache@v2
+      - uses: ./.github/actions/test-tools
+      - run: cargo test --locked --workspace --no-fail-fast
+
   advisories:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
