@@ -8,34 +8,61 @@ on:
 permissions: {}
 
 jobs:
-  release:
+  # One job for each Cargo build in kind-config/static. They differ in target, features or flags, so they share little.
+  build:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    permissions: {contents: read}
+    strategy:
+      matrix:
+        architecture: [amd64, arm64]
+        programs: [operator, kubectl-etcd, scenarios simulator]
+    steps:
+      - uses: actions/checkout@v7
+        with: {persist-credentials: false}
+      - name: Check that the tag names the version in Cargo.toml
+        run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - uses: ./.github/actions/rust
+      - name: Install the arm64 cross compiler
+        if: matrix.architecture == 'arm64'
+        run: |
+          rustup target add aarch64-unknown-linux-gnu
+          sudo apt-get update && sudo apt-get install -y gcc-aarch64-linux-gnu
+      - name: Set the repository that kubectl-etcd links to
+        run: sed -i "s|^repository = .*|repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"|" Cargo.toml
+      - run: kind-config/static ${{ matrix.architecture }} programs/${{ matrix.architecture }} ${{ matrix.programs }}
+        env: {BUILD_COMMIT: "${{ github.sha }}"}
+      - uses: actions/upload-artifact@v7
+        with:
+          name: programs-${{ strategy.job-index }}
+          path: programs
+          retention-days: 7
+          overwrite: true
+
+  # Compiles nothing, so no dependency's build script runs with these permissions.
+  release:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
     permissions:
       contents: write # the release
       packages: write # image and chart
       id-token: write # signatures
       attestations: write # provenance
     env:
-      BUILD_COMMIT: ${{ github.sha }}
-      GH_TOKEN: ${{ github.token }}
       IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY || format('ghcr.io/{0}/etcd-operator', github.repository_owner) }}
       SYFT_CHECK_FOR_APP_UPDATE: "false"
     steps:
       - uses: actions/checkout@v7
-      - uses: ./.github/actions/rust
+        with: {persist-credentials: false}
+      - uses: actions/download-artifact@v8
+        with: {pattern: programs-*, path: programs, merge-multiple: true}
       - uses: sigstore/cosign-installer@v4.1.2 # there is no v4 tag
       - uses: anchore/sbom-action/download-syft@v0
-      - name: Install the arm64 cross compiler
-        run: |
-          rustup target add aarch64-unknown-linux-gnu
-          sudo apt-get update && sudo apt-get install -y gcc-aarch64-linux-gnu
-      - name: Set the repository that kubectl-etcd links to
-        run: sed -i "s|^repository = .*|repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"|" Cargo.toml
-      - name: Build the release files
+      - name: Assemble and sign the release files
         run: |
           version=${GITHUB_REF_NAME#v}
-          IMAGE_REPOSITORY=${IMAGE_REPOSITORY,,} kind-config/release "$version" release
+          PROGRAMS=programs IMAGE_REPOSITORY=${IMAGE_REPOSITORY,,} kind-config/release "$version" release
           cd release
           syft scan file:../Cargo.lock --source-name etcd-operator --source-version "$version" \
             -o "spdx-json=etcd-operator-$version.spdx.json"
@@ -72,3 +99,4 @@ jobs:
           push-to-registry: true
           create-storage-record: false # needs another permission, and works only in organizations
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes release/*
+        env: {GH_TOKEN: "${{ github.token }}"}
