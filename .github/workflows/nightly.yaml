@@ -119,3 +119,4 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - run: .ci/etcd-release
+        env: {GH_TOKEN: "${{ github.token }}"}
