@@ -21,7 +21,9 @@ jobs:
         with: {name: program, path: target/guided/scenarios, retention-days: 7, overwrite: true}
       # Chosen once, because all shards need the same first seed even if they start on different days.
       - id: seed
-        run: echo "seed=$(( $(date +%s) / 86400 * 1000000 ))" >>"$GITHUB_OUTPUT"
+        run: |
+          day=$(( $(date +%s) / 86400 ))
+          echo "seed=$(( day * 1000000 ))" >>"$GITHUB_OUTPUT"
 
   fuzz:
     needs: build
@@ -66,7 +68,9 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - uses: actions/setup-go@v7
         with: {go-version: stable, cache-dependency-path: chaos/porcupine/go.sum}
-      - run: SEED=$(( $(date +%s) / 86400 * 100 )) chaos/porcupine/cross-check
+      - run: |
+          day=$(( $(date +%s) / 86400 ))
+          SEED=$(( day * 100 )) chaos/porcupine/cross-check
       - if: failure()
         uses: actions/upload-artifact@v7
         with: {name: histories, path: target/release/porcupine-histories.jsonl}
