@@ -1,6 +1,8 @@
 # From another repository: `uses: OWNER/REPOSITORY/.github/actions/scenarios@REF`
 name: Scenarios
-description: Runs the scenarios, then saved failures, then fuzzing (`scenarios ci`).
+description: >-
+  Runs the scenarios, then saved failures, then fuzzing (`scenarios ci`). Saved failures are read from the workspace's
+  `scenarios/regressions` and from `found` in the output directory, if those exist.
 inputs:
   program:
     description: >-
@@ -26,7 +28,7 @@ inputs:
     description: Whether to shrink failing scenarios. Set it to false when the `merge` action follows.
     default: "true"
   out:
-    description: Output directory for the summary, reports and failing scenarios. Scenarios in its `found` subdirectory run first.
+    description: Output directory for the summary, reports and failing scenarios. Scenarios in its `found` subdirectory run before fuzzing.
     default: report
   artifact:
     description: Name of the artifact that the output directory is uploaded as. The shard is appended.
