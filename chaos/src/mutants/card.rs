@@ -59,7 +59,8 @@ pub fn median_scenarios_to_detect(scores: &[BugDetectionResult]) -> Option<u64> 
 }
 
 /// Renders a Markdown page that shows which deliberately injected bugs the tests detected. `total_bugs` includes the
-/// bugs that were not tested. The page names `command` as the way to regenerate it.
+/// bugs that were not tested. The page names `command` as the way to regenerate it. Its links are relative to
+/// `docs/reference`.
 #[must_use]
 pub fn render_score_card_markdown(
     scores: &[BugDetectionResult],
@@ -78,9 +79,9 @@ pub fn render_score_card_markdown(
     let mut page = format!(
         "# Score card\n\nThis page shows how well the harness detects known bugs (mutation \
          testing). Each row is the operator with one deliberately planted bug from \
-         [`chaos/src/mutants`](../chaos/src/mutants).\n\n- *scaling* says whether scaling \
+         [`chaos/src/mutants`](../../chaos/src/mutants).\n\n- *scaling* says whether scaling \
          1→3→5→3→1 without faults detects the bug.\n- *scenarios* is the number of generated \
-         scenarios needed to detect the bug, starting at seed 1. A scenario detects the bug if it \
+         scenarios needed to detect the bug. A scenario detects the bug if it \
          fails with the bug and passes without it. If only a built-in scenario file detected the \
          bug, the column links to that file instead.\n- *size* describes the smallest failing \
          scenario: 4 + 1 means four lines and one fault.\n- *seconds* is the wall-clock time for \
@@ -94,7 +95,7 @@ pub fn render_score_card_markdown(
     for score in scores {
         let walk = if score.by_walk { "yes" } else { "no" };
         let file = score.file.as_ref();
-        let file = file.map(|name| format!("[{name}](files/{name}.scenario)"));
+        let file = file.map(|name| format!("[{name}](../../scenarios/files/{name}.scenario)"));
         let seeds = score.seeds.map(|it| it.to_string()).or(file);
         let seeds = seeds.unwrap_or_else(|| "**not found**".to_owned());
         // Writing to a String cannot fail.

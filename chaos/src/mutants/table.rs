@@ -16,8 +16,7 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "voter-instead-of-learner",
         story: "adds members as voters instead of learners, so scaling from 1 to 2 loses quorum \
-                as soon as the second member is added. Seen in an earlier Go version of this \
-                operator and in etcd issue #3477",
+                as soon as the second member is added. Seen in etcd issue #3477",
         calls: &["MemberAdd"],
         // `MemberAddRequest.isLearner` is field 2.
         how: Message(|mut message| {
@@ -43,8 +42,7 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "remove-is-forgotten",
-        story: "deletes pods without removing their members from etcd. An earlier Go version of \
-                this operator did so when scaling from 3 to 1",
+        story: "deletes pods without removing their members from etcd",
         calls: &["MemberRemove"],
         how: PretendAfter(0),
     },
@@ -58,7 +56,7 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "frozen-initial-cluster",
         story: "omits one member from `initial-cluster`, so etcd fails with `member count is \
-                unequal`. Seen in an earlier Go version of this operator",
+                unequal`",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| rewrite_config_files(config, drop_last_initial_member)),
     },
@@ -95,8 +93,7 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "pod-before-member",
-        story: "scales up the StatefulSet before adding the member to etcd. An earlier Go version \
-                of this operator did so when scaling from 3 to 5",
+        story: "scales up the StatefulSet before adding the member to etcd",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| add_replicas(set, 1)),
     },
@@ -209,8 +206,7 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "ready-is-the-most",
         story: "reports the highest `readyReplicas` so far instead of the current number, so the \
-                status can report four ready members with only three pods. Seen in an earlier Go \
-                version of this operator",
+                status can report four ready members with only three pods",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, most| {
             let ready = &mut object["status"]["readyReplicas"];

@@ -20,10 +20,10 @@ use crate::{
     fuzz::{
         FuzzRunResult,
         failure::{fault_count, instruction_count},
-        generate, run_fuzz_scenario, run_with_planted_bug,
+        generate, run_fuzz_scenario, run_scenario_with_event_sink, run_with_planted_bug,
         shrink::shrink,
     },
-    report::Verdict,
+    report::{Verdict, run::RunOutcome},
     scenario::{Scenario, library, library::NamedScenario},
 };
 
@@ -34,6 +34,9 @@ const MAX_SHRINK_ATTEMPTS: u32 = 40;
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 const DEFAULT_SEED_COUNT: u64 = 30;
+
+/// Some failure messages quote the whole status, which is too long for a table cell.
+const MAX_FAILURE_MESSAGE_WORDS: usize = 40;
 
 pub(super) fn run(options: &PlantedBugsArgs) -> CommandResult<Verdict> {
     if !should_search_for_planted_bugs(options) {
@@ -124,6 +127,7 @@ struct Detection {
     scenario: Scenario,
     seed: u64,
     failed: FuzzRunResult,
+    description: String,
 }
 
 impl PlantedBugSearch {
@@ -163,14 +167,13 @@ impl PlantedBugSearch {
         // Prefer the scaling scenario: it has no faults, so it is already small.
         let detection = by_walk.or(by_seed).or(by_file);
         let smallest = detection.as_ref().map(|detection| shrink_failing_scenario(detection, bug));
-        let symptom = detection.map(|detection| detection.failed.symptom);
         BugDetectionResult {
             name: bug.name,
             story: bug.story,
             by_walk: found_by_walk,
             file,
             seeds,
-            symptom: symptom.map_or(String::new(), |it| format!("{}: {}", it.verdict, it.what)),
+            symptom: detection.map(|detection| detection.description).unwrap_or_default(),
             lines: smallest.as_ref().map_or(0, instruction_count),
             faults: smallest.as_ref().map_or(0, fault_count),
             seconds,
@@ -179,16 +182,34 @@ impl PlantedBugSearch {
 
     fn try_detect(&mut self, bug: &'static PlantedBug, scenario_id: u64) -> Option<Detection> {
         let (scenario, seed) = (self.scenario_by_id(scenario_id), seed_for_scenario(scenario_id));
-        let failed = run_with_planted_bug(&scenario, seed, Some(bug));
+        let (failed, ran) = run_scenario_with_event_sink(&scenario, seed, Some(bug), &mut drop);
         let has_failed = Verdict::FAILED.contains(&failed.verdict());
         let bad = has_failed && self.passes_without_bug(scenario_id, &scenario);
-        bad.then_some(Detection { scenario, seed, failed })
+        bad.then(|| Detection {
+            scenario,
+            seed,
+            failed,
+            description: describe_failure(&ran.outcome),
+        })
     }
 
     fn passes_without_bug(&mut self, scenario_id: u64, scenario: &Scenario) -> bool {
         let passes = || run_fuzz_scenario(scenario, seed_for_scenario(scenario_id)).passed();
         *self.passes.entry(scenario_id).or_insert_with(passes)
     }
+}
+
+/// Returns the verdict, followed by the violated rule or else the failure message. Unlike [`FuzzRunResult::symptom`],
+/// it keeps the message's numbers and member names.
+fn describe_failure(outcome: &RunOutcome) -> String {
+    let rule = outcome.violations.first().map(|violation| violation.invariant);
+    let message = rule.or(outcome.unmet.as_deref()).or(outcome.reason.as_deref());
+    let mut words: Vec<&str> = message.unwrap_or_default().split_whitespace().collect();
+    if words.len() > MAX_FAILURE_MESSAGE_WORDS {
+        words.truncate(MAX_FAILURE_MESSAGE_WORDS);
+        words.push("…");
+    }
+    format!("{}: {}", outcome.verdict, words.join(" "))
 }
 
 fn seed_for_scenario(scenario_id: u64) -> u64 {
@@ -221,6 +242,17 @@ fn print_summary(options: &PlantedBugsArgs, scores: &[BugDetectionResult]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::run::RunOutcomeWithTrace;
+
+    #[test]
+    fn a_failure_description_keeps_numbers_and_cuts_long_messages() {
+        let mut outcome = RunOutcomeWithTrace::from_crash("a ".repeat(99), Duration::ZERO).outcome;
+        outcome.verdict = Verdict::Liveness;
+        let cut = format!("liveness: {}…", "a ".repeat(MAX_FAILURE_MESSAGE_WORDS));
+        assert_eq!(describe_failure(&outcome), cut);
+        outcome.unmet = Some("the pod count is 2 instead of 3".to_owned());
+        assert_eq!(describe_failure(&outcome), "liveness: the pod count is 2 instead of 3");
+    }
 
     #[test]
     fn named_bugs_are_split_between_shards() {
