@@ -1,4 +1,5 @@
 # Member certificates issued by cert-manager. If you already have an issuer, you need only the EtcdCluster.
+# Requires a real cert-manager: the simulator has no self-signed Issuers.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
