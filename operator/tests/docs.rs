@@ -1,4 +1,5 @@
-//! Tests that documentation links resolve, and that every alert and condition reason has a runbook section.
+//! Tests that documentation links resolve, that the index is complete, and that every alert and condition reason has a
+//! runbook section.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,19 +17,26 @@ fn read_file(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Returns the Markdown pages directly in `folder`.
-fn pages_in(folder: &str) -> Vec<PathBuf> {
+/// Returns the Markdown pages directly in `folder`, which is absolute or relative to the repository root.
+fn pages_in(folder: impl AsRef<Path>) -> Vec<PathBuf> {
     let files = fs::read_dir(repository_root().join(folder)).expect("a folder");
     let files = files.map(|file| file.expect("a file").path());
     files.filter(|path| path.extension().is_some_and(|it| it == "md")).collect()
 }
 
+/// Returns the files and folders directly in `docs`.
+fn docs_entries() -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(repository_root().join("docs")).expect("a folder");
+    entries.map(|entry| entry.expect("an entry").path())
+}
+
 fn manual_pages() -> Vec<PathBuf> {
-    ["docs/harness", "docs/operator", "docs/runbooks", "docs/reference"].map(pages_in).concat()
+    docs_entries().filter(|path| path.is_dir()).flat_map(pages_in).collect()
 }
 
 fn markdown_pages() -> Vec<PathBuf> {
-    let others = [".", "docs", "examples", "scenarios", "model", "benches"].map(pages_in);
+    let others =
+        [".", "docs", "examples", "scenarios", "model", "benches", "kind-config"].map(pages_in);
     [manual_pages(), others.concat()].concat()
 }
 
@@ -79,12 +87,21 @@ fn backticked_words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn the_readme_links_to_every_page() {
-    let readme = read_file(&repository_root().join("README.md"));
+fn the_index_links_to_every_page() {
+    assert!(read_file(&repository_root().join("README.md")).contains("](docs/README.md)"));
+    let docs = repository_root().join("docs");
+    let index = read_file(&docs.join("README.md"));
     for page in manual_pages() {
-        let path = page.strip_prefix(repository_root()).expect("a page of this repository");
-        assert!(readme.contains(&format!("]({})", path.display())), "{}", path.display());
+        let path = page.strip_prefix(&docs).expect("a page of the manual");
+        assert!(index.contains(&format!("]({})", path.display())), "{}", path.display());
     }
+}
+
+/// The loose files are the index, and redirects for the links in released alerts and messages.
+#[test]
+fn docs_has_at_most_four_loose_files() {
+    let files: Vec<PathBuf> = docs_entries().filter(|path| path.is_file()).collect();
+    assert!(files.len() <= 4, "put new pages in a subfolder of docs: {files:?}");
 }
 
 #[test]
