@@ -3,6 +3,7 @@
 //! Invariants: apart from tokio's clock, these dependencies are the operator's only access to the outside world.
 
 pub mod http_get;
+pub(crate) mod http_server;
 
 use std::{fmt, future::Future, io::ErrorKind, pin::Pin, sync::Arc, time::Duration};
 

@@ -24,6 +24,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
+pub use crate::backend::http_server::PROMETHEUS_CONTENT_TYPE;
 use crate::{
     api::{EtcdCluster, EtcdClusterStatus},
     cluster::identity::ClusterKey,
@@ -37,9 +38,6 @@ use clusters::ClusterMetricsCollector;
 use controllers::QueueAndCacheMetricsCollector;
 pub(crate) use controllers::{CacheSyncState, QueueGauges};
 pub use requests::CountRequestsLayer;
-
-/// Content type of the output of [`Metrics::encode_text`].
-pub const PROMETHEUS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The operator's overall state, as reported by `/readyz`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]

@@ -3,14 +3,23 @@
 //! The archiver is ready while the backup store lags the cluster by at most three upload intervals.
 
 use std::{
+    fmt,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use http::StatusCode;
+use prometheus_client::{
+    encoding::prometheus_text,
+    metrics::{counter::ConstCounter, gauge::ConstGauge},
+    registry::Registry,
+};
 use tokio::time::Instant;
 
-use crate::agent::LAST_ARCHIVED_REVISION_METRIC;
+use crate::{
+    agent::LAST_ARCHIVED_REVISION_METRIC,
+    backend::http_server::{METRICS_PATH, metrics_response},
+};
 
 /// The archiver stays ready while its uploads lag by less than this, however short the upload interval is. This keeps
 /// brief delays from failing the readiness probe.
@@ -28,6 +37,30 @@ struct ArchiveProgress {
     has_saved: bool,
     revision: i64,
     bytes: u64,
+}
+
+impl ArchiveProgress {
+    fn encode_metrics(&self) -> Result<String, fmt::Error> {
+        let mut registry = Registry::default();
+        registry.register(
+            "etcd_backup_unsaved_seconds",
+            "Seconds since the backup store last had all of the cluster's writes",
+            ConstGauge::new(self.at.elapsed().as_secs()),
+        );
+        registry.register(
+            LAST_ARCHIVED_REVISION_METRIC,
+            "The highest revision that can be restored",
+            ConstGauge::new(self.revision),
+        );
+        registry.register(
+            "etcd_backup_stored_bytes",
+            "Bytes that this archiver has uploaded",
+            ConstCounter::new(self.bytes),
+        );
+        let mut text = String::new();
+        prometheus_text::encode(&mut text, &registry)?;
+        Ok(text)
+    }
 }
 
 impl ArchiverHealth {
@@ -59,18 +92,7 @@ impl ArchiverHealth {
                 StatusCode::SERVICE_UNAVAILABLE,
                 format!("no writes have been backed up for {unsaved:.0?}\n"),
             ),
-            "/metrics" => {
-                let seconds = unsaved.as_secs();
-                let ArchiveProgress { revision, bytes, .. } = *saved;
-                let metrics = [
-                    ("etcd_backup_unsaved_seconds", "gauge", seconds),
-                    (LAST_ARCHIVED_REVISION_METRIC, "gauge", revision.unsigned_abs()),
-                    ("etcd_backup_stored_bytes_total", "counter", bytes),
-                ];
-                let lines = metrics
-                    .map(|(name, kind, value)| format!("# TYPE {name} {kind}\n{name} {value}\n"));
-                (StatusCode::OK, lines.concat())
-            }
+            METRICS_PATH => metrics_response(saved.encode_metrics()),
             _ => (StatusCode::NOT_FOUND, "not found; available paths: /readyz, /metrics\n".into()),
         }
     }
@@ -78,7 +100,10 @@ impl ArchiverHealth {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
     use super::*;
+    use crate::agent::serve_http_connection;
 
     #[tokio::test(start_paused = true)]
     async fn ready_until_three_intervals_are_missed() {
@@ -95,5 +120,26 @@ mod tests {
         }
         tokio::time::advance(Duration::from_secs(1)).await;
         assert!(!is_ready());
+    }
+
+    /// Prometheus 3 rejects a response without a content type.
+    #[tokio::test(start_paused = true)]
+    async fn metrics_are_served_with_their_types_and_content_type() {
+        let health = ArchiverHealth::new(Duration::from_secs(10));
+        health.record_progress(1_797_000_000_000_001, 5000);
+        let (mut client, server) = tokio::io::duplex(4096);
+        client.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").await.expect("a request");
+        serve_http_connection(server, Arc::new(move |path| health.handle_request(path))).await;
+        let mut response = String::new();
+        client.read_to_string(&mut response).await.expect("a response");
+        for line in [
+            "content-type: text/plain; version=0.0.4; charset=utf-8",
+            "# TYPE etcd_backup_saved_revision gauge",
+            "etcd_backup_saved_revision 1797000000000001",
+            "# TYPE etcd_backup_stored_bytes_total counter",
+            "etcd_backup_stored_bytes_total 5000",
+        ] {
+            assert!(response.lines().any(|it| it == line), "no `{line}` in {response}");
+        }
     }
 }
