@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "42"
+    etcd.etcd.io/crd-revision: "43"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -811,7 +811,7 @@ spec:
                     description: |-
                       Space quota of the database in bytes. etcd rejects writes while the database exceeds it. The default depends on
                       the volume size, leaving room for the WAL and a second copy of the database: 256 MiB for a 1 GiB volume, and
-                      (size - 512 MiB) / 2 for larger ones. More than 8 GiB is not recommended. A number.
+                      (size - 512 MiB) / 2 for larger ones, up to 8 GiB. More than 8 GiB is not recommended. A number.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   snapshotCount:

@@ -20,7 +20,7 @@ pub(crate) const MAX_ELECTION_TIMEOUT_MS: i64 = 10_000;
 pub struct EtcdOptions {
     /// Space quota of the database in bytes. etcd rejects writes while the database exceeds it. The default depends on
     /// the volume size, leaving room for the WAL and a second copy of the database: 256 MiB for a 1 GiB volume, and
-    /// (size - 512 MiB) / 2 for larger ones. More than 8 GiB is not recommended.
+    /// (size - 512 MiB) / 2 for larger ones, up to 8 GiB. More than 8 GiB is not recommended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1_048_576, max = 107_374_182_400_i64))]
     pub quota_backend_bytes: Option<i64>,
