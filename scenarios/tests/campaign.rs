@@ -193,6 +193,27 @@ fn ci_skips_no_saved_failure_file() {
 }
 
 #[test]
+fn ci_runs_the_regression_tests_and_honours_their_known_failures() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let root = folder.path();
+    let fails =
+        format!("{WAIT_ONLY_SCENARIO}  create the cluster\n  expect 1 member within 100ms\n");
+    write_file(root, "scenarios/regressions/slow-start.scenario", &fails);
+    let (told, code) = run_with_scenario_file(root, "ci a.scenario --for 1ms");
+    let summary = read_file(root, "report/summary.md");
+    assert!(code == Some(2) && summary.starts_with("### 1 of 2 scenario files"), "{told}{summary}");
+    assert!(summary.contains("slow-start"), "{summary}");
+
+    write_file(root, "known/fuzz-7.scenario", &format!("known to fail: \"slow\"\n{fails}"));
+    let (told, _) = run_with_scenario_file(root, "ci a.scenario --for 1ms --regressions known");
+    assert!(told.contains("known/fuzz-7.scenario fails as expected: slow"), "{told}");
+    assert!(!read_file(root, "report/scenarios.xml").contains("<failure"));
+
+    let (told, code) = run_with_scenario_file(root, "ci a.scenario --regressions typo");
+    assert!(code == Some(64) && told.contains("`typo`"), "{told}");
+}
+
+#[test]
 fn reports_state_that_nothing_was_tested() {
     let folder = tempfile::tempdir().expect("a folder");
     let (told, code) = run_with_scenario_file(folder.path(), "ci a.scenario --shard 2/2 --for 1ms");

@@ -91,9 +91,10 @@ fn a_rejected_spec_does_not_have_to_change_the_size() {
 
 #[test]
 fn the_track_record_lists_exactly_the_known_failures() {
-    let files = fs::read_dir(workspace_root().join("report/found")).expect("the saved scenarios");
+    let files =
+        fs::read_dir(workspace_root().join("scenarios/regressions")).expect("the saved scenarios");
     let known: BTreeSet<PathBuf> = files
-        .map(|file| Path::new("report/found").join(file.expect("a file").file_name()))
+        .map(|file| Path::new("scenarios/regressions").join(file.expect("a file").file_name()))
         .filter(|path| read_workspace_file(&path.to_string_lossy()).contains("\nknown to fail: "))
         .collect();
     let page = read_workspace_file("docs/reference/test-results.md");

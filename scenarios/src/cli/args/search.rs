@@ -91,6 +91,9 @@ pub struct FuzzArgs {
     /// Run as a campaign's worker process, reading tasks from standard input.
     #[arg(long, hide = true)]
     pub worker: bool,
+    /// The regression tests of `scenarios ci`, whose `known to fail` lines apply to this campaign.
+    #[arg(skip)]
+    pub regressions: Vec<PathBuf>,
 }
 
 impl FuzzArgs {
@@ -163,6 +166,9 @@ pub struct CiArgs {
     /// The directory for the summary, the reports and the failing scenarios.
     #[arg(long, default_value = "report", value_name = "FOLDER")]
     pub out: PathBuf,
+    /// The directory of regression tests, which run after the scenarios. Defaults to scenarios/regressions, if it exists.
+    #[arg(long, value_name = "FOLDER")]
+    pub regressions: Option<PathBuf>,
     /// The scenario generator. The default is `mixed`.
     #[arg(long, value_enum)]
     pub generator: Option<ScenarioGeneratorKind>,

@@ -5,7 +5,7 @@
 use std::{
     fs::{self, OpenOptions},
     io::{ErrorKind, Write},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use super::{CommandError, CommandResult, bad_input_error, fuzz, run, save_report};
@@ -21,10 +21,12 @@ use crate::{
 /// The environment variable in which GitHub Actions passes the path of the job summary.
 const JOB_SUMMARY_ENV: &str = "GITHUB_STEP_SUMMARY";
 
+const DEFAULT_REGRESSIONS_FOLDER: &str = "scenarios/regressions";
+
 pub(super) fn run_ci(options: &CiArgs) -> CommandResult<Verdict> {
     let (scenarios, campaign_options) = split_into_run_and_fuzz_args(options)?;
     remove_old_shard_result(options)?;
-    let reports = run::run_scenarios(&scenarios)?;
+    let reports = run::run_with_regressions(&scenarios, &campaign_options.regressions)?;
     let verdict = json::overall_verdict(&reports);
     println!("\nfuzzing for {}:", options.lasting);
     let suite = Some(ScenarioSuiteResult::from_reports(&reports));
@@ -93,13 +95,31 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> CommandResult<(RunArgs, Fuz
     match (parse_command(run)?, parse_command(fuzz)?) {
         (Command::Run(run), Command::Fuzz(fuzz)) => {
             let CiArgs { no_shrink, require_coverage, generator, .. } = *options;
-            Ok((run, FuzzArgs { no_shrink, require_coverage, generator, ..fuzz }))
+            let regressions = regression_files(options.regressions.as_deref())?;
+            Ok((run, FuzzArgs { no_shrink, require_coverage, generator, regressions, ..fuzz }))
         }
         _ => Err(bad_input_error(
             "internal error: failed to convert the options of `scenarios ci` into \
          `run` and `fuzz` commands. Report this as a bug",
         )),
     }
+}
+
+/// Returns the scenario files in `folder`, in the same order on every shard. Only the default folder may be missing.
+fn regression_files(folder: Option<&Path>) -> CommandResult<Vec<PathBuf>> {
+    let path = folder.unwrap_or(Path::new(DEFAULT_REGRESSIONS_FOLDER));
+    if let Err(error) = fs::read_dir(path)
+        && (folder.is_some() || path.is_dir())
+    {
+        return Err(bad_input_error(format!(
+            "failed to read the regression tests in `{}`: {error}. Set --regressions to a \
+             directory of .scenario files",
+            path.display()
+        )));
+    }
+    let mut files: Vec<PathBuf> = fuzz::scenario_files_in(path).collect();
+    files.sort();
+    Ok(files)
 }
 
 pub(super) fn parse_command(args: Vec<String>) -> CommandResult<Command> {

@@ -5,6 +5,7 @@
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
+    path::PathBuf,
     sync::Arc,
 };
 
@@ -52,12 +53,25 @@ pub(super) fn finish_runs(options: &RunArgs, reports: &[Report]) -> CommandResul
 }
 
 pub(super) fn run_scenarios(options: &RunArgs) -> CommandResult<Vec<Report>> {
+    run_with_regressions(options, &[])
+}
+
+/// Runs the scenarios that `options` names, and then the files `regressions`. `--strict` does not apply to those,
+/// because a generated scenario may schedule a fault that never triggers.
+pub(super) fn run_with_regressions(
+    options: &RunArgs,
+    regressions: &[PathBuf],
+) -> CommandResult<Vec<Report>> {
+    let regressions = regressions.iter().map(|path| library::find(&path.to_string_lossy()));
+    let regressions = regressions.collect::<Result<Vec<_>, _>>()?;
     let mut entries =
         if options.all { library::all_built_in()? } else { load_scenarios(&options.scenarios)? };
     validate_options(options)?;
     let adapter = adapter_setup::adapter_for_run(options)?;
     let not_offered = adapter_setup::retain_supported_scenarios(adapter.as_deref(), &mut entries)?;
-    let runs = options.shard.select_shard_items(plan_runs(options, &entries)?);
+    let mut runs = plan_runs(options, &entries, options.strict)?;
+    runs.extend(plan_runs(options, &regressions, false)?);
+    let runs = options.shard.select_shard_items(runs);
     let mut outputs = RunOutputWriter::new(options, runs.len() > 1)?;
     if runs.is_empty() {
         eprintln!(
@@ -109,12 +123,14 @@ struct PlannedRun<'a> {
     entry: &'a NamedScenario,
     seed: u64,
     planted: Option<&'static PlantedBug>,
+    is_strict: bool,
 }
 
 /// Returns a run for each scenario and seed. Command-line options override the scenario file's seed and planted bug.
 fn plan_runs<'a>(
     options: &RunArgs,
     entries: &'a [NamedScenario],
+    is_strict: bool,
 ) -> CommandResult<Vec<PlannedRun<'a>>> {
     let mut runs = Vec::new();
     for entry in entries {
@@ -126,7 +142,7 @@ fn plan_runs<'a>(
             return Err(CommandError::BadInput(text.to_owned()));
         }
         let seeds = first..=first.saturating_add(options.seeds - 1);
-        runs.extend(seeds.map(|seed| PlannedRun { entry, seed, planted }));
+        runs.extend(seeds.map(|seed| PlannedRun { entry, seed, planted, is_strict }));
     }
     Ok(runs)
 }
@@ -193,7 +209,7 @@ fn execute_run(
     planned: &PlannedRun<'_>,
     reporter: &mut dyn RunReporter,
 ) -> CommandResult<FinishedRun> {
-    let PlannedRun { entry, seed, planted } = *planned;
+    let PlannedRun { entry, seed, planted, is_strict } = *planned;
     let (mut scenario, left_out) =
         adapter_setup::adapt_scenario(options, adapter.map(|it| &**it), &entry.scenario)?;
     let only = world.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
@@ -230,7 +246,7 @@ fn execute_run(
     let trace = std::mem::take(&mut ran.trace);
     let histories = std::mem::take(&mut ran.outcome.histories);
     let report = recording.build_report(subject, ran, wall);
-    let report = if options.strict { report.fail_if_anything_untested() } else { report };
+    let report = if is_strict { report.fail_if_anything_untested() } else { report };
     let report = report.with_known_failure(scenario.run_as.known.as_deref());
     reporter.end(&report);
     Ok(FinishedRun { report, scenario, recording, trace, histories })
@@ -241,7 +257,7 @@ fn build_run_parameters(
     planned: &PlannedRun<'_>,
     etcd_version: &str,
 ) -> RunParameters {
-    let PlannedRun { entry, seed, planted } = *planned;
+    let PlannedRun { entry, seed, planted, is_strict } = *planned;
     let mut args: Vec<String> = ["scenarios", "run", &entry.name].map(str::to_owned).into();
     let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);
     option("--world", options.world.name().to_owned());
@@ -255,7 +271,7 @@ fn build_run_parameters(
     if let Some(bug) = planted {
         option("--planted", bug.name.to_owned());
     }
-    if options.strict {
+    if is_strict {
         args.push("--strict".to_owned());
     }
     args.extend(options.kube.to_arguments());

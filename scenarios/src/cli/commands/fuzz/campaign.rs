@@ -78,7 +78,7 @@ impl<'a> FuzzCampaign<'a> {
             texts: BTreeMap::new(),
             files: BTreeMap::new(),
             known: Vec::new(),
-            saved_failures: SavedFailures::load(&options.out),
+            saved_failures: SavedFailures::load(&options.out, &options.regressions),
             state: FuzzShardState::Running,
             began,
             took: None,

@@ -38,7 +38,7 @@ pub(in crate::cli::commands) fn unloadable_scenario_files(folder: &Path) -> BTre
     scenario_files_in(folder).filter(|path| !is_loaded(path)).collect()
 }
 
-fn scenario_files_in(folder: &Path) -> impl Iterator<Item = PathBuf> {
+pub(in crate::cli::commands) fn scenario_files_in(folder: &Path) -> impl Iterator<Item = PathBuf> {
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
     files.filter(|path| path.extension().is_some_and(|it| it == "scenario"))
 }
@@ -54,10 +54,11 @@ fn read_scenario(path: &Path) -> Option<Scenario> {
 
 impl SavedFailures {
     /// Loads the saved scenarios in `folder`. Warns about and skips a `fuzz-SEED.scenario` file that cannot be parsed.
-    pub(super) fn load(folder: &Path) -> Self {
+    /// The caller runs `regressions`, so only those marked `known to fail` are loaded.
+    pub(super) fn load(folder: &Path, regressions: &[PathBuf]) -> Self {
         let mut saved = Self::default();
-        for path in scenario_files_in(folder).collect::<BTreeSet<_>>() {
-            let named_seed = seed_from_file_name(&path);
+        for path in scenario_files_in(folder).chain(regressions.to_vec()).collect::<BTreeSet<_>>() {
+            let named_seed = seed_from_file_name(&path).filter(|_| !regressions.contains(&path));
             let Some(scenario) = read_scenario(&path) else {
                 if named_seed.is_some() {
                     eprintln!("skipping an unreadable scenario file: {}", path.display());
