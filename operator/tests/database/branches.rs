@@ -5,7 +5,9 @@ use bytes::Bytes;
 use operator::database::{DatabaseWriter, Revision, RewriteOptions};
 
 use super::{
-    member::{EtcdProcess, download_snapshot, free_port, installed_releases},
+    member::{
+        EtcdProcess, download_snapshot, free_port, installed_releases, releases_with_etcdutl,
+    },
     open_in_memory, rewrite_in_memory,
 };
 use crate::{
@@ -72,7 +74,7 @@ fn no_branch_page_has_a_single_child_with_oversized_keys() {
 
 #[tokio::test]
 async fn etcd_compacts_the_last_leaf_and_restarts() {
-    for release in installed_releases().into_iter().filter(|it| it.etcdutl.is_some()) {
+    for release in releases_with_etcdutl() {
         let folder = tempfile::tempdir().expect("a folder");
         let (port, peer) = (free_port(), free_port());
         let member = EtcdProcess::start(&release, &folder.path().join("first"), port, peer).await;

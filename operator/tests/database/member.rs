@@ -26,15 +26,31 @@ pub fn installed_releases() -> Vec<EtcdBinaries> {
         ("3.7", "ETCD_BIN_3_7", "ETCDUTL_BIN_3_7"),
     ];
     let found = named.into_iter().filter_map(|(name, etcd, etcdutl)| {
-        let etcd = env::var_os(etcd)?.into();
-        let etcdutl = env::var_os(etcdutl).map(PathBuf::from);
+        let etcd = PathBuf::from(env::var_os(etcd)?);
+        let etcdutl = env::var_os(etcdutl).map(PathBuf::from).or_else(|| etcdutl_beside(&etcd));
         Some(EtcdBinaries { name, etcd, etcdutl })
     });
     let found: Vec<EtcdBinaries> = found.collect();
     if found.is_empty() {
-        println!("ETCD_BIN is not set: testing against recordings only");
+        println!("skipped: ETCD_BIN is not set");
     }
     found
+}
+
+/// Returns the `etcdutl` in the folder of `etcd`, with the same suffix: `etcdutl-3.6` for `etcd-3.6`.
+fn etcdutl_beside(etcd: &Path) -> Option<PathBuf> {
+    let suffix = etcd.file_name()?.to_str()?.strip_prefix("etcd")?;
+    Some(etcd.with_file_name(format!("etcdutl{suffix}"))).filter(|it| it.is_file())
+}
+
+/// Returns the installed releases that can restore a snapshot, and reports the others as skipped.
+pub fn releases_with_etcdutl() -> Vec<EtcdBinaries> {
+    let (with, without): (Vec<_>, Vec<_>) =
+        installed_releases().into_iter().partition(|it| it.etcdutl.is_some());
+    for release in without {
+        println!("skipped: there is no etcdutl beside {}", release.etcd.display());
+    }
+    with
 }
 
 pub struct EtcdProcess {

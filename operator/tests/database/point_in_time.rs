@@ -7,7 +7,7 @@ use object_store::{ObjectStoreExt, path::Path};
 use operator::database::{Database, hash_kv};
 
 use super::{
-    member::{EtcdBinaries, EtcdProcess, free_port, installed_releases},
+    member::{EtcdBinaries, EtcdProcess, free_port, installed_releases, releases_with_etcdutl},
     stores::{AgentFixture, back_up},
 };
 use crate::{
@@ -104,7 +104,7 @@ async fn build_archived_cluster(release: &EtcdBinaries, data: &std::path::Path) 
 
 #[tokio::test]
 async fn each_restore_target_matches_the_original_state() {
-    for release in installed_releases().into_iter().filter(|it| it.etcdutl.is_some()) {
+    for release in releases_with_etcdutl() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut life = build_archived_cluster(&release, &folder.path().join("data")).await;
         let (folders, last) = (&life.folders, life.noted.last().expect("a checkpoint"));

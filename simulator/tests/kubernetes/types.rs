@@ -19,7 +19,7 @@ type Schemas = BTreeMap<String, Value>;
 #[test]
 fn the_types_of_built_in_kinds_are_those_of_a_real_server() {
     let Some(server) = Server::asked_for(false) else {
-        println!("types: skipped the comparison with a real API server: {}", crate::HOW);
+        println!("skipped: {}", crate::HOW);
         return;
     };
     let file = "kubernetes/src/schema/types/kubernetes-1.34.json";
