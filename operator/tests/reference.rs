@@ -1,6 +1,6 @@
 //! Checks that `docs/reference/` lists every CRD field and condition reason, and that no released interface is removed.
 //!
-//! After changing a field, run `RECORD=1 cargo test --workspace --test reference`.
+//! After changing a field, run `RECORD=1 cargo test --workspace --test integration reference::`.
 
 use std::{fs, path::PathBuf, process::Command};
 

@@ -196,6 +196,7 @@ fn start_s3_with_tls(program: &Path, folder: &Path) -> TestStore {
 
     let mut roots = RootCertStore::empty();
     roots.add(own.der().clone()).expect("a valid CA certificate");
+    #[expect(deprecated, reason = "the operator uses ring too")]
     let config = ClientConfig::builder_with_provider(Arc::new(provider::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")

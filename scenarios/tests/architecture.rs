@@ -1,6 +1,7 @@
 //! Checks that each module depends only on modules in lower layers of the diagrams in `ARCHITECTURE.md`, and that
 //! no files import each other in a cycle.
 
+#[path = "import_cycles/mod.rs"]
 mod import_cycles;
 
 use std::{

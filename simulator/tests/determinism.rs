@@ -1,5 +1,7 @@
 //! The same seed gives the same run, in this process and in any other.
 
+#![allow(deprecated)]
+
 use std::{
     collections::{BTreeSet, HashMap, HashSet, hash_map::RandomState},
     hash::BuildHasher,

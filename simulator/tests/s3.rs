@@ -1,7 +1,7 @@
 //! Compares the simulated S3 server with the responses of moto 5.2.5, recorded in `tests/s3/recorded.txt`.
 //!
 //! To record them again, start a server with an empty bucket named `backups` and run `RECORD=127.0.0.1:5000 cargo test
-//! -p simulator --test s3`.
+//! --workspace --test integration s3::`.
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Uri, header::RANGE};

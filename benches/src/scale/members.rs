@@ -210,6 +210,7 @@ fn tls_config(secret: Secret) -> Option<ServerConfig> {
     let key = PrivateKeyDer::from_pem_slice(&data.get("tls.key")?.0).ok()?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates("client-ca.crt")?);
+    #[expect(deprecated, reason = "the operator uses ring too")]
     let provider = Arc::new(ring::default_provider());
     let verifier =
         WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));

@@ -11,7 +11,6 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, date_time_ymd,
 };
 use rustls::{
-    crypto::ring,
     pki_types::{PrivateKeyDer, pem::PemObject},
     sign::CertifiedKey,
 };
@@ -22,6 +21,7 @@ use super::{
         ca_common_name_suffix, cluster_name_from_ca, expiry_time, has_ed25519_key,
         is_chain_signed_by, parse_chain, validity_start_time,
     },
+    crypto_provider,
     signing_key::CaSigningKey,
 };
 
@@ -46,7 +46,7 @@ impl CertKeyPair {
     pub fn is_well_formed(&self) -> bool {
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).ok();
         let chain = parse_chain(&self.certificate).ok();
-        let provider = ring::default_provider();
+        let provider = crypto_provider();
         let both = key.zip(chain);
         both.is_some_and(|(key, chain)| CertifiedKey::from_der(chain, key, &provider).is_ok())
     }

@@ -8,7 +8,6 @@ use jiff::Timestamp;
 use rustls::{
     RootCertStore,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier},
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
     sign::CertifiedKey,
 };
@@ -18,7 +17,7 @@ use x509_parser::{
     parse_x509_certificate,
 };
 
-use super::{CertKeyPair, TlsError, hex};
+use super::{CertKeyPair, TlsError, crypto_provider, hex};
 
 /// A server certificate that comes from the user or cert-manager, instead of being issued by the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +53,7 @@ impl ExternalCertificate {
 
     /// Checks that the certificate matches its key, chains to a trusted CA, and is valid at `now` for one of `names`.
     pub fn validate_for_names(&self, names: &[String], now: Timestamp) -> Result<(), TlsError> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(crypto_provider());
         let chain = parse_chain(&self.server.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(self.server.key.as_bytes());
         let key = key.map_err(|_| {

@@ -13,7 +13,6 @@ use hyper_util::rt::TokioIo;
 use rustls::{
     ClientConfig,
     client::Resumption,
-    crypto::ring,
     pki_types::{PrivateKeyDer, ServerName, pem::PemObject},
     version::{TLS12, TLS13},
 };
@@ -27,6 +26,7 @@ use tower::{Service, service_fn};
 use super::{
     CertKeyPair, PresentedCertificate, TlsError,
     certificate::{build_root_store, first_name_covered_by_cert, parse_chain},
+    crypto_provider,
 };
 
 /// The TLS configuration for connecting to the members of one cluster.
@@ -99,7 +99,7 @@ impl TlsClient {
     ) -> Result<Self, TlsError> {
         let invalid =
             |error: rustls::Error| TlsError::Unsound(format!("the TLS setup failed ({error})"));
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ClientConfig::builder_with_provider(Arc::new(crypto_provider()))
             // A member with `tls-max-version: TLS1.2` rejects TLS 1.3.
             .with_protocol_versions(&[&TLS13, &TLS12])
             .map_err(invalid)?
@@ -191,12 +191,11 @@ mod tests {
         let issued =
             rcgen::generate_simple_self_signed(["demo".to_owned()]).expect("a certificate");
         let key = PrivateKeyDer::try_from(issued.signing_key.serialize_der()).expect("a key");
-        let config =
-            rustls::ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
-                .with_protocol_versions(&[&TLS12])
-                .and_then(|it| {
-                    it.with_no_client_auth().with_single_cert(vec![issued.cert.der().clone()], key)
-                });
+        let config = rustls::ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
+            .with_protocol_versions(&[&TLS12])
+            .and_then(|it| {
+                it.with_no_client_auth().with_single_cert(vec![issued.cert.der().clone()], key)
+            });
         let member = tokio_rustls::TlsAcceptor::from(Arc::new(config.expect("a server")));
         let client = TlsClient::new(&[issued.cert.pem()], None, "demo").expect("a client");
         let (near, far) = tokio::io::duplex(1 << 16);

@@ -15,6 +15,7 @@ mod interleavings;
 mod join;
 #[cfg(test)]
 mod legacy_fixtures;
+mod provider;
 mod signing_key;
 mod state;
 
@@ -28,6 +29,7 @@ pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, sp
 pub use client::TlsClient;
 pub use join::{CaCertsOfJoinedCluster, ExternalMemberAccess, PasswordLogin};
 pub(crate) use join::{InvalidJoinSecret, JoinCredentials};
+pub(crate) use provider::crypto_provider;
 pub use state::{Certificates, CertificatesState};
 
 /// The former name of [`ExternalCertificate`].

@@ -1,8 +1,8 @@
 //! Tests reading, hashing and rewriting etcd database files against real etcd.
 //!
 //! Recorded snapshots and `HashKV` results let the basic tests run without etcd; the others are skipped if it is
-//! missing. `ETCD_BIN`, `ETCD_BIN_3_6`, `ETCDUTL_BIN` and `ETCDUTL_BIN_3_6` name the binaries. `RECORD=1` updates the
-//! recordings.
+//! missing. `ETCD_BIN`, `ETCD_BIN_3_6` and `ETCD_BIN_3_7` name the binaries. `etcdutl` is beside each, or in
+//! `ETCDUTL_BIN` with the same suffix. `RECORD=1` updates the recordings.
 
 mod archiver;
 mod branches;
@@ -67,7 +67,8 @@ fn load_recordings() -> Vec<(String, Vec<u8>, ReportedState)> {
     let read = |answers: PathBuf| {
         let packed = std::fs::read(answers.with_extension("db.lz4")).expect("a snapshot");
         let text = std::fs::read_to_string(&answers).expect("the answers");
-        let snapshot = lz4_flex::decompress_size_prepended(&packed).expect("a whole snapshot");
+        let snapshot =
+            lz4_flex::block::decompress_size_prepended(&packed).expect("a whole snapshot");
         let answers_of = serde_json::from_str(&text).expect("the answers");
         (answers.display().to_string(), snapshot, answers_of)
     };

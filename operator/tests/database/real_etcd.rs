@@ -10,6 +10,7 @@ use super::{
     ReportedState, assert_snapshot_matches,
     member::{
         EtcdBinaries, EtcdProcess, download_snapshot, free_port, installed_releases, loopback_url,
+        releases_with_etcdutl,
     },
     open_in_memory, recording_path, rewrite_in_memory,
 };
@@ -32,7 +33,7 @@ async fn query_reported_state(client: &mut Client, authentication: bool) -> Repo
 fn save_recording(name: &str, snapshot: &[u8], answers: &ReportedState) {
     let text = serde_json::to_string(answers).expect("JSON") + "\n";
     std::fs::write(recording_path(&format!("{name}.json")), text).expect("a recording");
-    let packed = lz4_flex::compress_prepend_size(snapshot);
+    let packed = lz4_flex::block::compress_prepend_size(snapshot);
     std::fs::write(recording_path(&format!("{name}.db.lz4")), packed).expect("a recording");
 }
 
@@ -139,7 +140,7 @@ pub async fn read_keyspace(client: &mut Client, at: i64) -> KeyspaceState {
 
 #[tokio::test]
 async fn restored_etcd_starts_above_all_earlier_revisions() {
-    for release in installed_releases().into_iter().filter(|it| it.etcdutl.is_some()) {
+    for release in releases_with_etcdutl() {
         let folder = tempfile::tempdir().expect("a folder");
         let (port, peer) = (free_port(), free_port());
         let member = EtcdProcess::start(&release, &folder.path().join("first"), port, peer).await;

@@ -7,6 +7,7 @@ mod deleted_claims;
 mod downgrade;
 mod drain;
 mod effective;
+#[allow(deprecated)]
 mod explain;
 mod external_members;
 mod fence;
@@ -19,6 +20,7 @@ mod lost_on_the_way;
 mod newer_format;
 mod others;
 mod peers;
+#[allow(deprecated)]
 mod properties;
 mod questions;
 mod recovery;
@@ -41,6 +43,7 @@ mod survivors;
 mod unready_voter;
 mod upkeep;
 mod volume_replacement;
+#[allow(deprecated)]
 mod world;
 
 use operator::plan::{audit::audit, plan};

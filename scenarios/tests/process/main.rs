@@ -9,7 +9,9 @@
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
+#[allow(deprecated)]
 mod cluster;
+#[allow(deprecated)]
 mod inside;
 mod outside;
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use simulator::world::{Operator, operator_options};
 use tokio::time::sleep;
 
-use crate::fleet::{
+use super::fleet::{
     BACKUP, CLUSTER, Fleet, Key, Kind, NETWORK_POLICY, SERVICE, STATEFUL_SET, joining_spec,
     metric_value, simulate_fleet,
 };

@@ -15,7 +15,7 @@ use simulator::world::{
 };
 use tokio::time::sleep;
 
-use crate::fleet::{
+use super::fleet::{
     BACKUP, CLUSTER, Key, NETWORK_POLICY, POD, SERVICE, STATEFUL_SET, joining_spec, metric_value,
     simulate_fleet,
 };

@@ -17,7 +17,7 @@ use simulator::{
 };
 use tokio::time::sleep;
 
-use crate::fleet::{CLUSTER, Fleet, Key, Kind, NAMESPACE, metric_value, simulate_fleet};
+use super::fleet::{CLUSTER, Fleet, Key, Kind, NAMESPACE, metric_value, simulate_fleet};
 
 /// Each operator is identified by the name of its Lease.
 const SHARD_A: &str = "etcd-operator-a";

@@ -108,4 +108,5 @@ pub fn launch(
 }
 
 #[cfg(test)]
+#[allow(deprecated)]
 mod tests;

@@ -8,7 +8,7 @@ use std::{io, sync::Arc};
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     client::Resumption,
-    crypto::ring,
+    crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
     server::{NoServerSessionStorage, WebPkiClientVerifier},
     version::TLS13,
@@ -53,6 +53,11 @@ pub(super) async fn connect_to_peer_with_tls(
     Ok(Stream::new(handshake.await?))
 }
 
+#[expect(deprecated, reason = "ring takes its random numbers from the simulation's seed")]
+fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
 /// Builds the TLS server configuration. Error texts match etcd 3.5.21 and 3.7.4.
 pub(super) fn server_config(
     process: &ProcessEnvironment,
@@ -60,7 +65,7 @@ pub(super) fn server_config(
 ) -> Result<Arc<ServerConfig>, String> {
     let tls = tls.ok_or("KeyFile and CertFile are not presented")?;
     let (chain, key) = load_key_pair(process, &tls.certificate, &tls.key)?;
-    let provider = Arc::new(ring::default_provider());
+    let provider = crypto_provider();
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
     let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| error.to_string())?;
     let builder = match &tls.trusted_ca_file {
@@ -87,7 +92,7 @@ fn peer_client_config(
     let (chain, key) = load_key_pair(process, certificate, key)?;
     let trusted = tls.server.trusted_ca_file.as_ref();
     let trusted = trusted.map(|path| process.read_file_as_of_launch(path)).transpose()?;
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(crypto_provider());
     let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| error.to_string())?;
     let builder = builder.with_root_certificates(parse_root_store(&trusted.unwrap_or_default()));
     let mut config = builder.with_client_auth_cert(chain, key).map_err(key_mismatch_error)?;

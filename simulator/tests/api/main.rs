@@ -5,7 +5,7 @@ mod budgets;
 mod client;
 mod custom;
 mod edits;
-mod harness;
+pub(crate) mod harness;
 mod kubectl;
 mod life;
 mod watches;

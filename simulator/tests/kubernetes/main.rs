@@ -24,6 +24,7 @@ mod plain;
 mod play;
 mod random;
 mod real;
+#[allow(deprecated)]
 mod simulated;
 #[path = "../two_arms/mod.rs"]
 mod two_arms;

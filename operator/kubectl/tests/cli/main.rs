@@ -1,6 +1,8 @@
 //! Runs the plugin's binary against a mock API server on loopback.
 
 mod connect;
+#[path = "../forward.rs"]
+mod forward;
 mod mock;
 mod restore;
 

@@ -98,7 +98,7 @@ impl ProxyRules {
         } else {
             rules.all(of_store).no(EKS_POD_IDENTITY_HOSTS)
         };
-        Ok(Self(Arc::new(rules.build())))
+        Ok(Self(Arc::new(rules.build_lossy())))
     }
 
     /// Adds the proxy headers to a plain HTTP request that goes through a proxy. HTTPS requests are tunneled instead.

@@ -13,14 +13,13 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_name,
     },
-    crypto::ring,
     pki_types::{CertificateDer, ServerName, UnixTime},
     server::ParsedCertificate,
 };
 use x509_parser::parse_x509_certificate;
 
 use super::http_error::HttpClientError;
-use crate::tls::read_bundle;
+use crate::tls::{crypto_provider, read_bundle};
 
 /// Builds a TLS client configuration that trusts the certificates in `ca_file` in addition to the default root CAs.
 pub(super) fn tls_client_config_for_store(ca_file: &[u8]) -> Result<ClientConfig, HttpClientError> {
@@ -32,7 +31,7 @@ pub(super) fn tls_client_config_for_store(ca_file: &[u8]) -> Result<ClientConfig
     if read == 0 && !trusted.is_empty() {
         return Err(HttpClientError::NoAuthority);
     }
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?;
     let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();

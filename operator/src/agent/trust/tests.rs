@@ -42,7 +42,7 @@ fn private_ca_and_server() -> (CertificateAndKey, CertificateAndKey) {
 /// Starts a fake HTTPS store with this certificate and returns its port.
 async fn spawn_tls_store((certificate, key): &CertificateAndKey) -> u16 {
     let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")
         .with_no_client_auth()

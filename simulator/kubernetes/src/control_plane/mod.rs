@@ -8,6 +8,7 @@ mod driver;
 mod machines;
 mod nodes;
 #[cfg(test)]
+#[allow(deprecated)]
 mod tests;
 mod topology;
 

@@ -4,6 +4,8 @@
 mod faults;
 mod fixtures;
 mod guide;
+#[path = "../guide.rs"]
+mod guide_example;
 mod lifecycle;
 mod manifests;
 mod pods;

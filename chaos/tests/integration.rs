@@ -1,0 +1,4 @@
+//! Tests of the clients and checkers against real programs.
+
+#[allow(deprecated)]
+mod real_etcd;

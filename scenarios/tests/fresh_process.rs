@@ -1,0 +1,4 @@
+//! A binary with a single test, which must run the first simulation of its process.
+
+#[allow(deprecated)]
+mod first_run;

@@ -1,0 +1,22 @@
+//! Tests of the `scenarios` program, the scenario language and the repository. They share one binary to save build time.
+//!
+//! Invariant: no test here simulates in this process, because some use `ahash` before a simulation could seed it. Such
+//! tests belong in `operator/main.rs`.
+
+#[path = "any_operator/main.rs"]
+mod any_operator;
+mod architecture;
+mod campaign;
+mod catalogue;
+mod command_line;
+mod invariant_checks;
+mod kube;
+mod kube_interrupt;
+#[allow(deprecated)]
+mod language;
+mod released_files;
+#[allow(deprecated)]
+mod runner;
+mod soak;
+mod test_targets;
+mod unscripted;

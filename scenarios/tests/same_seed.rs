@@ -1,0 +1,4 @@
+//! The same seed gives the same trace. CI runs this binary first.
+
+#[allow(deprecated)]
+mod determinism;
