@@ -212,7 +212,8 @@ impl ScenarioRun<'_> {
                 let settled = observed.check_converged(member_count);
                 settled.map_err(|missing| did_not_hold(expectation, &missing))?;
             }
-            self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
+            let left = (over + REELECTION_GRACE_PERIOD).saturating_sub(self.user.elapsed());
+            self.advance_time(left).await?;
         }
         let settled = |observed: &Observation| observed.check_converged(member_count);
         self.wait_until_observed(expectation, REELECTION_GRACE_PERIOD, settled).await

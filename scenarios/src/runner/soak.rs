@@ -65,7 +65,7 @@ impl ScenarioRun<'_> {
 
     async fn idle_until(&mut self, end: Duration) -> StepResult {
         while self.user.elapsed() < end {
-            let left = end - self.user.elapsed();
+            let left = end.saturating_sub(self.user.elapsed());
             // Idle mode can only be left at the next observation, so allow for that interval.
             let rests = left > FAST_NETWORK_MODE_EXIT_MARGIN + IDLE_OBSERVE_INTERVAL
                 && self.faults.next_event_time().is_none();
