@@ -168,6 +168,8 @@ impl User {
             format!("--initial-advertise-peer-urls={scheme}://{host}:2380"),
             format!("--initial-cluster={initial_cluster}"),
             format!("--initial-cluster-state={initial_cluster_state}"),
+            // The test clients log in on each reconnect. At the default cost, that overloads real members.
+            "--bcrypt-cost=4".to_owned(),
         ];
         if initial_cluster_state == "existing" && cluster.version >= FIRST_VERSION_WITH_MAX_LEARNERS
         {
