@@ -45,6 +45,12 @@ impl MemberDialer {
         }
     }
 
+    /// Returns a dialer with the same settings that has no cached Secret, and so reads the current one.
+    #[must_use]
+    pub fn without_cache(&self) -> Self {
+        Self { cache: Arc::default(), ..self.clone() }
+    }
+
     /// Clears the cached Secret. Call this when the cluster is replaced by a new one.
     pub fn clear_cache(&self) {
         *self.cache.lock() = None;

@@ -41,7 +41,7 @@ const LOGIN_TIMEOUT: Duration = Duration::from_millis(700);
 
 const NO_ENDPOINT_ERROR: &str = "the EtcdCluster status has no client endpoint yet";
 
-type DialFuture = BoxFuture<Result<Client, String>>;
+pub(super) type DialFuture = BoxFuture<Result<Client, String>>;
 
 impl EtcdEndpointConnector {
     pub(super) fn new(world: Arc<dyn World>, namespace: &str) -> Self {
@@ -112,6 +112,12 @@ impl EtcdEndpointConnector {
             secret: None,
         });
         self.with_login(self.dialer.dial(&endpoint, address, CLIENT_PORT))
+    }
+
+    /// Connects with the client Secret as it is now, and not as the test clients have cached it. `None` without TLS.
+    pub(super) fn dial_member_with_current_secret(&self, address: &str) -> Option<DialFuture> {
+        let endpoint = self.reported.lock().clone().filter(|it| it.secret.is_some())?;
+        Some(self.with_login(self.dialer.without_cache().dial(&endpoint, address, CLIENT_PORT)))
     }
 
     pub(super) fn dial_external_member(&self, address: &str) -> DialFuture {

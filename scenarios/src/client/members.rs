@@ -7,12 +7,12 @@ use chaos::{
     inspect::PodWithAddress,
     observation::{ListedMember, MemberList, MemberStatus, ObservedPod},
 };
-use etcd_client::{Client, GetOptions};
-use futures::future::join_all;
+use etcd_client::{Client, GetOptions, StatusResponse};
+use futures::future::{join_all, select_ok};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::{EtcdEndpointConnector, external_names::EXTERNAL_ETCD_NAME};
+use super::{EtcdEndpointConnector, endpoint::DialFuture, external_names::EXTERNAL_ETCD_NAME};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -63,14 +63,17 @@ async fn query_member_status(
     address: &str,
     cached_client: Option<Client>,
 ) -> Option<(Client, MemberStatus)> {
-    let mut client = match cached_client {
-        Some(client) => client,
-        None if pod.starts_with(EXTERNAL_ETCD_NAME) => {
-            timeout(REQUEST_TIMEOUT, endpoint.dial_external_member(address)).await.ok()?.ok()?
+    let connections: Vec<DialFuture> = match cached_client {
+        Some(client) => vec![Box::pin(async { Ok(client) })],
+        None if pod.starts_with(EXTERNAL_ETCD_NAME) => vec![endpoint.dial_external_member(address)],
+        // After its CA was replaced, a member accepts only the old client certificate or only the new one.
+        None => {
+            let current = endpoint.dial_member_with_current_secret(address);
+            [endpoint.dial_member(address)].into_iter().chain(current).collect()
         }
-        None => timeout(REQUEST_TIMEOUT, endpoint.dial_member(address)).await.ok()?.ok()?,
     };
-    let status = timeout(REQUEST_TIMEOUT, client.status()).await.ok()?.ok()?;
+    let attempts = connections.into_iter().map(|it| Box::pin(request_status(it)));
+    let (mut client, status) = select_ok(attempts).await.ok()?.0;
     let header = status.header()?;
     let mut member = MemberStatus {
         cluster: header.cluster_id(),
@@ -87,6 +90,12 @@ async fn query_member_status(
         member.list = read_member_list(&mut client).await;
     }
     Some((client, member))
+}
+
+async fn request_status(connection: DialFuture) -> Result<(Client, StatusResponse), ()> {
+    let mut client = timeout(REQUEST_TIMEOUT, connection).await.map_err(drop)?.map_err(drop)?;
+    let status = timeout(REQUEST_TIMEOUT, client.status()).await.map_err(drop)?.map_err(drop)?;
+    Ok((client, status))
 }
 
 /// Reads the member list from one member. etcd answers from the member's local state, which may be stale. So this first
