@@ -3,6 +3,7 @@
 //! Invariant: no test here simulates in this process, because some use `ahash` before a simulation could seed it. Such
 //! tests belong in `operator/main.rs`.
 
+mod abilities;
 #[path = "any_operator/main.rs"]
 mod any_operator;
 mod architecture;
@@ -14,6 +15,7 @@ mod kube;
 mod kube_interrupt;
 #[allow(deprecated)]
 mod language;
+mod real_etcd;
 mod released_files;
 #[allow(deprecated)]
 mod runner;

@@ -156,11 +156,8 @@ fn what_only_the_host_can_do_is_done_by_its_command_or_refused_by_name() {
     );
     let refused = served.scenarios(&story).wait_with_output().expect("it ends");
     let said = text(&refused);
-    assert_eq!(refused.status.code(), Some(3), "{said}");
-    assert!(
-        said.contains("the command `node-off` in a YAML file") && said.contains("with --commands"),
-        "{said}"
-    );
+    assert_eq!(refused.status.code(), Some(64), "{said}");
+    assert!(said.contains("--commands with a file that defines `node-off`"), "{said}");
 
     let folder = tempfile::tempdir().expect("a folder");
     let (table, log) = (folder.path().join("table.yaml"), folder.path().join("log"));

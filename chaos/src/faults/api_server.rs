@@ -22,13 +22,19 @@ use super::{
 };
 use crate::{
     targeting::FaultDamageKind,
-    world::{ActiveFault, STALE_READ_COUNTER_NAME, WorldOperationError, WorldResult, reject_call},
+    world::{
+        Ability, ActiveFault, STALE_READ_COUNTER_NAME, WorldOperationError, WorldResult,
+        reject_call,
+    },
 };
 
 const SLOW_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 
-const API_SERVER_FAULT_DEFAULTS: FaultDefinition =
-    FaultDefinition { place: FaultLocation::ApiServer, ..DEFAULT_FAULT_DEFINITION };
+const API_SERVER_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
+    place: FaultLocation::ApiServer,
+    needs: &[Ability::InterceptOperator],
+    ..DEFAULT_FAULT_DEFINITION
+};
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
@@ -36,6 +42,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("take the API server away for <duration>"),
         cause: "makes the API server unreachable, as during the upgrade of a control plane that \
                 has only one API server",
+        needs: &[Ability::StopApiServer],
         begin: |it| it.world.stop_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -43,6 +50,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "freeze the API server for <duration>",
         cause: "makes requests to the API server hang, as when the control plane has lost its own \
                 etcd quorum or is out of memory",
+        needs: &[Ability::FreezeApiServer],
         begin: |it| it.world.freeze_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -142,6 +150,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "creates an API server replica that stops receiving updates. After half of \
                 DURATION, the operator restarts and reads stale objects from that replica until \
                 the fault ends. Based on the Sieve paper (OSDI 2022)",
+        needs: &[Ability::InterceptOperator, Ability::ControlKubernetes],
         meets: |_| Some(STALE_READ_COUNTER_NAME.to_owned()),
         begin: |it| Box::pin(restart_operator_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS
@@ -151,6 +160,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "installs an older EtcdCluster CRD, as after a Helm rollback or a sync of a stale \
                 CRD from git. The API server drops the fields that this CRD lacks. When the fault \
                 ends, the current CRD and the dropped spec fields are restored",
+        needs: &[Ability::ControlKubernetes, Ability::OwnOperator],
         odds: 0.15,
         is_drawn: false,
         damage: Some(FaultDamageKind::Schema),

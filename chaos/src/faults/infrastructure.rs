@@ -2,15 +2,12 @@
 //!
 //! Invariant: each fault ends after its duration, and does not directly cause permanent damage.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering::Relaxed},
-};
+use std::sync::atomic::Ordering::Relaxed;
 
 use super::{
     DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, election_storm, pruning, ready_future,
 };
-use crate::world::{ActiveFault, WorldResult};
+use crate::world::{Ability, ActiveFault, PodAccess, WorldResult};
 
 const INFRASTRUCTURE_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Around, ..DEFAULT_FAULT_DEFINITION };
@@ -28,6 +25,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "let DNS fail for <duration>",
         cause: "makes DNS lookups fail, as when the cluster's DNS service is overloaded or \
                 restarting",
+        needs: &[Ability::ControlKubernetes],
         begin: |it| ready_future(fail_dns(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
@@ -35,6 +33,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "stop the image registry for <duration>",
         older_words: Some("take the image registry away for <duration>"),
         cause: "makes image pulls fail, as during a registry outage or under a pull rate limit",
+        needs: &[Ability::StopImageRegistry],
         begin: |it| ready_future(disable_image_registry(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
@@ -43,7 +42,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("take the store of backups away for <duration>"),
         cause: "makes all requests to the backup store fail, as during a restart or an outage of \
                 the store",
-        begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.away))),
+        needs: &[Ability::ImpairBackupStore],
+        begin: |it| ready_future(stop_backup_store(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     // Every snapshot upload or download takes more than a minute.
@@ -52,7 +52,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("slow down the store of backups for <duration>"),
         cause: "makes each snapshot upload or download take more than a minute, as with a very \
                 large database or a slow link",
-        begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.slow))),
+        needs: &[Ability::ImpairBackupStore],
+        begin: |it| ready_future(slow_down_backup_store(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
@@ -83,14 +84,24 @@ fn fail_dns(fault: &ActiveFault) -> WorldResult {
 }
 
 fn disable_image_registry(fault: &ActiveFault) -> WorldResult {
-    let runtime = fault.pods()?.runtime.clone();
-    runtime.set_registry_down(true);
-    fault.add_undo(move || runtime.set_registry_down(false));
-    Ok(())
+    switch_during_fault(fault, |pods, is_on| pods.containers.set_image_registry_down(is_on))
 }
 
-fn set_flag_during_fault(fault: &ActiveFault, flag: &Arc<AtomicBool>) {
-    let flag = Arc::clone(flag);
-    flag.store(true, Relaxed);
-    fault.add_undo(move || flag.store(false, Relaxed));
+fn stop_backup_store(fault: &ActiveFault) -> WorldResult {
+    switch_during_fault(fault, |pods, is_on| {
+        pods.store.away.store(is_on, Relaxed);
+        pods.containers.set_store_volume_down(is_on);
+    })
+}
+
+fn slow_down_backup_store(fault: &ActiveFault) -> WorldResult {
+    switch_during_fault(fault, |pods, is_on| pods.store.slow.store(is_on, Relaxed))
+}
+
+/// Calls `switch` with `true` now, and with `false` when the fault ends.
+fn switch_during_fault(fault: &ActiveFault, switch: fn(&PodAccess, bool)) -> WorldResult {
+    let pods = fault.pod_access()?.clone();
+    switch(&pods, true);
+    fault.add_undo(move || switch(&pods, false));
+    Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use simulator::etcd::Disk;
 
 use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, ready_future};
-use crate::world::{ActiveFault, NetworkFault, WorldResult};
+use crate::world::{Ability, ActiveFault, NetworkFault, WorldResult};
 
 /// The fsync latency of a slow disk. Longer than etcd's election timeout of one second.
 const SLOW_FSYNC_DELAY: Duration = Duration::from_millis(1200);
@@ -17,6 +17,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "pause <member> for <duration>",
         cause: "suspends the member's etcd process, as a VM live migration, a frozen cgroup or \
                 SIGSTOP would",
+        needs: &[Ability::PauseMember],
         begin: |it| it.world.freeze(it),
         ..DEFAULT_FAULT_DEFINITION
     },
@@ -25,6 +26,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("cut off <member> for <duration>"),
         cause: "drops all packets to and from the member, as when a switch or the overlay network \
                 fails",
+        needs: &[Ability::DropPackets],
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_FAULT_DEFINITION
     },
@@ -33,6 +35,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("cut what reaches <member> for <duration>"),
         cause: "drops the member's inbound packets, as a firewall rule or an asymmetric route \
                 would",
+        needs: &[Ability::DropPackets],
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: false }),
         ..DEFAULT_FAULT_DEFINITION
     },
@@ -41,6 +44,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("cut what leaves <member> for <duration>"),
         cause: "drops the member's outbound packets, as a firewall rule or an asymmetric route \
                 would",
+        needs: &[Ability::DropPackets],
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: false, from: true }),
         ..DEFAULT_FAULT_DEFINITION
     },
@@ -48,6 +52,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "partition <member> from <peer> for <duration>",
         older_words: Some("cut the link between <member> and <peer> for <duration>"),
         cause: "drops all packets between the two members. The other members can still reach both",
+        needs: &[Ability::DropPackets],
         is_drawn: false,
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_FAULT_DEFINITION
@@ -55,6 +60,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "slow down the network of <member> for <duration>",
         cause: "delays the member's packets by 300 ms, as on a congested or lossy link",
+        needs: &[Ability::DelayPackets],
         begin: |it| it.world.disturb(it, NetworkFault::Late),
         ..DEFAULT_FAULT_DEFINITION
     },
@@ -62,6 +68,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "slow down the disk of <member> for <duration>",
         cause: "makes each fsync take 1.2 s, as on an overloaded disk or a volume that is out of \
                 burst credits",
+        needs: &[Ability::ImpairDisks],
         begin: |it| {
             let slow_down = |disk: &Disk| disk.set_fsync_latency(SLOW_FSYNC_DELAY);
             ready_future(alter_disks(it, slow_down, Disk::reset_fsync_latency))
@@ -73,6 +80,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "fill the disk of <member> for <duration>",
         cause: "leaves no free space on the member's disk, so etcd exits at its next write. This \
                 simulates a disk filled by log files or an uncompacted database",
+        needs: &[Ability::ImpairDisks],
         begin: |it| {
             let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
             ready_future(alter_disks(it, fill, free))

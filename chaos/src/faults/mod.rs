@@ -19,6 +19,7 @@
 //! [`FaultInjector`] starts and ends faults. Targets and triggers are in [`crate::targeting`].
 
 mod api_server;
+mod bit_flip;
 mod election_storm;
 mod infrastructure;
 mod injector;
@@ -32,7 +33,7 @@ mod pruning;
 mod repeat;
 mod storage;
 
-use std::fmt;
+use std::{fmt, io};
 
 use futures::future::BoxFuture;
 use simulator::determinism::Seed;
@@ -43,7 +44,7 @@ use crate::{
     targeting::{
         FaultDamageKind, FaultTarget, FaultTrigger, FaultVictim, NthOperatorCall, OperatorCall,
     },
-    world::{ActiveFault, World, WorldResult},
+    world::{Ability, ActiveFault, World, WorldOperationError, WorldResult},
 };
 
 /// Defines one kind of fault: its syntax, its properties, and how to inject it.
@@ -59,6 +60,8 @@ pub struct FaultDefinition {
     /// The fault's help text, which says what the fault does and which real-world event it simulates.
     pub cause: &'static str,
     pub place: FaultLocation,
+    /// What the environment must be able to do to inject the fault.
+    pub needs: &'static [Ability],
     /// The probability that a generated scenario enables this kind of fault. Use a low value for a fault that hides the
     /// effects of other faults.
     pub odds: f64,
@@ -98,6 +101,7 @@ const DEFAULT_FAULT_DEFINITION: FaultDefinition = FaultDefinition {
     older_words: None,
     cause: "",
     place: FaultLocation::Member,
+    needs: &[],
     odds: 0.5,
     is_drawn: true,
     destroys_data: false,
@@ -115,6 +119,10 @@ pub fn all_fault_definitions() -> impl Iterator<Item = &'static FaultDefinition>
 
 fn ready_future(result: WorldResult) -> BoxFuture<'static, WorldResult> {
     Box::pin(std::future::ready(result))
+}
+
+fn volume_error(error: io::Error) -> WorldOperationError {
+    WorldOperationError::Host { doing: "a fault on a volume".to_owned(), why: error.to_string() }
 }
 
 impl FaultDefinition {

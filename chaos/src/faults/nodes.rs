@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     inspect::{ignore_not_found_or_conflict, kubernetes_error, pods},
-    world::{ActiveFault, WorldOperationError, WorldResult},
+    world::{Ability, ActiveFault, WorldOperationError, WorldResult},
 };
 
 const NODE_FAULT_DEFAULTS: FaultDefinition =
@@ -30,6 +30,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "power off the node of <member> for <duration>",
         older_words: Some("switch off the node of <member> for <duration>"),
         cause: "stops everything on the member's node, as during a power loss or a reboot",
+        needs: &[Ability::PowerOffNode],
         begin: |it| it.world.power(it, NodePowerState::Off),
         ..NODE_FAULT_DEFAULTS
     },
@@ -38,6 +39,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "stop the kubelet of <member> for <duration>",
         cause: "stops the kubelet on the member's node, as when the kubelet hangs or is being \
                 upgraded. The containers keep running",
+        needs: &[Ability::StopKubelet],
         begin: |it| it.world.power(it, NodePowerState::KubeletDown),
         ..NODE_FAULT_DEFAULTS
     },
@@ -46,6 +48,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("leave old files with <member> for <duration>"),
         cause: "stops updates to the files mounted in the member's pod (such as TLS \
                 certificates), as when the kubelet's watch of Secrets is stuck",
+        needs: &[Ability::ControlKubernetes],
         begin: |it| it.world.power(it, NodePowerState::OldFiles),
         ..NODE_FAULT_DEFAULTS
     },
@@ -69,6 +72,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("take away the node of <member> for <duration>"),
         cause: "removes the node and its local disks immediately, as when a spot instance is \
                 reclaimed. After the duration, a new node joins the same zone",
+        needs: &[Ability::ControlKubernetes],
         odds: 0.15,
         destroys_data: true,
         begin: |it| ready_future(replace_node(it)),
@@ -79,6 +83,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("remove the node of <member> for good"),
         cause: "removes the node and its local disks without a replacement, as after a hardware \
                 failure or a node pool scale-down",
+        needs: &[Ability::PowerOffNode],
         odds: 0.15,
         destroys_data: true,
         begin: |it| it.world.remove_node(it),

@@ -13,7 +13,9 @@ use super::{
 };
 use crate::{
     targeting::OperatorKillTiming,
-    world::{ActiveFault, WorldOperationError, WorldResult, coverage_key_for_operator_kill},
+    world::{
+        Ability, ActiveFault, WorldOperationError, WorldResult, coverage_key_for_operator_kill,
+    },
 };
 
 /// The delay between killing a host's process and removing the host from the simulated network. It gives the peers time
@@ -26,6 +28,7 @@ const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
 pub(super) const SUSPEND_OPERATOR: FaultDefinition = FaultDefinition {
     words: "pause the operator for <duration>",
     cause: "suspends the operator process, as a VM live migration or CPU throttling would",
+    needs: &[Ability::PauseOperator],
     begin: |it| it.world.pause_operator(it),
     ..OPERATOR_FAULT_DEFAULTS
 };
@@ -37,6 +40,7 @@ pub const RUN_OTHER_OPERATOR_VERSION: FaultDefinition = FaultDefinition {
     cause: "starts a second operator that imitates a different operator version. This \
             simulates an operator left running on a developer's laptop or in another \
             installation",
+    needs: &[Ability::ControlKubernetes, Ability::RunOtherOperatorVersion],
     odds: 0.05,
     begin: |it| ready_future(run_second_operator(it, Some(Arc::new(MimicOlderOperator)))),
     ..OPERATOR_FAULT_DEFAULTS
@@ -62,6 +66,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "run two operators for <duration>",
         cause: "starts a second operator beside the first. This happens when the operator is \
                 installed twice, or when a paused replica resumes after losing the leader Lease",
+        needs: &[Ability::ControlKubernetes],
         begin: |it| ready_future(run_second_operator(it, None)),
         ..OPERATOR_FAULT_DEFAULTS
     },
@@ -72,6 +77,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "kills the operator just before it sends a call to Kubernetes or etcd. NTH is \
                 `next`, `2nd` and so on. CALL is a kind of call, such as `write`, `deletion` or \
                 `MemberAdd`",
+        needs: &[Ability::InterceptOperator],
         meets: |call| Some(coverage_key_for_operator_kill(OperatorKillTiming::Before, call)),
         begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::Before)),
         ..OPERATOR_FAULT_DEFAULTS
@@ -82,6 +88,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "lets a call to Kubernetes or etcd take effect, then kills the operator before the \
                 response arrives. NTH is `next`, `2nd` and so on. CALL is a kind of call, such as \
                 `write`, `deletion` or `MemberAdd`",
+        needs: &[Ability::InterceptOperator],
         meets: |call| Some(coverage_key_for_operator_kill(OperatorKillTiming::After, call)),
         begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::After)),
         ..OPERATOR_FAULT_DEFAULTS

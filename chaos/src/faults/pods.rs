@@ -2,6 +2,8 @@
 //!
 //! Pods are deleted with a UID precondition, and a pod that is already gone is not an error.
 
+use std::io;
+
 use futures::TryFutureExt as _;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
@@ -9,19 +11,19 @@ use kube::{
     api::{DeleteParams, EvictParams, Patch, PatchParams, Preconditions},
 };
 use serde_json::json;
-use simulator::etcd::Disk;
 
-use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, ready_future};
+use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, bit_flip, ready_future, volume_error};
 use crate::{
     inspect::{claims, ignore_not_found_or_conflict, kubernetes_error},
     targeting::FaultDamageKind,
-    world::{ActiveFault, NAMESPACE, WorldOperationError, WorldResult},
+    world::{Ability, ActiveFault, Volume, WorldOperationError, WorldResult},
 };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "kill <member>",
-        cause: "kills the member's etcd process, as in a crash or an OOM kill",
+        cause: "kills the member's etcd process, as in a crash",
+        needs: &[Ability::KillMember],
         begin: |it| it.world.kill(it),
         ..DEFAULT_FAULT_DEFINITION
     },
@@ -75,8 +77,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("lose the data of <member>"),
         cause: "erases the member's disk and kills etcd, as when a local disk comes back empty \
                 after a restart",
+        needs: &[Ability::DamageVolumes, Ability::KillMember],
         destroys_data: true,
-        begin: |it| Box::pin(damage_disks_and_kill(it, Disk::erase)),
+        begin: |it| Box::pin(damage_volumes_and_kill(it, |volume| volume.wipe())),
         ..DEFAULT_FAULT_DEFINITION
     },
     // The write-ahead log fails its checksum.
@@ -84,8 +87,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "corrupt the data of <member>",
         cause: "corrupts the member's write-ahead log and kills etcd. This simulates a torn \
                 write, or a disk that acknowledges writes without persisting them",
+        needs: &[Ability::DamageVolumes, Ability::KillMember],
         destroys_data: true,
-        begin: |it| Box::pin(damage_disks_and_kill(it, Disk::corrupt_wal)),
+        begin: |it| Box::pin(damage_volumes_and_kill(it, |volume| volume.corrupt_logs())),
         ..DEFAULT_FAULT_DEFINITION
     },
     // Corrupts data that no client reads, while the process keeps running. By default, etcd's corruption check runs
@@ -94,13 +98,25 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "flip a bit in the database of <member>",
         cause: "silently corrupts the member's database while etcd keeps running, as faulty \
                 memory or a faulty disk would",
+        needs: &[Ability::DamageVolumes],
         odds: 0.0,
         destroys_data: true,
         damage: Some(FaultDamageKind::Database),
         can_hit: |world, _, victim| {
-            world.pods().is_none_or(|pods| pods.runtime.member_status(&victim.uid).is_some())
+            world.pod_access().is_none_or(|it| it.containers.running_member(&victim.uid).is_some())
         },
-        begin: |it| ready_future(flip_database_bit(it)),
+        begin: |it| Box::pin(bit_flip::flip_database_bit(it)),
+        ..DEFAULT_FAULT_DEFINITION
+    },
+    FaultDefinition {
+        words: "OOM-kill <member>",
+        cause: "kills the member's etcd process and reports its container as `OOMKilled`, as \
+                when the container exceeds its memory limit",
+        needs: &[Ability::OomKill],
+        is_drawn: false,
+        begin: |it| {
+            ready_future(it.pod_access().map(|pods| pods.containers.oom_kill(&it.victim.pod)))
+        },
         ..DEFAULT_FAULT_DEFINITION
     },
 ];
@@ -141,13 +157,12 @@ pub(super) async fn evict_pod(kube: Client, namespace: &str, pod: &str) -> World
     }
 }
 
-async fn damage_disks_and_kill(fault: &ActiveFault, damage: fn(&Disk)) -> WorldResult {
-    fault.pods()?.disks_of_pod(&fault.victim).iter().for_each(damage);
+async fn damage_volumes_and_kill(
+    fault: &ActiveFault,
+    damage: fn(&dyn Volume) -> io::Result<()>,
+) -> WorldResult {
+    for volume in fault.pod_access()?.volumes_of_pod(&fault.victim.pod) {
+        damage(&*volume).map_err(volume_error)?;
+    }
     fault.world.kill(fault).await
-}
-
-fn flip_database_bit(fault: &ActiveFault) -> WorldResult {
-    let is_done = fault.pods()?.runtime.corrupt_database(NAMESPACE, &fault.victim.pod);
-    let why = "cannot corrupt the database because etcd is not running in the pod";
-    is_done.then_some(()).ok_or_else(|| WorldOperationError::Etcd(why.to_owned()))
 }

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future};
+use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future, volume_error};
 use crate::{
     Observation,
     targeting::{FaultDamageKind, FaultTarget, FaultVictim},
-    world::{ActiveFault, BackupStoreFile, SimPods, World, WorldResult},
+    world::{Ability, ActiveFault, BackupStoreFile, PodAccess, World, WorldResult},
 };
 
 const DEFAULTS_FOR_BACKUP_FILE_FAULTS: FaultDefinition = FaultDefinition {
     place: FaultLocation::Around,
+    needs: &[Ability::ImpairBackupStore],
     is_drawn: false,
     damage: Some(FaultDamageKind::StoreObject),
     can_hit: |world, _, _| {
-        world.pods().is_none_or(|pods| !pods.list_backup_store_objects().is_empty())
+        world.pod_access().is_none_or(|pods| !pods.list_backup_store_objects().is_empty())
     },
     ..DEFAULT_FAULT_DEFINITION
 };
@@ -26,6 +27,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "roll back the volume of <member>",
         cause: "kills etcd and restores the member's volume from an older snapshot. The fault is \
                 injected only if the other members form a quorum that has every committed write",
+        needs: &[Ability::InspectVolumes, Ability::DamageVolumes, Ability::KillMember],
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,
@@ -57,14 +59,14 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 /// A rollback makes the member forget entries that it acknowledged, which Raft assumes never happens. So the other
 /// members must include a quorum that has every committed entry. With three voters, both others must have them all.
 fn can_roll_back_volume(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
-    let Some(pods) = world.pods() else { return true };
+    let Some(pods) = world.pod_access() else { return true };
     let Some((_, list)) = observed.newest_applied_index_and_member_list() else { return false };
     let voters = list.voter_ids();
     let mut copies = Vec::new();
     for member in FaultTarget::All.ranked_victims(observed, 0) {
-        for disk in pods.disks_of_pod(&member) {
+        for disk in pods.volumes_of_pod(&member.pod) {
             let is_victim = member.pod == victim.pod;
-            let data = disk.data_dir_summaries().into_iter();
+            let data = disk.data_dirs().into_iter();
             let of_voters = data.filter(|it| voters.contains(&it.member));
             copies.extend(of_voters.map(|it| (is_victim, disk.clone(), it.committed)));
         }
@@ -72,17 +74,15 @@ fn can_roll_back_volume(world: &dyn World, observed: &Observation, victim: &Faul
     let newest = copies.iter().map(|(.., committed)| committed).max_by_key(|it| it.index);
     let peers = copies.iter().filter(|(is_victim, ..)| !is_victim);
     let complete =
-        peers.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_raft_entry(entry)));
-    complete.count() > voters.len() / 2 && !pods.live_disk_and_snapshot_pairs(victim).is_empty()
+        peers.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_entry(entry)));
+    complete.count() > voters.len() / 2 && !pods.rollbacks_of_pod(&victim.pod).is_empty()
 }
 
 async fn roll_back_volume(fault: &ActiveFault) -> WorldResult {
-    let snapshots = fault.pods()?.live_disk_and_snapshot_pairs(&fault.victim);
+    let snapshots = fault.pod_access()?.rollbacks_of_pod(&fault.victim.pod);
     fault.world.kill(fault).await?;
-    if let Some((disk, snapshot)) = snapshots.choose(&mut fault.seed.stream("snapshot")) {
-        disk.roll_back_to(snapshot);
-    }
-    Ok(())
+    let chosen = snapshots.choose(&mut fault.seed.stream("snapshot"));
+    chosen.map_or(Ok(()), |roll_back| roll_back().map_err(volume_error))
 }
 
 fn hide_backup_object_temporarily(fault: &ActiveFault) -> WorldResult {
@@ -93,7 +93,7 @@ fn hide_backup_object_temporarily(fault: &ActiveFault) -> WorldResult {
 }
 
 fn remove_random_backup_object(fault: &ActiveFault) -> WorldResult<Option<BackupStoreFile>> {
-    let chosen = choose_backup_object(fault.pods()?, &mut fault.seed.stream("object"));
+    let chosen = choose_backup_object(fault.pod_access()?, &mut fault.seed.stream("object"));
     if let Some(object) = &chosen {
         object.remove();
         let message = format!("removed {} from the backup store", object.key);
@@ -104,7 +104,7 @@ fn remove_random_backup_object(fault: &ActiveFault) -> WorldResult<Option<Backup
 
 /// Picks a random file in the backup store. Each file type is equally likely, even though log files far outnumber
 /// snapshots.
-fn choose_backup_object(pods: &SimPods, random: &mut impl Rng) -> Option<BackupStoreFile> {
+fn choose_backup_object(pods: &PodAccess, random: &mut impl Rng) -> Option<BackupStoreFile> {
     let objects = pods.list_backup_store_objects();
     let mut by_extension: BTreeMap<&str, Vec<&BackupStoreFile>> = BTreeMap::new();
     for object in &objects {

@@ -4,7 +4,9 @@
 //! that an interrupted upload is never mistaken for a backup.
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenBehavior, targeting::FaultDamageKind};
+use crate::{
+    Observation, observation::ForbiddenBehavior, targeting::FaultDamageKind, world::Ability,
+};
 
 pub struct BackupsAreComplete;
 
@@ -19,6 +21,10 @@ impl Invariant for BackupsAreComplete {
 
     fn still_applies_after_data_damage(&mut self, damage: FaultDamageKind) -> bool {
         damage != FaultDamageKind::StoreObject
+    }
+
+    fn needs(&self) -> &'static [Ability] {
+        &[Ability::InspectVolumes]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -18,6 +18,7 @@ use crate::{
     destructive_call::DestructiveCallEffect::BeginsAnew,
     observation::{ObservedBackup, ObservedBackupMetadata},
     targeting::FaultDamageKind,
+    world::Ability,
 };
 
 /// How long an EtcdBackup object may still exist after retention has deleted its backup from the store.
@@ -67,6 +68,10 @@ impl Invariant for BackupsMatchMetadata {
     fn still_applies_after_data_damage(&mut self, damage: FaultDamageKind) -> bool {
         self.is_store_damaged |= damage == FaultDamageKind::StoreObject;
         true
+    }
+
+    fn needs_in_part(&self) -> &'static [Ability] {
+        &[Ability::InspectVolumes]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

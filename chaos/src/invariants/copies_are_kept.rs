@@ -18,6 +18,7 @@ use crate::{
             BeginsAnew, Disturbs, DropsVolumes, RemovesMember, TouchesStranger,
         },
     },
+    world::Ability,
 };
 
 /// How long the operator may take to notice a lost disk or a new desired cluster size. Until then, it may still carry
@@ -33,6 +34,10 @@ impl Invariant for KeepsEnoughDataCopies {
 
     fn source(&self) -> &'static str {
         "the page \"Failure modes\" in the etcd documentation"
+    }
+
+    fn needs(&self) -> &'static [Ability] {
+        &[Ability::InspectVolumes, Ability::InterceptOperator]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -6,7 +6,7 @@
 //! Source: the "time travel" bugs in Sieve (OSDI 2022): zookeeper-operator #312, rabbitmq #648, cass-operator #412.
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenBehavior};
+use crate::{Observation, observation::ForbiddenBehavior, world::Ability};
 
 pub struct DeletesByUid;
 
@@ -18,6 +18,10 @@ impl Invariant for DeletesByUid {
     fn source(&self) -> &'static str {
         "the Sieve paper (OSDI 2022) and the issues zookeeper-operator #312, rabbitmq #648 and \
          cass-operator #412"
+    }
+
+    fn needs(&self) -> &'static [Ability] {
+        &[Ability::InterceptOperator]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

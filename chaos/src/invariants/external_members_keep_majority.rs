@@ -16,7 +16,7 @@ use std::{
 };
 
 use super::Invariant;
-use crate::{Observation, destructive_call::DestructiveCallEffect};
+use crate::{Observation, destructive_call::DestructiveCallEffect, world::Ability};
 
 /// The last part of the annotation key `etcd.etcd.io/remove-members`. In that annotation, the user lists the external
 /// members that the operator may remove.
@@ -49,6 +49,10 @@ impl Invariant for ExternalMembersKeepMajority {
     fn source(&self) -> &'static str {
         "the operator's guarantee that joining an existing etcd cluster does not harm that \
          cluster"
+    }
+
+    fn needs_in_part(&self) -> &'static [Ability] {
+        &[Ability::InspectVolumes, Ability::InterceptOperator]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

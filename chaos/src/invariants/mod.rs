@@ -49,7 +49,7 @@ pub mod unowned_objects_untouched;
 use std::time::Duration;
 
 pub use crate::compat::invariants::*;
-use crate::{Observation, Violation, targeting::FaultDamageKind};
+use crate::{Observation, Violation, targeting::FaultDamageKind, world::Ability};
 
 /// A rule that is checked against each observation, and may keep state between them.
 pub trait Invariant {
@@ -57,6 +57,16 @@ pub trait Invariant {
 
     /// Returns a short citation of the rule's source: a noun phrase that completes "this rule is based on".
     fn source(&self) -> &'static str;
+
+    /// Returns what the environment must be able to do for this invariant to detect anything.
+    fn needs(&self) -> &'static [Ability] {
+        &[]
+    }
+
+    /// Returns what the environment must be able to do for this invariant to detect every kind of violation.
+    fn needs_in_part(&self) -> &'static [Ability] {
+        &[]
+    }
 
     /// Checks the next observation. Returns a description of the violation, if any.
     fn judge(&mut self, observed: &Observation) -> Option<String>;
@@ -101,6 +111,19 @@ impl GracePeriodTimer {
 pub fn source_document_of_invariant(rule: &str) -> Option<&'static str> {
     let all = InvariantMonitor::default();
     all.invariants.iter().find(|it| it.name() == rule).map(|it| it.source())
+}
+
+/// Returns the names of the invariants that are off in an environment, given whether it `has` each ability. The name of
+/// one that still detects some violations ends in "(in part)".
+#[must_use]
+pub fn inactive_invariants(has: impl Fn(&Ability) -> bool) -> Vec<String> {
+    let inactive = InvariantMonitor::default().invariants.into_iter().filter_map(|it| {
+        if !it.needs().iter().all(&has) {
+            return Some(it.name().to_owned());
+        }
+        (!it.needs_in_part().iter().all(&has)).then(|| format!("{} (in part)", it.name()))
+    });
+    inactive.collect()
 }
 
 impl Violation {

@@ -13,7 +13,11 @@
 use operator::cluster::identity::ALLOW_JOIN_ANNOTATION;
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenBehavior, world::NEIGHBOUR_NAMESPACE};
+use crate::{
+    Observation,
+    observation::ForbiddenBehavior,
+    world::{Ability, NEIGHBOUR_NAMESPACE},
+};
 
 #[derive(Default)]
 pub struct NamespacesAreIsolated {
@@ -27,6 +31,10 @@ impl Invariant for NamespacesAreIsolated {
 
     fn source(&self) -> &'static str {
         "the page \"Multi-tenancy\" in the Kubernetes documentation"
+    }
+
+    fn needs(&self) -> &'static [Ability] {
+        &[Ability::InterceptOperator]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -13,7 +13,7 @@ use std::{
 
 use super::Invariant;
 pub use crate::compat::invariants_no_write_storm::*;
-use crate::{Observation, observation::ForbiddenBehavior};
+use crate::{Observation, observation::ForbiddenBehavior, world::Ability};
 
 pub const MAX_WRITES_TO_OBJECT_PER_WINDOW: usize = 20;
 /// The length of the sliding window in which writes are counted.
@@ -28,6 +28,10 @@ impl Invariant for NoWriteStorm {
 
     fn source(&self) -> &'static str {
         "the page \"API Priority and Fairness\" in the Kubernetes documentation"
+    }
+
+    fn needs(&self) -> &'static [Ability] {
+        &[Ability::InterceptOperator]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -12,6 +12,7 @@ use crate::{
     Observation,
     destructive_call::ClusterChangeRestriction::NotNow,
     destructive_call::DestructiveCallEffect::{Disturbs, TouchesStranger},
+    world::Ability,
 };
 
 const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
@@ -36,6 +37,10 @@ impl Invariant for PauseIsRespected {
 
     fn source(&self) -> &'static str {
         "the operator's guarantee to respect a pause and to wait for maintenance approval"
+    }
+
+    fn needs(&self) -> &'static [Ability] {
+        &[Ability::ControlKubernetes, Ability::InterceptOperator, Ability::OwnOperator]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -19,6 +19,7 @@ use crate::{
         },
         MemberDataDirState,
     },
+    world::Ability,
 };
 
 #[derive(Default)]
@@ -39,6 +40,10 @@ impl Invariant for LastCopyOfDataIsKept {
 
     fn source(&self) -> &'static str {
         "the page \"Disaster recovery\" in the etcd documentation"
+    }
+
+    fn needs(&self) -> &'static [Ability] {
+        &[Ability::InspectVolumes, Ability::InterceptOperator]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -7,7 +7,7 @@
 //! with its new owner. A forced server-side apply silently takes over fields that other managers have set.
 
 use super::Invariant;
-use crate::{Observation, destructive_call::DestructiveCallEffect};
+use crate::{Observation, destructive_call::DestructiveCallEffect, world::Ability};
 
 pub struct UnownedObjectsUntouched;
 
@@ -18,6 +18,10 @@ impl Invariant for UnownedObjectsUntouched {
 
     fn source(&self) -> &'static str {
         "the page \"Owners and Dependents\" in the Kubernetes documentation"
+    }
+
+    fn needs(&self) -> &'static [Ability] {
+        &[Ability::ControlKubernetes, Ability::InterceptOperator]
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

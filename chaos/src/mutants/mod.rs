@@ -17,6 +17,7 @@ pub mod table;
 
 use std::sync::{Arc, LazyLock};
 
+use crate::world::Ability;
 use bytes::Bytes;
 pub use extra_action::{ClusterAndNamespaceObjects, HarmfulAction};
 use parking_lot::Mutex;
@@ -79,6 +80,15 @@ fn replace_text((from, to): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl PlantedBug {
+    /// Returns what the environment must be able to do to plant this bug.
+    #[must_use]
+    pub fn needs(&self) -> &'static [Ability] {
+        match self.how {
+            PlantedBugMechanism::Agents(_) => &[Ability::InterceptBackupPods],
+            _ => &[Ability::ControlKubernetes, Ability::OwnOperator],
+        }
+    }
+
     #[must_use]
     pub fn find_by_name(name: &str) -> Option<&'static Self> {
         PLANTED_BUGS.iter().find(|bug| bug.name == name)

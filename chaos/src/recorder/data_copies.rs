@@ -1,4 +1,4 @@
-//! Determines a cluster's voters, and which volumes hold copies of its data, by inspecting the simulation.
+//! Determines a cluster's voters, and which volumes hold copies of its data, by inspecting its containers and volumes.
 //!
 //! A pod or PVC counts as a member's if its name ends in `<cluster name>-<ordinal>`.
 
@@ -6,12 +6,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::Value;
 use simulator::{
-    etcd::{DataDirSummary, Disk, StatusSnapshot},
+    etcd::DataDirSummary,
     kubernetes::api::{
         ApiServer,
         resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STATEFUL_SETS},
     },
-    runtime::SimRuntime,
     world::World,
 };
 
@@ -19,7 +18,7 @@ use super::desired_size::desired_size;
 use crate::{
     adapter::{Adapter, cluster_kind},
     destructive_call::{ClusterDataPlacement, MemberDataDirState, VolumeWithMemberData},
-    world::NAMESPACE,
+    world::{Containers, RunningMember, Volume},
 };
 
 pub(super) struct EtcdClusterObjects {
@@ -124,11 +123,11 @@ impl EtcdClusterObjects {
         claims.filter(deleted).map(str::to_owned).collect()
     }
 
-    pub(super) fn member_data_placement(&self, runtime: &SimRuntime) -> ClusterDataPlacement {
+    pub(super) fn member_data_placement(&self, runtime: &dyn Containers) -> ClusterDataPlacement {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
         let statuses = self.pods.iter().filter_map(|pod| {
             let uid = pod["metadata"]["uid"].as_str()?;
-            Some((&**pod, runtime.member_status(uid)?.1))
+            Some((&**pod, runtime.running_member(uid)?))
         });
         let statuses = statuses_of_current_cluster(statuses.collect());
         let (diverged, sound): (Vec<_>, Vec<_>) =
@@ -140,7 +139,7 @@ impl EtcdClusterObjects {
         }
         let ids = |learners: bool| {
             let members = members.into_iter().flatten();
-            let chosen = members.filter(move |(_, _, learner)| *learner == learners);
+            let chosen = members.filter(move |(_, learner)| **learner == learners);
             chosen.map(|(id, ..)| *id).collect::<BTreeSet<u64>>()
         };
         ClusterDataPlacement {
@@ -156,12 +155,12 @@ impl EtcdClusterObjects {
     /// hashes makes it look like the only corrupt one.
     pub(super) fn exclude_member_data_if_outvoted(
         &self,
-        runtime: &SimRuntime,
+        runtime: &dyn Containers,
         placement: &mut ClusterDataPlacement,
         member: u64,
     ) {
-        let flipped = self.disks(runtime).filter(Disk::has_bit_flip);
-        let data = flipped.flat_map(|disk| disk.without_bit_flips().data_dir_summaries());
+        let flipped = self.disks(runtime).filter(|it| it.is_database_corrupt());
+        let data = flipped.flat_map(|disk| disk.ignoring_bit_flips().data_dirs());
         let corrupt: BTreeSet<u64> = data.map(|it| it.member).collect();
         if !is_outvoted_by_corrupt_majority(placement, member, &corrupt) {
             return;
@@ -177,11 +176,11 @@ impl EtcdClusterObjects {
     /// lost entries. The operator is allowed to replace such a member.
     pub(super) fn exclude_member_data_if_unable_to_catch_up(
         &self,
-        runtime: &SimRuntime,
+        runtime: &dyn Containers,
         placement: &mut ClusterDataPlacement,
         member: u64,
     ) {
-        let mut summaries = self.disks(runtime).flat_map(|disk| disk.data_dir_summaries());
+        let mut summaries = self.disks(runtime).flat_map(|disk| disk.data_dirs());
         if summaries.any(|it| it.member == member && it.has_failed_to_catch_up) {
             for volume in &mut placement.volumes {
                 volume.data.retain(|data| data.member != member);
@@ -189,30 +188,29 @@ impl EtcdClusterObjects {
         }
     }
 
-    fn disks(&self, runtime: &SimRuntime) -> impl Iterator<Item = Disk> {
-        self.volumes.iter().filter_map(|it| runtime.persistent_volume_disk(object_name(it)))
+    fn disks(&self, runtime: &dyn Containers) -> impl Iterator<Item = Arc<dyn Volume>> {
+        self.volumes.iter().filter_map(|it| runtime.volume(object_name(it)))
     }
 
-    fn inspect_volumes(&self, runtime: &SimRuntime) -> Vec<VolumeWithMemberData> {
+    fn inspect_volumes(&self, runtime: &dyn Containers) -> Vec<VolumeWithMemberData> {
         // Until etcd raises an alarm, the operator cannot know that a database is corrupt.
-        let has_alarm =
-            self.pods.iter().any(|pod| runtime.has_corrupt_alarm(NAMESPACE, object_name(pod)));
-        let as_known = |disk: Disk| if has_alarm { disk } else { disk.without_bit_flips() };
-        let disks = self.volumes.iter().filter_map(|volume| {
-            Some((&**volume, as_known(runtime.persistent_volume_disk(object_name(volume))?)))
-        });
-        let disks: Vec<(&Value, Disk)> = disks.collect();
+        let has_alarm = self.pods.iter().any(|pod| runtime.knows_corrupt_alarm(object_name(pod)));
+        let as_known =
+            |disk: Arc<dyn Volume>| if has_alarm { disk } else { disk.ignoring_bit_flips() };
+        let disks = self
+            .volumes
+            .iter()
+            .filter_map(|volume| Some((&**volume, as_known(runtime.volume(object_name(volume))?))));
+        let disks: Vec<(&Value, Arc<dyn Volume>)> = disks.collect();
         let others_with = |claim: &str, contents: &DataDirSummary| {
             let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
-            let with =
-                other_disks.filter(|(_, disk)| disk.contains_raft_entry(&contents.committed));
+            let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
             with.map(|(volume, _)| self.unique_volume_name(volume).to_owned()).collect()
         };
-        let inspect = |(volume, disk): &(&Value, Disk)| {
+        let inspect = |(volume, disk): &(&Value, Arc<dyn Volume>)| {
             let claim = self.unique_volume_name(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
-            let copies =
-                disk.data_dir_summaries().into_iter().filter(|contents| !contents.is_rolled_back);
+            let copies = disk.data_dirs().into_iter().filter(|contents| !contents.is_rolled_back);
             // A seed or a restored backup has no writes of its own until its member has started. The seed of a single
             // member can elect itself if it runs for long enough.
             let copies = copies.filter(|it| it.has_had_leader() && !it.was_always_isolated);
@@ -268,7 +266,7 @@ impl EtcdClusterObjects {
 /// Drops the statuses of members whose etcd cluster was replaced by a restore, because their membership is obsolete.
 ///
 /// Such members are terminating. If the restored member is terminating too, its pod is the newest one.
-fn statuses_of_current_cluster(statuses: Vec<(&Value, StatusSnapshot)>) -> Vec<StatusSnapshot> {
+fn statuses_of_current_cluster(statuses: Vec<(&Value, RunningMember)>) -> Vec<RunningMember> {
     let remaining = statuses.iter().filter(|(pod, _)| !is_terminating(pod));
     let newest =
         || statuses.iter().max_by_key(|(pod, _)| pod["metadata"]["creationTimestamp"].as_str());
@@ -297,13 +295,13 @@ fn is_outvoted_by_corrupt_majority(
 /// Divergence is inferred from member lists. Suppose that two members, at applied indexes 10 and 30, both list member
 /// X. Removed members never rejoin, so every list between those indexes must include X. A member at index 20 that does
 /// not list X has therefore diverged.
-fn has_raft_log_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
-    let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
+fn has_raft_log_diverged(member: &RunningMember, all: &[RunningMember]) -> bool {
+    let knows = |it: &RunningMember, id: u64| it.members.contains_key(&id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);
     earlier.any(|before| {
         let later = || all.iter().filter(|it| it.applied >= member.applied && it.id != before.id);
-        let mut unknown = before.members.iter().filter(|(id, ..)| !knows(member, *id));
-        unknown.any(|(id, ..)| later().any(|it| knows(it, *id)))
+        let mut unknown = before.members.keys().filter(|id| !knows(member, **id));
+        unknown.any(|id| later().any(|it| knows(it, *id)))
     })
 }
 
@@ -327,7 +325,7 @@ fn node_matches_term(node: &Value, term: &Value) -> bool {
 
 pub(super) fn cluster_containing_member(
     world: &World,
-    runtime: &SimRuntime,
+    runtime: &dyn Containers,
     namespace: &str,
     member: u64,
 ) -> Option<EtcdClusterObjects> {
@@ -336,10 +334,10 @@ pub(super) fn cluster_containing_member(
         let all = clusters.map(|cluster| EtcdClusterObjects::for_cluster(api, namespace, cluster));
         all.collect::<Vec<_>>()
     });
-    let knows = |status: &StatusSnapshot| status.members.iter().any(|(id, ..)| *id == member);
     all.into_iter().find(|objects| {
         let uids = objects.pods.iter().filter_map(|pod| pod["metadata"]["uid"].as_str());
-        uids.filter_map(|uid| runtime.member_status(uid)).any(|(_, it)| knows(&it))
+        uids.filter_map(|uid| runtime.running_member(uid))
+            .any(|it| it.members.contains_key(&member))
     })
 }
 
@@ -364,18 +362,7 @@ mod tests {
 
     #[test]
     fn a_restored_member_replaces_the_old_members_even_while_its_pod_terminates() {
-        let status = |cluster, applied| StatusSnapshot {
-            cluster,
-            id: cluster,
-            leader: 0,
-            term: 2,
-            learner: false,
-            applied,
-            revision: 1,
-            database: 0,
-            version: "3.5.21".to_owned(),
-            members: Vec::new(),
-        };
+        let status = |cluster, applied| RunningMember::new(cluster, cluster, applied, [].into());
         let pod = |created: &str, deleted: Option<&str>| {
             let metadata = json!({"creationTimestamp": created, "deletionTimestamp": deleted});
             json!({"metadata": metadata})
@@ -433,17 +420,8 @@ mod tests {
 
     #[test]
     fn distinguishes_lagging_from_diverged_members() {
-        let status = |id, applied, knows: &[u64]| StatusSnapshot {
-            cluster: 7,
-            id,
-            leader: 2,
-            term: 3,
-            learner: false,
-            applied,
-            revision: 1,
-            database: 0,
-            version: String::new(),
-            members: knows.iter().map(|id| (*id, String::new(), false)).collect(),
+        let status = |id, applied, knows: &[u64]| {
+            RunningMember::new(7, id, applied, knows.iter().map(|id| (*id, false)).collect())
         };
         let diverged = |applied| {
             let all =

@@ -1,8 +1,8 @@
 //! Records each operator call that can destroy data, and which members and volumes held the data just before the call.
 //!
 //! This crate's invariant checks later use the records to decide whether a call was safe. The recorder never changes a
-//! call, and skips calls that the server rejects. It reads objects and disks directly, so it works only in the
-//! simulator.
+//! call, and skips calls that the server rejects. It reads objects and volumes directly, so it needs a
+//! simulated Kubernetes.
 
 mod call_target;
 mod data_copies;
@@ -35,14 +35,14 @@ use tokio::sync::watch;
 use crate::{
     adapter::Adapter,
     destructive_call::{ClusterDataPlacement, DestructiveCall, DestructiveCallEffect},
-    world::NAMESPACE,
+    world::{Containers, NAMESPACE},
 };
 
 /// An interceptor that wraps another one and records the operator's destructive calls.
 pub struct CallRecorder {
     inner: Arc<dyn OutgoingCallInterceptor>,
     world: World,
-    pods: Option<SimRuntime>,
+    pods: Option<Arc<dyn Containers>>,
     adapter: Option<Arc<Adapter>>,
     state: Mutex<RecorderState>,
 }
@@ -54,6 +54,7 @@ struct RecorderState {
     pending: Vec<(String, DestructiveCall)>,
     done: Vec<DestructiveCall>,
     pvc_reads: PvcReads,
+    etcd_errors: BTreeSet<String>,
 }
 
 impl CallRecorder {
@@ -63,7 +64,14 @@ impl CallRecorder {
         world: World,
         pods: Option<SimRuntime>,
     ) -> Self {
+        let pods = pods.map(|it| Arc::new(it) as Arc<dyn Containers>);
         Self { inner, world, pods, adapter: None, state: Mutex::default() }
+    }
+
+    /// Makes the recorder read the members and volumes of `containers`, which need not be simulated.
+    #[must_use]
+    pub fn with_containers(self, containers: Arc<dyn Containers>) -> Self {
+        Self { pods: Some(containers), ..self }
     }
 
     #[must_use]
@@ -83,6 +91,13 @@ impl CallRecorder {
         std::mem::take(&mut self.state.lock().done)
     }
 
+    /// Returns the distinct errors that etcd has returned to the operator, such as `MemberAdd: etcdserver: unhealthy
+    /// cluster`.
+    #[must_use]
+    pub fn etcd_errors(&self) -> BTreeSet<String> {
+        self.state.lock().etcd_errors.clone()
+    }
+
     fn record_request(&self, call: &OutgoingCall, request_body: &Bytes) {
         if call.name.starts_with("DELETE ") && is_dry_run(request_body) {
             return;
@@ -98,7 +113,7 @@ impl CallRecorder {
         call: &OutgoingCall,
         request_body: &Bytes,
     ) -> Option<DestructiveCall> {
-        let pods = self.pods.as_ref()?;
+        let pods = self.pods.as_deref()?;
         let selected = self.world.with_api_server_state(|api| deleted_collection_items(api, call));
         let targets = CallTarget::all_targets_of_call(call, &selected);
         let detect = |it: &CallTarget| self.detect_write_to_unowned_object(call, *it, request_body);
@@ -354,6 +369,16 @@ impl OutgoingCallInterceptor for CallRecorder {
         }
         drop(state);
         self.inner.answer(call, body)
+    }
+
+    fn etcd_error(&self, call: &OutgoingCall, message: &str) {
+        // Addresses and IDs would make the set grow for as long as a soak runs.
+        let words = message.split_whitespace();
+        let words =
+            words.map(|it| if it.contains(|c: char| c.is_ascii_digit()) { "#" } else { it });
+        let error = format!("{}: {}", call.name, words.collect::<Vec<_>>().join(" "));
+        self.state.lock().etcd_errors.insert(error);
+        self.inner.etcd_error(call, message);
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {

@@ -7,7 +7,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
 
-use super::{OperatorInterceptor, SimPods, World, WorldResult, unsupported_error};
+use super::{OperatorInterceptor, PodAccess, SimPods, World, WorldResult, unsupported_error};
 use crate::targeting::{FaultVictim, OperatorCall};
 
 /// A fault that is being injected, with its target and the steps that undo it.
@@ -82,6 +82,10 @@ impl ActiveFault {
 
     pub fn pods(&self) -> WorldResult<&SimPods> {
         self.world.pods().ok_or_else(|| unsupported_error(""))
+    }
+
+    pub(crate) fn pod_access(&self) -> WorldResult<&PodAccess> {
+        self.world.pod_access().ok_or_else(|| unsupported_error(""))
     }
 
     pub fn interceptor(&self) -> WorldResult<&Arc<OperatorInterceptor>> {

@@ -1,17 +1,22 @@
 //! The [`World`] trait: the simulated or real environment that a test scenario runs in.
 //!
 //! The scenario's user actions and faults reach the environment only through this trait. An implementation overrides
-//! the methods that it supports. The default implementations report the operation as unsupported.
+//! the methods that it supports. The default implementations report the operation as unsupported. Each fault and
+//! check declares the [`Ability`] values that it needs, so that a scenario can be rejected before it starts.
 
+mod ability;
 mod active_fault;
 mod calls;
+mod containers;
 mod interceptor;
 mod neighbours;
+mod pod_access;
 mod pod_volumes;
 mod pods;
 mod store;
 mod store_objects;
 mod under_test;
+mod volume;
 mod volume_snapshots;
 
 use std::{sync::Arc, time::Duration};
@@ -29,11 +34,16 @@ use simulator::{
 };
 
 pub use self::{
+    ability::Ability,
     calls::ApiAndEtcdCallCounts,
+    containers::{Containers, RunningMember},
     neighbours::{NEIGHBOUR_NAME_PREFIX, NEIGHBOUR_NAMESPACE},
+    pod_access::{PodAccess, S3_HOST},
     pods::SimPods,
+    store::BackupStoreFaults,
     store_objects::{BackupStoreFile, read_all_files_in_memory_store},
     under_test::{ExternalOperatorProcess, OPERATOR_RESTART_DELAY, OperatorUnderTest},
+    volume::{Volume, VolumeRollback},
 };
 use crate::{Violation, adapter::Adapter, destructive_call::DestructiveCall};
 
@@ -104,6 +114,11 @@ pub trait World: Send + Sync {
     /// Returns the pods' processes, disks and network, if they are simulated.
     fn pods(&self) -> Option<&SimPods> {
         None
+    }
+
+    /// Returns the pods' containers and volumes, simulated or real, if the harness runs them itself.
+    fn pod_access(&self) -> Option<&PodAccess> {
+        self.pods().map(|pods| &pods.access)
     }
 
     /// Reads the etcd status of each given pod directly from the simulator, bypassing the network.

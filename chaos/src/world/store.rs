@@ -55,15 +55,18 @@ impl BackupStoreFaults {
         *self.snapshot_time.lock() = time;
     }
 
-    fn file_transfer_time(&self, file: &str) -> Duration {
+    /// Returns how long the transfer of a snapshot takes if it starts now.
+    #[must_use]
+    pub fn snapshot_transfer_duration(&self) -> Duration {
         let usual = *self.snapshot_time.lock();
-        if !SNAPSHOT_FILE_SUFFIXES.iter().any(|ending| file.ends_with(ending)) {
-            usual / SNAPSHOT_TO_OTHER_FILE_DELAY_RATIO
-        } else if self.slow.load(Relaxed) {
-            usual.max(SLOW_SNAPSHOT_TRANSFER_DELAY)
-        } else {
-            usual
+        if self.slow.load(Relaxed) { usual.max(SLOW_SNAPSHOT_TRANSFER_DELAY) } else { usual }
+    }
+
+    fn file_transfer_time(&self, file: &str) -> Duration {
+        if SNAPSHOT_FILE_SUFFIXES.iter().any(|ending| file.ends_with(ending)) {
+            return self.snapshot_transfer_duration();
         }
+        *self.snapshot_time.lock() / SNAPSHOT_TO_OTHER_FILE_DELAY_RATIO
     }
 
     fn fail_if_store_is_down(&self) -> Result<()> {

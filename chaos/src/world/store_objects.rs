@@ -5,12 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{FutureExt, TryStreamExt};
 use jiff::Timestamp;
-use object_store::{
-    ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, memory::InMemory, path::Path,
-};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, memory::InMemory};
 use simulator::{kubernetes::api::resource::PERSISTENT_VOLUMES, s3::S3};
 
-use super::SimPods;
+use super::{PodAccess, Volume};
 
 /// A snapshot, manifest or log file in a backup store. Holds the content so that a removed file can be put back.
 #[derive(Clone)]
@@ -23,8 +21,7 @@ pub struct BackupStoreFile {
 
 #[derive(Clone)]
 enum BackupObjectLocation {
-    /// A file on a simulated volume. Holds the volume's in-memory store, which never blocks, and the file's path.
-    Volume(Arc<InMemory>, Path),
+    Volume(Arc<dyn Volume>),
     Bucket(S3),
 }
 
@@ -32,7 +29,7 @@ impl BackupStoreFile {
     /// Removes the object from its store, bypassing any active store fault.
     pub fn remove(&self) {
         match &self.store {
-            BackupObjectLocation::Volume(files, path) => drop(files.delete(path).now_or_never()),
+            BackupObjectLocation::Volume(volume) => volume.remove_file(&self.key),
             BackupObjectLocation::Bucket(s3) => drop(s3.bucket().remove(&self.key)),
         }
     }
@@ -41,8 +38,8 @@ impl BackupStoreFile {
     pub(crate) fn restore_if_absent(&self) {
         let content = self.content.clone();
         match &self.store {
-            BackupObjectLocation::Volume(files, path) => {
-                drop(files.put_opts(path, content.into(), PutMode::Create.into()).now_or_never());
+            BackupObjectLocation::Volume(volume) => {
+                volume.create_file_if_absent(&self.key, content)
             }
             BackupObjectLocation::Bucket(s3) => {
                 s3.bucket().insert_if_absent(&self.key, content, self.modified)
@@ -51,7 +48,7 @@ impl BackupStoreFile {
     }
 }
 
-impl SimPods {
+impl PodAccess {
     /// Returns every object in every backup store, oldest first.
     pub fn list_backup_store_objects(&self) -> Vec<BackupStoreFile> {
         let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
@@ -62,22 +59,20 @@ impl SimPods {
         let volumes = self.world.with_api_server_state(|api| api.list(&PERSISTENT_VOLUMES, None));
         let disks = volumes
             .iter()
-            .filter_map(|it| self.runtime.persistent_volume_disk(it["metadata"]["name"].as_str()?));
-        let on_volumes = disks.flat_map(|disk| backup_objects_on_volume(&disk.non_etcd_files()));
+            .filter_map(|it| self.containers.volume(it["metadata"]["name"].as_str()?));
+        let on_volumes = disks.flat_map(backup_objects_on_volume);
         let mut objects: Vec<_> = in_bucket.chain(on_volumes).collect();
         objects.sort_by_key(|object| object.modified);
         objects
     }
 }
 
-fn backup_objects_on_volume(files: &Arc<InMemory>) -> Vec<BackupStoreFile> {
-    let objects = read_all_files_in_memory_store(files).into_iter().map(|(file, content)| {
-        let key = file.location.to_string();
-        let modified = Timestamp::from_microsecond(file.last_modified.timestamp_micros());
-        let store = BackupObjectLocation::Volume(Arc::clone(files), file.location);
-        BackupStoreFile { key, content, modified: modified.unwrap_or_default(), store }
-    });
-    objects.collect()
+fn backup_objects_on_volume(volume: Arc<dyn Volume>) -> impl Iterator<Item = BackupStoreFile> {
+    volume.list_files().into_iter().filter_map(move |(key, modified)| {
+        let content = volume.read_file(&key)?;
+        let store = BackupObjectLocation::Volume(Arc::clone(&volume));
+        Some(BackupStoreFile { key, content, modified, store })
+    })
 }
 
 /// Returns the metadata and content of every file in `files`. Not async, because an in-memory store never blocks.
@@ -100,11 +95,13 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
+    use crate::world::SimPods;
 
     /// Sends a request to the bucket from a new host, and returns the status code.
     async fn request(pods: &SimPods, method: &str, body: &str) -> String {
-        let client = pods.world.net().add_host("client").unwrap();
-        let mut stream = pods.world.connector(client).connect("s3.test", 9000).await.unwrap();
+        let client = pods.access.world.net().add_host("client").unwrap();
+        let mut stream =
+            pods.access.world.connector(client).connect("s3.test", 9000).await.unwrap();
         let length = body.len();
         let head = format!("{method} /backups/a.json HTTP/1.1\r\ncontent-length: {length}");
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();

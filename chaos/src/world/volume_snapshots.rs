@@ -3,11 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use simulator::{
-    etcd::Disk, kubernetes::api::resource::PODS, runtime::SimRuntime, world::World as Kubernetes,
-};
+use simulator::{kubernetes::api::resource::PODS, world::World as Kubernetes};
 
-use super::{NAMESPACE, pod_volumes::pod_volume_names};
+use super::{Containers, NAMESPACE, VolumeRollback, pod_volumes::pod_volume_names};
 
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -22,33 +20,41 @@ const MIN_VOTERS_FOR_VOLUME_SNAPSHOT: usize = 3;
 
 /// The snapshots of each PersistentVolume, by volume name and oldest first. Clones share the same snapshots.
 #[derive(Clone, Default)]
-pub(super) struct VolumeSnapshots(Arc<Mutex<BTreeMap<String, Vec<Disk>>>>);
+pub(super) struct VolumeSnapshots(Arc<Mutex<BTreeMap<String, Vec<VolumeRollback>>>>);
 
 impl VolumeSnapshots {
-    pub(super) async fn snapshot_periodically(self, kubernetes: Kubernetes, runtime: SimRuntime) {
+    pub(super) async fn snapshot_periodically(
+        self,
+        kubernetes: Kubernetes,
+        runtime: Arc<dyn Containers>,
+    ) {
         loop {
             tokio::time::sleep(SNAPSHOT_INTERVAL).await;
-            self.snapshot_all_volumes(&kubernetes, &runtime);
+            self.snapshot_all_volumes(&kubernetes, &*runtime);
         }
     }
 
-    pub(super) fn snapshots_of(&self, volume: &str) -> Vec<Disk> {
+    pub(super) fn snapshots_of(&self, volume: &str) -> Vec<VolumeRollback> {
         self.0.lock().get(volume).cloned().unwrap_or_default()
     }
 
-    fn snapshot_all_volumes(&self, kubernetes: &Kubernetes, runtime: &SimRuntime) {
+    fn snapshot_all_volumes(&self, kubernetes: &Kubernetes, runtime: &dyn Containers) {
         for pod in kubernetes.with_api_server_state(|api| api.list(&PODS, Some(NAMESPACE))) {
             let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
-            let Some((_, member)) = runtime.member_status(text("uid")) else { continue };
-            let voters = member.members.iter().filter(|(.., is_learner)| !is_learner);
+            let Some(member) = runtime.running_member(text("uid")) else { continue };
+            let voters = member.members.values().filter(|is_learner| !**is_learner);
             if voters.count() < MIN_VOTERS_FOR_VOLUME_SNAPSHOT {
                 continue;
             }
             for volume in pod_volume_names(kubernetes, text("name")) {
-                let Some(disk) = runtime.persistent_volume_disk(&volume) else { continue };
+                // A volume can be deleted while it is copied.
+                let Some(Ok(snapshot)) = runtime.volume(&volume).map(|it| it.take_snapshot())
+                else {
+                    continue;
+                };
                 let mut all = self.0.lock();
                 let snapshots = all.entry(volume).or_default();
-                snapshots.push(disk.duplicate());
+                snapshots.push(snapshot);
                 if snapshots.len() > MAX_SNAPSHOTS_PER_VOLUME {
                     *snapshots = snapshots.drain(..).step_by(2).collect();
                 }

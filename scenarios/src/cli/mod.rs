@@ -24,6 +24,7 @@ pub use args::{
 
 pub use crate::compat::cli::*;
 pub use crate::fuzz::{BUILD_VERSION, Shard};
+use crate::worlds::kube::KubeOptions;
 
 /// Runs test scenarios against an etcd operator, in simulation or on real clusters, and checks its behaviour.
 #[derive(Debug, Parser)]
@@ -116,6 +117,16 @@ pub struct ListArgs {
     /// Print one JSON document.
     #[arg(long)]
     pub json: bool,
+    /// List only the scenarios that can run in this test environment, with the options below.
+    #[arg(long, value_enum)]
+    pub world: Option<WorldKind>,
+    /// For `--world process`: the etcd binary, or a folder with several versions. Defaults to ETCD_BIN, then to a
+    /// search of PATH.
+    #[arg(long, value_name = "PATH", requires = "world")]
+    pub etcd: Option<PathBuf>,
+    /// Options for a real Kubernetes cluster.
+    #[command(flatten)]
+    pub kube: KubeOptions,
 }
 
 /// Options of `scenarios replay`.

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use chaos::{
     observation::{ObservedBackup, ObservedBackupMetadata},
-    world::NAMESPACE,
+    world::{NAMESPACE, Volume},
 };
 use kube::{Error, api::ListParams};
 use serde_json::Value;
-use simulator::{etcd::Disk, kubernetes::api::resource::PERSISTENT_VOLUME_CLAIMS};
+use simulator::kubernetes::api::resource::PERSISTENT_VOLUME_CLAIMS;
 
 use super::{
-    BACKUP_PVC_NAME, KubeErrorContext, User, UserResult, backup_files::has_file, kubernetes_error,
+    BACKUP_PVC_NAME, KubeErrorContext, User, UserResult, kubernetes_error,
     manual_edits::ETCD_BACKUPS,
 };
 
@@ -82,15 +82,15 @@ impl User {
     /// Whether the snapshot at `location` exists, or `None` if the store cannot be inspected.
     fn snapshot_exists(&self, location: &str) -> Option<bool> {
         let path = location.strip_prefix(&format!("pvc://{BACKUP_PVC_NAME}/"))?;
-        Some(has_file(&self.disk_behind_backup_pvc()?, path))
+        Some(self.backup_volume()?.file_size(path).is_some())
     }
 
-    /// Returns the simulated disk behind the backup PVC, if there is one.
-    pub(super) fn disk_behind_backup_pvc(&self) -> Option<Disk> {
-        let (kubernetes, pods) = (self.world.kubernetes()?, self.world.pods()?);
+    /// Returns the volume of the backup PVC, if there is one and it can be read.
+    pub(super) fn backup_volume(&self) -> Option<Arc<dyn Volume>> {
+        let (kubernetes, pods) = (self.world.kubernetes()?, self.world.pod_access()?);
         let claims = &PERSISTENT_VOLUME_CLAIMS;
         let claim =
             kubernetes.with_api_server_state(|api| api.get(claims, NAMESPACE, BACKUP_PVC_NAME))?;
-        pods.runtime.persistent_volume_disk(claim["spec"]["volumeName"].as_str()?)
+        pods.containers.volume(claim["spec"]["volumeName"].as_str()?)
     }
 }

@@ -3,14 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use chaos::{
-    observation::ObservedPod,
-    targeting::FaultVictim,
-    world::{NAMESPACE, read_all_files_in_memory_store},
-};
+use chaos::observation::ObservedPod;
 use kube::api::ListParams;
 use serde_json::{Value, json};
-use simulator::etcd::Disk;
 
 use super::{
     CONFIG_MAPS, DISRUPTION_BUDGETS, KubeErrorContext, SERVICES, STATEFUL_SETS, User, UserResult,
@@ -59,38 +54,36 @@ impl User {
         Ok(FlattenedObjectFields::from_objects_masking_cluster_identity(&objects, name, uid))
     }
 
-    /// Whether the pod has etcd data. True if its member answers. In a simulation, also true if the pod is scheduled
-    /// and its volume holds committed Raft entries.
+    /// Whether the pod has etcd data. True if its member answers, or if the pod is scheduled and its volume holds
+    /// committed Raft entries.
     pub(crate) fn pod_has_etcd_data(&self, pod: &ObservedPod) -> bool {
         !self.member_ids_with_data(pod).is_empty()
     }
 
     /// Returns the IDs of the etcd members that have data in `pod`. A member counts if it answers requests, or if the
-    /// pod's simulated volumes hold committed Raft entries of that member.
+    /// pod's volumes hold committed Raft entries of that member.
     pub(crate) fn member_ids_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
-        let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
-        let pods = self.world.pods().filter(|_| !pod.node.is_empty());
-        let disks = pods.into_iter().flat_map(|pods| pods.disks_of_pod(&victim));
-        let on_disk =
-            disks.flat_map(|it| it.data_dir_summaries()).filter(|it| it.committed.index > 0);
+        let pods = self.world.pod_access().filter(|_| !pod.node.is_empty());
+        let volumes = pods.into_iter().flat_map(|pods| pods.volumes_of_pod(&pod.name));
+        let on_disk = volumes.flat_map(|it| it.data_dirs()).filter(|it| it.committed.index > 0);
         pod.member.iter().map(|it| it.id).chain(on_disk.map(|it| it.member)).collect()
     }
 
     pub(crate) fn pod_has_bit_flip(&self, pod: &ObservedPod) -> bool {
-        let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
-        self.world.pods().is_some_and(|pods| {
+        self.world.pod_access().is_some_and(|pods| {
             // A running member keeps its database open even after its PVC is force-deleted.
-            pods.runtime.has_bit_flip(NAMESPACE, &pod.name)
-                || pods.disks_of_pod(&victim).iter().any(Disk::has_bit_flip)
+            pods.containers.serves_flipped_bit(&pod.name)
+                || pods.volumes_of_pod(&pod.name).iter().any(|it| it.is_database_corrupt())
         })
     }
 
-    /// Returns the files in the simulated S3 bucket and on the backup volume, by path. Empty outside a simulation.
+    /// Returns the files in the simulated S3 bucket and on the backup volume, by path.
     pub(crate) fn read_backup_store(&self) -> Vec<(String, Bytes)> {
-        let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
-        if let Some(volume) = self.disk_behind_backup_pvc() {
-            let files = read_all_files_in_memory_store(&volume.non_etcd_files()).into_iter();
-            objects.extend(files.map(|(file, content)| (file.location.to_string(), content)));
+        let mut objects = self.world.pod_access().map(|it| it.bucket_objects()).unwrap_or_default();
+        if let Some(volume) = self.backup_volume() {
+            let files = volume.list_files().into_iter();
+            objects
+                .extend(files.filter_map(|(path, _)| volume.read_file(&path).map(|it| (path, it))));
         }
         objects
     }

@@ -186,8 +186,8 @@ impl User {
         let mut forbidden_acts =
             self.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
         // Scanning the store is slow, and incomplete backups can only appear while one is running.
-        let volume = self.disk_behind_backup_pvc().filter(|_| self.is_backup_running());
-        forbidden_acts.extend(volume.iter().flat_map(incomplete_backup_violations));
+        let volume = self.backup_volume().filter(|_| self.is_backup_running());
+        forbidden_acts.extend(volume.as_deref().into_iter().flat_map(incomplete_backup_violations));
         forbidden_acts.extend(self.find_non_member_pods(cluster).await?);
         let observation = Observation {
             at: self.elapsed(),

@@ -1,6 +1,6 @@
 //! Creates faulty EtcdClusters in another namespace (*neighbours*), to test that they cannot harm the main cluster.
 //!
-//! Invariants: a correct operator starts no pod for a neighbour. Neighbours exist only with `--world sim`, and connect
+//! Invariants: a correct operator starts no pod for a neighbour. Neighbours need a simulated Kubernetes, and connect
 //! only to simulated hosts. Creating the same neighbour twice changes nothing.
 
 use std::{io, sync::Arc};
@@ -78,8 +78,7 @@ impl User {
     }
 
     fn simulated_kubernetes_or_error(&self) -> UserResult<&Kubernetes> {
-        let is_simulated = self.world.pods().is_some() && self.world.program().is_none();
-        let kubernetes = self.world.kubernetes().filter(|_| is_simulated);
+        let kubernetes = self.world.kubernetes().filter(|_| self.world.program().is_none());
         kubernetes.ok_or_else(|| self.unsupported_in_world_error("create a neighbour"))
     }
 

@@ -60,7 +60,7 @@ use crate::{
         run::{EventSink, RunEvent, RunOutcome, RunOutcomeWithTrace, RunRequest},
     },
     scenario::Scenario,
-    worlds::sim,
+    worlds::PreparedWorld,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -162,6 +162,16 @@ pub fn run_scenario_with_event_sink(
     planted: Option<&'static PlantedBug>,
     on_event: EventSink<'_>,
 ) -> (FuzzRunResult, RunOutcomeWithTrace) {
+    run_scenario_in(&PreparedWorld::Sim, scenario, seed, planted, on_event)
+}
+
+pub(crate) fn run_scenario_in(
+    world: &PreparedWorld,
+    scenario: &Scenario,
+    seed: u64,
+    planted: Option<&'static PlantedBug>,
+    on_event: EventSink<'_>,
+) -> (FuzzRunResult, RunOutcomeWithTrace) {
     let request =
         RunRequest { planted, ends_when_broken: true, ..RunRequest::new(scenario.clone(), seed) };
     let (mut writes, mut steps) = (0, Vec::new());
@@ -180,7 +190,7 @@ pub fn run_scenario_with_event_sink(
         }
         on_event(event);
     };
-    let ran = catch_unwind(AssertUnwindSafe(|| sim::run(&request, &mut record)));
+    let ran = catch_unwind(AssertUnwindSafe(|| world.run(&request, &mut record)));
     let ran = match ran {
         Ok(Ok(ran)) => ran,
         Ok(Err(cannot)) => RunOutcomeWithTrace::from_crash(cannot.to_string(), Duration::ZERO),

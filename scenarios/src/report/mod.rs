@@ -5,6 +5,7 @@
 mod adapter_notes;
 pub mod card;
 mod category;
+mod comparison;
 pub mod log_capture;
 pub mod reproduce;
 pub mod run;
@@ -15,6 +16,7 @@ use std::{fmt, time::Duration};
 pub use adapter_notes::AdapterNotes;
 pub use category::ScoreCardFailureCategory;
 use chaos::{Violation, history::HistorySummary, world::ApiAndEtcdCallCounts};
+pub use comparison::WorldComparison;
 use serde::{Deserialize, Serialize};
 
 pub use self::untested::{UntestedFault, UntestedFaultReason};
@@ -35,7 +37,7 @@ pub enum Verdict {
     Liveness,
     /// The operator, the test environment or the run itself ended unexpectedly.
     Crash,
-    /// The same seed gave different runs.
+    /// The same seed gave different runs, or no simulated run had the outcome of a real one.
     Nondeterminism,
     /// Nothing failed, but a check could not reach a decision.
     Undecided,
@@ -136,6 +138,13 @@ pub struct Report {
     pub never_came: Vec<String>,
     /// Faults that this run did not really test, for example because they never fired, each with the reason.
     pub untested: Vec<UntestedFault>,
+    /// The names of the checks that could not detect a violation in this run's environment.
+    pub inactive_checks: Vec<String>,
+    /// The header lines that only tune timing, and that the environment did not apply.
+    pub ignored_lines: Vec<String>,
+    /// Set only by `--worlds`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<WorldComparison>,
     /// How long the run took: simulated time, or real time on a real cluster.
     #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
@@ -189,13 +198,26 @@ impl Report {
         self.untested.iter().map(ToString::to_string).chain(no_write).collect()
     }
 
-    /// Returns lines that explain the failure: violated invariants, the cluster's status and adapter notes.
+    /// Returns the lines that say what the environment did not check or apply.
+    pub(crate) fn environment_limits(&self) -> Vec<String> {
+        describe_environment_limits(&self.inactive_checks, &self.ignored_lines)
+    }
+
+    /// Returns lines that explain the failure: violated invariants, the cluster's status, adapter notes and the
+    /// comparison of worlds.
     #[must_use]
     pub fn failure_explanation(&self) -> Vec<String> {
         let mut lines = explain_failure(&self.violations, &self.said);
         lines.extend(self.remarks.iter().flat_map(AdapterNotes::to_report_lines));
+        lines.extend(self.comparison.iter().flat_map(WorldComparison::to_report_lines));
         lines
     }
+}
+
+pub(crate) fn describe_environment_limits(checks: &[String], lines: &[String]) -> Vec<String> {
+    let lists = [("inactive checks", checks), ("ignored header lines", lines)].into_iter();
+    let lists = lists.filter(|(_, items)| !items.is_empty());
+    lists.map(|(title, items)| format!("{title}: {}", items.join("; "))).collect()
 }
 
 /// Returns the lines that explain a failure: each violated invariant with its count, followed by `status_lines`.
@@ -302,6 +324,9 @@ impl Report {
             untested: Vec::new(),
             took: Duration::ZERO,
             wall: Duration::ZERO,
+            inactive_checks: Vec::new(),
+            ignored_lines: Vec::new(),
+            comparison: None,
             trace_hash: None,
             effort: None,
         }

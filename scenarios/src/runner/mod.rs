@@ -16,7 +16,10 @@ mod timeline;
 mod unscripted;
 mod untested;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chaos::{
     Observation, Violation,
@@ -274,7 +277,7 @@ impl ScenarioRun<'_> {
                 self.add_timeline_entry(TimelineEntrySource::User, format!("user: {action}"));
                 let end = self.user.elapsed() + span.duration();
                 while self.user.elapsed() < end {
-                    self.advance_time(end - self.user.elapsed()).await?;
+                    self.advance_time(end.saturating_sub(self.user.elapsed())).await?;
                     self.observe_and_check_invariants().await?;
                 }
                 self.unchecked_faults.clear();
@@ -317,7 +320,11 @@ impl ScenarioRun<'_> {
             Begins | BeginsAgain => {
                 self.bootstraps_from_backup = false;
                 self.highest_revision = 0;
-                self.start_traffic(0);
+                if retains_volumes && self.cluster_deleted_at.is_some() {
+                    self.start_traffic_with_empty_history();
+                } else {
+                    self.start_traffic(0);
+                }
                 self.start_key_watcher();
             }
             Returns => {
@@ -526,6 +533,9 @@ impl ScenarioRun<'_> {
             situations: self.situations,
             object_counts: self.user.object_create_delete_counts(),
             untested,
+            inactive_checks: Vec::new(),
+            ignored_lines: Vec::new(),
+            etcd_errors: BTreeSet::new(),
             took: self.user.elapsed(),
         }
     }

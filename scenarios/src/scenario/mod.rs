@@ -18,6 +18,7 @@ pub mod lexer;
 pub mod library;
 pub mod matching;
 pub mod nearest;
+mod needs;
 mod oracle;
 pub mod parse;
 pub mod print;

@@ -1,7 +1,5 @@
-//! Converts a scenario's Kubernetes setup to simulator options, and rejects settings that `--world` cannot apply.
+//! Converts a scenario's Kubernetes setup to simulator options.
 
-#[cfg(target_os = "linux")]
-use chaos::world::WorldSetupError;
 use jiff::SignedDuration;
 use simulator::{
     determinism::Seed,
@@ -10,8 +8,6 @@ use simulator::{
     world::WorldOptions,
 };
 
-#[cfg(target_os = "linux")]
-use crate::scenario::EnvironmentSetting;
 use crate::scenario::{KubernetesSetup, ScenarioInfrastructure, Span};
 
 pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions {
@@ -38,28 +34,7 @@ pub(super) fn simulated_latency_range(environment: &ScenarioInfrastructure) -> L
     max.map_or_else(Latency::default, |max| Latency { min: max / 5, max })
 }
 
-/// Fails if `environment` has a setting that `--world process` or `--world serve` cannot apply. For example, network
-/// latency can be set only with `--world sim`. Running two operators is supported only for this project's operator
-/// (`runs_our_operator`).
-#[cfg(target_os = "linux")]
-pub(super) fn reject_unsupported_settings(
-    world_name: &str,
-    environment: &ScenarioInfrastructure,
-    runs_our_operator: bool,
-) -> Result<(), WorldSetupError> {
-    let is_unsupported = |setting: &EnvironmentSetting| match setting {
-        EnvironmentSetting::Latency(_) | EnvironmentSetting::SnapshotTransfer(_) => true,
-        EnvironmentSetting::TwoOperators => !runs_our_operator,
-        _ => false,
-    };
-    let Some(setting) = environment.non_default_settings().find(is_unsupported) else {
-        return Ok(());
-    };
-    let why = format!("--world {world_name} does not support the scenario line `{setting}`");
-    Err(WorldSetupError(why))
-}
-
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::scenario::parse;
@@ -83,18 +58,5 @@ mod tests {
     fn default_setup_keeps_simulator_defaults() {
         let options = world_options(&KubernetesSetup::default(), Seed(1));
         assert_eq!(format!("{options:?}"), format!("{:?}", WorldOptions::new(Seed(1))));
-    }
-
-    #[test]
-    fn error_quotes_the_unsupported_setting() {
-        let default = ScenarioInfrastructure::default();
-        let environment = ScenarioInfrastructure { nodes: 5, two_operators: true, ..default };
-        assert!(reject_unsupported_settings("process", &environment, true).is_ok());
-        let error =
-            reject_unsupported_settings("serve", &environment, false).expect_err("a refusal");
-        assert_eq!(
-            error.0,
-            "--world serve does not support the scenario line `two operators share a Lease`"
-        );
     }
 }

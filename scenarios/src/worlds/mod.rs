@@ -4,6 +4,7 @@
 //! - [`sim`], `serve` and `process` use simulated Kubernetes. They share the `World` implementation in `simulated`.
 //! - `kube` uses a real cluster. Its `World` implementation is in `kube/world`.
 
+mod abilities;
 mod environment;
 mod in_process_operator;
 pub mod kube;
@@ -29,6 +30,7 @@ use process::{EtcdBinary, NamespaceSandbox, SandboxProcessRole, enter_sandbox};
 #[cfg(target_os = "linux")]
 use third_party::ThirdPartyOperator;
 
+pub(crate) use self::abilities::{MissingAbilities, WorldAbilities};
 pub use crate::compat::worlds::*;
 pub use crate::report::{SimulationCost, run::RunRequest};
 use crate::{
@@ -45,8 +47,10 @@ pub enum PreparedWorld {
     #[cfg(target_os = "linux")]
     Process {
         enclosure: NamespaceSandbox,
-        /// The etcd binary that pods run.
+        /// The first of `programs`.
         program: EtcdBinary,
+        /// The etcd binaries that pods can run.
+        programs: Vec<EtcdBinary>,
         /// The third-party operator to test, or `None` to test this project's operator.
         foreign: Option<Box<ThirdPartyOperator>>,
     },
@@ -87,7 +91,10 @@ pub fn prepare_world(
 ) -> Result<WorldSetupOutcome, WorldSetupError> {
     match kind {
         WorldKind::Sim => Ok(WorldSetupOutcome::Here(PreparedWorld::Sim)),
-        WorldKind::Process => prepare_process_world(etcd_path),
+        #[cfg(target_os = "linux")]
+        WorldKind::Process => prepare_process_world(etcd_path, None),
+        #[cfg(not(target_os = "linux"))]
+        WorldKind::Process => Err(process_world_needs_linux(etcd_path)),
         WorldKind::Serve => Err(WorldSetupError(
             "--world serve needs --operator and --adapter. Choose another --world, or use \
              `scenarios run --world serve --operator COMMAND --adapter FILE`. COMMAND starts your \
@@ -107,20 +114,34 @@ fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldS
     let runtime = runtime.map_err(|error| world_setup_error("start the async runtime", error))?;
     // Fail early if no cluster is configured or reachable.
     drop(runtime.block_on(KubeConnection::open(options))?);
-    let commands =
-        options.commands.as_deref().map(ConfiguredHostShellCommands::from_file).transpose();
-    let commands = commands.map_err(WorldSetupError)?.unwrap_or_default();
+    let commands = host_commands(options)?;
     Ok(WorldSetupOutcome::Here(PreparedWorld::Kube { options: options.clone(), commands }))
 }
 
+fn host_commands(options: &KubeOptions) -> Result<ConfiguredHostShellCommands, WorldSetupError> {
+    let commands =
+        options.commands.as_deref().map(ConfiguredHostShellCommands::from_file).transpose();
+    Ok(commands.map_err(WorldSetupError)?.unwrap_or_default())
+}
+
 #[cfg(target_os = "linux")]
-fn prepare_process_world(etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
-    let program = EtcdBinary::find(etcd_path).map_err(|it| WorldSetupError(it.to_string()))?;
+fn prepare_process_world(
+    etcd_path: Option<&Path>,
+    foreign: Option<Box<ThirdPartyOperator>>,
+) -> Result<WorldSetupOutcome, WorldSetupError> {
+    let programs = EtcdBinary::find_all(etcd_path).map_err(|it| WorldSetupError(it.to_string()))?;
+    let program = programs[0].clone();
     prepare_sandboxed_world(|enclosure| PreparedWorld::Process {
         enclosure,
         program,
-        foreign: None,
+        programs,
+        foreign,
     })
+}
+
+#[cfg(target_os = "linux")]
+fn supported_version(etcd: &EtcdBinary) -> Result<EtcdVersion, WorldSetupError> {
+    parse_version(&etcd.version).map_err(|why| WorldSetupError(format!("{etcd}: {why}")))
 }
 
 /// Prepares `--world serve` or `--world process` for testing a third-party operator. `operator` is the shell command
@@ -140,9 +161,7 @@ pub fn prepare_world_for_third_party_operator(
     if kind != WorldKind::Process {
         return prepare_sandboxed_world(|enclosure| PreparedWorld::Serve { enclosure, foreign });
     }
-    let program = EtcdBinary::find(etcd_path).map_err(|it| WorldSetupError(it.to_string()))?;
-    let foreign = Some(foreign);
-    prepare_sandboxed_world(|enclosure| PreparedWorld::Process { enclosure, program, foreign })
+    prepare_process_world(etcd_path, Some(foreign))
 }
 
 #[cfg(target_os = "linux")]
@@ -172,17 +191,17 @@ pub fn prepare_world_for_third_party_operator(
 }
 
 #[cfg(not(target_os = "linux"))]
-fn prepare_process_world(_etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
-    Err(WorldSetupError(
+fn process_world_needs_linux(_etcd_path: Option<&Path>) -> WorldSetupError {
+    WorldSetupError(
         "`--world process` requires Linux namespaces. On this system, use `--world sim` or `--world \
          kube`"
             .to_owned(),
-    ))
+    )
 }
 
 impl PreparedWorld {
-    /// Returns the only etcd version that this world can run, or `None` if there is no such limit. `--world process` is
-    /// limited to the version of its local etcd binary.
+    /// Returns the only etcd version that this world can run, or `None` if there is no such limit. `--world process` has
+    /// one if it was given a single etcd binary.
     ///
     /// # Errors
     ///
@@ -193,15 +212,33 @@ impl PreparedWorld {
             #[cfg(target_os = "linux")]
             Self::Serve { .. } => Ok(None),
             #[cfg(target_os = "linux")]
-            Self::Process { program, .. } => {
-                let version = parse_version(&program.version);
-                version.map(Some).map_err(|why| WorldSetupError(format!("{program}: {why}")))
-            }
+            Self::Process { programs, .. } => match &programs[..] {
+                [only] => supported_version(only).map(Some),
+                _ => Ok(None),
+            },
         }
     }
 
     /// Runs a scenario in this world.
+    ///
+    /// # Errors
+    ///
+    /// Fails before anything starts if the world lacks an ability that the scenario needs.
     pub fn run(
+        &self,
+        request: &RunRequest,
+        events: EventSink<'_>,
+    ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
+        let (abilities, scenario) = (self.abilities()?, &request.scenario);
+        let can_run = abilities.check_can_run(scenario, request.planted);
+        can_run.map_err(|missing| WorldSetupError(missing.to_string()))?;
+        let mut ran = self.run_unchecked(request, events)?;
+        ran.outcome.inactive_checks = abilities.inactive_checks(scenario);
+        ran.outcome.ignored_lines = abilities.ignored_lines(scenario);
+        Ok(ran)
+    }
+
+    fn run_unchecked(
         &self,
         request: &RunRequest,
         events: EventSink<'_>,
@@ -209,8 +246,8 @@ impl PreparedWorld {
         match self {
             Self::Sim => sim::run(request, events),
             #[cfg(target_os = "linux")]
-            Self::Process { enclosure, program, foreign } => {
-                process::run::run(enclosure, program, foreign.as_deref(), request, events)
+            Self::Process { enclosure, programs, foreign, .. } => {
+                process::run::run(enclosure, programs, foreign.as_deref(), request, events)
             }
             #[cfg(target_os = "linux")]
             Self::Serve { enclosure, foreign } => {

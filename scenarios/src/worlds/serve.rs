@@ -14,12 +14,8 @@ use simulator::{
 };
 
 use super::{
-    environment::{reject_unsupported_settings, world_options},
-    process::NamespaceSandbox,
-    simulated,
-    simulated_pods::PodBackend,
-    third_party::ThirdPartyOperator,
-    world_setup_error,
+    environment::world_options, process::NamespaceSandbox, simulated, simulated_pods::PodBackend,
+    third_party::ThirdPartyOperator, world_setup_error,
 };
 use crate::report::run::{EventSink, RunOutcomeWithTrace, RunRequest};
 
@@ -30,7 +26,6 @@ pub(super) fn run_scenario_in_serve_world(
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
-    reject_unsupported_settings("serve", &surroundings.environment, false)?;
     let failed = |error: io::Error| world_setup_error("set up the test environment", error);
     let body = async |simulation: Simulation| {
         let options = world_options(surroundings, simulation.seed.derive("world"));

@@ -43,9 +43,6 @@ pub fn run(
         }
         let pods = SimPods::new(&world, simulation.net.clone());
         pods.start_s3().await.map_err(|error| world_setup_error("start the S3 server", error))?;
-        if let Some(time) = surroundings.environment.snapshot_transfer {
-            pods.store.set_snapshot_transfer_duration(time.duration());
-        }
         let pods = PodBackend::Simulated(pods);
         let start = async |interceptor| {
             in_process_operator::start_in_process_operator(&world.world, request, interceptor)

@@ -20,8 +20,8 @@ use chaos::{
     targeting::FaultDamageKind,
     world::{
         ActiveFault, ApiAndEtcdCallCounts, ExternalOperatorProcess, NAMESPACE, NetworkFault,
-        OperatorInterceptor, OperatorUnderTest, SimPods, World, WorldOperationError, WorldResult,
-        WorldSetupError,
+        OperatorInterceptor, OperatorUnderTest, PodAccess, SimPods, World, WorldOperationError,
+        WorldResult, WorldSetupError,
     },
 };
 use etcd_client::Client;
@@ -69,13 +69,18 @@ pub async fn run(
     // Dropping the `JoinSet` aborts its tasks at the end of the run.
     let mut tasks = JoinSet::new();
     let has_rollback = request.scenario.has_fault_with_damage(FaultDamageKind::Rollback);
-    if let Some(pods) = pods.simulated_pods().filter(|_| has_rollback) {
-        tasks.spawn(pods.take_volume_snapshots());
+    if has_rollback {
+        tasks.spawn(pods.access().take_volume_snapshots());
+    }
+    if let Some(time) = request.scenario.surroundings.environment.snapshot_transfer {
+        pods.access().store.set_snapshot_transfer_duration(time.duration());
     }
     let simulated = SimulatedWorld::start(world.clone(), pods, start_operator, request).await?;
+    let recorder = Arc::clone(&simulated.recorder);
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
     let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
-    let outcome = runner::run_requested_scenario(&user, request, events).await;
+    let mut outcome = runner::run_requested_scenario(&user, request, events).await;
+    outcome.etcd_errors = recorder.etcd_errors();
     let trace = if request.keep_trace { format_trace(world) } else { Vec::new() };
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace, effort: None })
 }
@@ -125,8 +130,8 @@ impl SimulatedWorld {
             Some(bug) => Arc::new(PlantedBugInterceptor::new(interceptor.clone(), bug)),
             None => interceptor.clone(),
         };
-        let runtime = pods.simulated_pods().map(|pods| pods.runtime.clone());
-        let recorder = CallRecorder::new(inner, kubernetes.clone(), runtime);
+        let recorder = CallRecorder::new(inner, kubernetes.clone(), None)
+            .with_containers(Arc::clone(&pods.access().containers));
         let recorder = Arc::new(recorder.with_operator_adapter(request.adapter.clone()));
         let operator = start_operator(recorder.clone()).await?;
         let host = kubernetes.net().add_host("user");
@@ -199,6 +204,10 @@ impl World for SimulatedWorld {
 
     fn pods(&self) -> Option<&SimPods> {
         self.pods.simulated_pods()
+    }
+
+    fn pod_access(&self) -> Option<&PodAccess> {
+        Some(self.pods.access())
     }
 
     fn glances(&self, pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use chaos::world::{ActiveFault, NAMESPACE, NetworkFault, SimPods, WorldResult, unsupported_error};
+use chaos::world::{ActiveFault, NAMESPACE, NetworkFault, PodAccess, SimPods, WorldResult};
 use simulator::net::{HostId, Net};
 
 #[cfg(target_os = "linux")]
@@ -14,12 +14,11 @@ use super::process::ProcessFaultInjector;
 /// The latency that a slow network adds: longer than etcd's heartbeat interval, shorter than its election timeout.
 const SLOW_NETWORK_DELAY: Duration = Duration::from_millis(300);
 
-#[cfg_attr(target_os = "linux", expect(clippy::large_enum_variant, reason = "a run has only one"))]
 pub enum PodBackend {
     Simulated(SimPods),
     /// Each pod runs a real etcd process.
     #[cfg(target_os = "linux")]
-    Processes(ProcessFaultInjector),
+    Processes(ProcessFaultInjector, PodAccess),
 }
 
 impl PodBackend {
@@ -27,7 +26,15 @@ impl PodBackend {
         match self {
             Self::Simulated(pods) => Some(pods),
             #[cfg(target_os = "linux")]
-            Self::Processes(_) => None,
+            Self::Processes(..) => None,
+        }
+    }
+
+    pub(super) fn access(&self) -> &PodAccess {
+        match self {
+            Self::Simulated(pods) => &pods.access,
+            #[cfg(target_os = "linux")]
+            Self::Processes(_, access) => access,
         }
     }
 
@@ -35,7 +42,9 @@ impl PodBackend {
         match self {
             Self::Simulated(pods) => pods.runtime.kill_pod_process(NAMESPACE, &fault.victim.pod),
             #[cfg(target_os = "linux")]
-            Self::Processes(faults) => ignore_not_found(faults.kill(NAMESPACE, &fault.victim.pod))?,
+            Self::Processes(faults, _) => {
+                ignore_not_found(faults.kill(NAMESPACE, &fault.victim.pod))?
+            }
         }
         Ok(())
     }
@@ -52,7 +61,7 @@ impl PodBackend {
                 Ok(())
             }
             #[cfg(target_os = "linux")]
-            Self::Processes(faults) => {
+            Self::Processes(faults, _) => {
                 let for_undo = faults.clone();
                 fault.add_undo(move || drop(for_undo.resume(NAMESPACE, &pod)));
                 ignore_not_found(faults.pause(NAMESPACE, &fault.victim.pod))
@@ -68,25 +77,60 @@ impl PodBackend {
         effect: NetworkFault,
         extra_peers: &[HostId],
     ) -> WorldResult {
-        match (self, effect) {
-            (Self::Simulated(pods), effect) => {
+        match self {
+            Self::Simulated(pods) => {
                 inject_simulated_network_fault(pods, fault, effect, extra_peers)
             }
             #[cfg(target_os = "linux")]
-            (Self::Processes(faults), NetworkFault::Lost { to: true, from: true })
-                if fault.victim.peer.is_none() =>
-            {
-                let (for_undo, pod) = (faults.clone(), fault.victim.pod.clone());
-                fault.add_async_undo(move || {
-                    let plugged = ignore_not_found(for_undo.set_link_up(NAMESPACE, &pod, true));
-                    std::future::ready(plugged)
-                });
-                ignore_not_found(faults.set_link_up(NAMESPACE, &fault.victim.pod, false))
-            }
-            #[cfg(target_os = "linux")]
-            (Self::Processes(_), _) => Err(unsupported_error("")),
+            Self::Processes(faults, _) => drop_real_packets(faults, fault, effect, extra_peers),
         }
     }
+}
+
+/// Returns the links that a fault on `own` affects, each as sender and receiver. `pods` has the namespace's pods.
+fn affected_links<T: Copy + PartialEq>(
+    own: T,
+    (pods, extra_peers): (Vec<T>, &[T]),
+    named_peer: Option<Option<T>>,
+    effect: NetworkFault,
+) -> Vec<(T, T)> {
+    let (to_it, from_it) = match effect {
+        NetworkFault::Lost { to, from } => (to, from),
+        NetworkFault::Late => (true, true),
+    };
+    let peers = pods.into_iter().filter(|peer| *peer != own).chain(extra_peers.iter().copied());
+    let peers = peers.filter(|peer| named_peer.is_none_or(|only| only == Some(*peer)));
+    let links = peers.flat_map(|peer| [(to_it, peer, own), (from_it, own, peer)]);
+    links.filter(|(is_affected, ..)| *is_affected).map(|(_, from, to)| (from, to)).collect()
+}
+
+#[cfg(target_os = "linux")]
+fn drop_real_packets(
+    faults: &ProcessFaultInjector,
+    fault: &ActiveFault,
+    effect: NetworkFault,
+    extra_peers: &[HostId],
+) -> WorldResult {
+    if effect == NetworkFault::Late {
+        return Err(chaos::world::unsupported_error(""));
+    }
+    let (pods, net) = (faults.pod_addresses(NAMESPACE), fault.kubernetes()?.net());
+    let address = |pod: &str| pods.iter().find(|(name, _)| name == pod).map(|(_, it)| *it);
+    let Some(own) = address(&fault.victim.pod) else { return Ok(()) };
+    let hosts = extra_peers.iter().filter_map(|host| match net.ip(*host) {
+        std::net::IpAddr::V4(address) => Some(address),
+        std::net::IpAddr::V6(_) => None,
+    });
+    let peers = (pods.iter().map(|(_, it)| *it).collect(), &hosts.collect::<Vec<_>>()[..]);
+    let named_peer = fault.victim.peer.as_ref().map(|peer| address(&peer.pod));
+    let (links, faults) = (affected_links(own, peers, named_peer, effect), faults.clone());
+    let set_dropped = move |are_dropped| {
+        let set = |(from, to): &(_, _)| faults.set_packets_dropped(*from, *to, are_dropped);
+        ignore_not_found(links.iter().try_for_each(set))
+    };
+    let undo = set_dropped.clone();
+    fault.add_async_undo(move || std::future::ready(undo(false)));
+    set_dropped(true)
 }
 
 fn inject_simulated_network_fault(
@@ -96,19 +140,10 @@ fn inject_simulated_network_fault(
     extra_peers: &[HostId],
 ) -> WorldResult {
     let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &fault.victim.pod) else { return Ok(()) };
-    let (to_it, from_it) = match effect {
-        NetworkFault::Lost { to, from } => (to, from),
-        NetworkFault::Late => (true, true),
-    };
-    let peers =
-        pods.runtime.pod_hosts_in_namespace(NAMESPACE).into_iter().filter(|peer| *peer != host);
-    let links = peers.chain(extra_peers.iter().copied());
-    let only =
+    let peers = (pods.runtime.pod_hosts_in_namespace(NAMESPACE), extra_peers);
+    let named_peer =
         fault.victim.peer.as_ref().map(|peer| pods.runtime.pod_host_id(NAMESPACE, &peer.pod));
-    let links = links.filter(|peer| only.is_none_or(|only| only == Some(*peer)));
-    let links = links.flat_map(|peer| [(to_it, peer, host), (from_it, host, peer)]);
-    let links: Vec<(HostId, HostId)> =
-        links.filter(|(is_affected, ..)| *is_affected).map(|(_, from, to)| (from, to)).collect();
+    let links = affected_links(host, peers, named_peer, effect);
     let net = pods.net.clone();
     for (from, to) in &links {
         match effect {
@@ -131,7 +166,10 @@ fn inject_simulated_network_fault(
 fn ignore_not_found<E: Into<std::io::Error>>(result: Result<(), E>) -> WorldResult {
     match result.map_err(Into::into) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(unsupported_error(&format!(": {error}")))
+            Err(chaos::world::WorldOperationError::Host {
+                doing: "a fault on a pod".to_owned(),
+                why: error.to_string(),
+            })
         }
         _ => Ok(()),
     }

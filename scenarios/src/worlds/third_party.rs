@@ -6,6 +6,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 use chaos::{
     adapter::{Adapter, NonEtcdImageBehavior, api_resource_for_cluster_kind},
+    world::Ability,
     world::{ExternalOperatorProcess, OperatorUnderTest, WorldSetupError},
 };
 use serde_json::Value;
@@ -35,6 +36,15 @@ pub struct ThirdPartyOperator {
 }
 
 impl ThirdPartyOperator {
+    /// Returns the abilities that depend on how this operator was given.
+    pub(super) fn abilities(&self) -> &'static [Ability] {
+        if self.commands.another_build.is_some() {
+            &[Ability::RunOtherOperatorVersion]
+        } else {
+            &[]
+        }
+    }
+
     pub(super) fn from_commands(
         adapter: &Arc<Adapter>,
         command: &str,

@@ -34,6 +34,21 @@ pub struct LogEntryId {
     data: Option<Vec<u8>>,
 }
 
+impl LogEntryId {
+    /// Identifies the entry at `index`. `data` is its payload or a fixed part of it, or `None` if it was compacted.
+    #[must_use]
+    pub fn new(index: u64, term: u64, data: Option<Vec<u8>>) -> Self {
+        Self { index, term, data }
+    }
+
+    /// Whether both are the same entry. The payloads are compared only if both are known.
+    #[must_use]
+    pub fn is_same_entry(&self, other: &Self) -> bool {
+        let differs = self.data.is_some() && other.data.is_some() && self.data != other.data;
+        (self.index, self.term) == (other.index, other.term) && !differs
+    }
+}
+
 impl DataDirSummary {
     /// Whether the Raft log shows that the cluster has ever elected a leader. If `false`, the data directory holds only
     /// the initial member list or a restored snapshot.
@@ -80,9 +95,8 @@ fn has_entry(log: &RaftLog, entry: &LogEntryId) -> bool {
     if entry.index < log.compacted_index() {
         return true;
     }
-    let (ours, theirs) = (entry_data(log, entry.index), &entry.data);
-    let differs = ours.is_some() && theirs.is_some() && ours != *theirs;
-    log.term_of(entry.index) == Some(entry.term) && !differs
+    let ours = |term| LogEntryId::new(entry.index, term, entry_data(log, entry.index));
+    log.term_of(entry.index).is_some_and(|term| ours(term).is_same_entry(entry))
 }
 
 fn entry_data(log: &RaftLog, index: u64) -> Option<Vec<u8>> {

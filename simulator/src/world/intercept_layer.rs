@@ -211,6 +211,11 @@ async fn rewrite_response(
     let (mut head, body) = response.into_parts();
     let collected = body.collect().await?;
     let trailers = collected.trailers().cloned();
+    // A gRPC response without a body has its status in the headers.
+    let status = tonic::Status::from_header_map(trailers.as_ref().unwrap_or(&head.headers));
+    if let Some(error) = status.filter(|it| it.code() != tonic::Code::Ok) {
+        hook.interceptor.etcd_error(call, error.message());
+    }
     let mut bytes = collected.to_bytes();
     if let Some(replacement) = hook.interceptor.answer(call, &bytes) {
         head.headers.remove(http::header::CONTENT_LENGTH);

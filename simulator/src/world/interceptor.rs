@@ -75,6 +75,9 @@ pub trait OutgoingCallInterceptor: Send + Sync {
         None
     }
 
+    /// Receives the message of each error that etcd returns. Not called for watches.
+    fn etcd_error(&self, _call: &OutgoingCall, _message: &str) {}
+
     /// Returns a function that rewrites each event of this Kubernetes watch, or `None` to leave the events unchanged.
     fn retell(&self, _call: &OutgoingCall) -> Option<WatchRewriter> {
         None

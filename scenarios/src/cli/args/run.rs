@@ -17,13 +17,20 @@ pub struct RunArgs {
     /// The scenarios to run: file paths, built-in names (see `scenarios list --short`) or patterns such as 'tls-*'.
     #[arg(required_unless_present = "all", value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
-    /// Run all built-in scenarios.
+    /// Run all built-in scenarios that --world can run.
     #[arg(long, conflicts_with = "scenarios")]
     pub all: bool,
     /// The test environment, which determines whether Kubernetes and etcd are simulated or real.
     #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
     #[arg(default_value_if("adapter", ArgPredicate::IsPresent, "serve"))]
+    #[arg(default_value_if("worlds", ArgPredicate::IsPresent, "process"))]
     pub world: WorldKind,
+    /// Run on real etcd, and fail unless one of 20 simulated seeds has the same outcome.
+    #[arg(long, value_name = "sim,process", conflicts_with = "world", value_parser = parse_worlds)]
+    pub worlds: Option<[WorldKind; 2]>,
+    /// With --worlds, the directory for the scenarios whose outcomes differ.
+    #[arg(long, default_value = ".", value_name = "FOLDER", requires = "worlds")]
+    pub divergences: PathBuf,
     /// The random seed. Defaults to the seed in the scenario file, or 1.
     #[arg(long)]
     pub seed: Option<u64>,
@@ -33,7 +40,7 @@ pub struct RunArgs {
     /// Run only shard I of N, such as 3/8. The shards together cover all runs.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
-    /// The number of parallel runs with `--world sim`. Results are still printed in order.
+    /// The number of parallel runs with `--world sim` or `--world process`. Results are still printed in order.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     pub jobs: u32,
     /// With `--world sim`, the real-time limit for each run. A run that takes longer is reported as a crash, and the
@@ -46,7 +53,7 @@ pub struct RunArgs {
     /// Run this version of etcd instead of the one in the file.
     #[arg(long, value_name = "VERSION", value_parser = parse_version)]
     pub etcd_version: Option<EtcdVersion>,
-    /// The etcd binary for `--world process`. Defaults to ETCD_BIN, then to a search of PATH.
+    /// For `--world process`: the etcd binary, or a folder with several versions. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
     /// Fail a run that did not test what it should. This applies if a fault never triggered, had zero duration or was
@@ -85,4 +92,14 @@ pub struct RunArgs {
     /// Options for running on a real Kubernetes cluster.
     #[command(flatten)]
     pub kube: KubeOptions,
+}
+
+fn parse_worlds(text: &str) -> Result<[WorldKind; 2], &'static str> {
+    let mut names: Vec<&str> = text.split(',').map(str::trim).collect();
+    names.sort_unstable();
+    if names == ["process", "sim"] {
+        Ok([WorldKind::Sim, WorldKind::Process])
+    } else {
+        Err("only `sim,process` can be compared. For a single world, use --world")
+    }
 }

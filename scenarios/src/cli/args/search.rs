@@ -1,11 +1,15 @@
 //! Command-line options for the commands that search for bugs: `fuzz`, `ci`, `merge`, `shrink`, `sweep` and `planted`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use chaos::mutants::PlantedBug;
 use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, parser::ValueSource};
 
-use crate::{fuzz::Shard, scenario::Span};
+use crate::{
+    fuzz::{Shard, failure},
+    report::{reproduce, run::WorldKind},
+    scenario::Span,
+};
 
 /// Options of `scenarios fuzz`.
 #[derive(Clone, Debug, Args)]
@@ -14,6 +18,13 @@ pub struct FuzzArgs {
     #[command(flatten)]
     /// Whether to write the result for `scenarios merge`.
     pub wants_result: ShouldWriteShardResult,
+    /// Where to run the scenarios: `sim` or `process`. Only scenarios that can run there are generated, and only those
+    /// that fail in `sim` are shrunk.
+    #[arg(long, value_enum, default_value_t = WorldKind::Sim, hide_possible_values = true)]
+    pub world: WorldKind,
+    /// For `--world process`: the etcd binary, or a folder with several versions. Defaults to ETCD_BIN, then to a search of PATH.
+    #[arg(long, value_name = "PATH")]
+    pub etcd: Option<PathBuf>,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -75,8 +86,9 @@ pub struct FuzzArgs {
     /// Also write a JUnit report to this file.
     #[arg(long, value_name = "FILE", value_parser = crate::cli::parse_report_path)]
     pub junit: Option<PathBuf>,
-    /// The wall-clock seconds after which a run is considered hung.
+    /// The wall-clock seconds after which a run is considered hung. With `--world process`, the default is 7200.
     #[arg(long, default_value_t = 300, value_name = "SECONDS")]
+    #[arg(default_value_if("world", "process", "7200"))]
     pub limit_s: u64,
     /// Seconds between progress lines when standard error is not a terminal.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
@@ -101,6 +113,20 @@ impl FuzzArgs {
     #[must_use]
     pub fn seed_count(&self) -> Option<u64> {
         self.seeds.or(self.lasting.is_none().then_some(100))
+    }
+
+    /// Returns the arguments that select the same world in another command. `sim` needs none.
+    pub(crate) fn world_args(&self) -> Vec<String> {
+        let world =
+            (self.world != WorldKind::Sim).then(|| format!("--world={}", self.world.name()));
+        let etcd = self.etcd.as_ref().map(|path| format!("--etcd={}", path.display()));
+        world.into_iter().chain(etcd).collect()
+    }
+
+    /// Returns the command that runs the saved scenario `file` as this campaign did.
+    pub(crate) fn reproduce_command(&self, file: &Path, seed: u64) -> String {
+        let command = failure::reproduce_command(file, seed, self.planted);
+        format!("{command} {}", reproduce::join(&self.world_args())).trim_end().to_owned()
     }
 }
 

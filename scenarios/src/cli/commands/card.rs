@@ -38,6 +38,7 @@ use crate::{
     },
     scenario::library::NamedScenario,
     stop_signal,
+    worlds::WorldAbilities,
 };
 
 const RUNS_PER_CORE: usize = 8;
@@ -103,6 +104,7 @@ fn plan_runs(
     if options.operator.len() != options.adapter.len() {
         return Err(bad_input_error("give one --adapter for each --operator"));
     }
+    let serve = WorldAbilities::of_serve(&[]);
     let (mut cards, mut runs) = (Vec::new(), Vec::new());
     for (index, path) in options.adapter.iter().enumerate() {
         let adapter = adapter_setup::load_adapter(path)?;
@@ -111,7 +113,10 @@ fn plan_runs(
             // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
             // they only apply to objects that exist.
             let reduced = remove_unsupported_scenario_lines(&adapter, &story.scenario);
-            match reduced.map_or_else(|it| Some(it.0), |it| it.essential) {
+            let missing =
+                reduced.as_ref().ok().and_then(|it| serve.check_can_run(&it.scenario, None).err());
+            let missing = missing.map(|it| it.first_line());
+            match reduced.map_or_else(|it| Some(it.0), |it| it.essential).or(missing) {
                 Some(sentence) => drop(card.not_offered.insert(story.name.clone(), sentence)),
                 None => (1..=options.seeds).for_each(|seed| {
                     runs.push(plan_run(options, index, (&story.name, seed), runs.len()))

@@ -2,14 +2,18 @@
 
 use serde_json::json;
 
-use super::{CommandResult, load_scenarios};
+use super::{CommandError, CommandResult, load_scenarios, run_plan::resolve_planted_bug};
 use crate::{
-    cli::{ListArgs, output::color::Colorizer},
+    cli::{ListArgs, WorldKind, output::color::Colorizer},
     scenario::{library, library::NamedScenario},
+    worlds::WorldAbilities,
 };
 
 pub(super) fn list_scenarios(options: &ListArgs) -> CommandResult {
-    let entries = load_scenarios(&options.scenarios)?;
+    let mut entries = load_scenarios(&options.scenarios)?;
+    if let Some(world) = options.world {
+        retain_runnable(&mut entries, world, options)?;
+    }
     if options.json {
         let documents: Vec<_> = entries.iter().map(entry_to_json).collect();
         println!("{:#}", json!({ "scenarios": documents }));
@@ -43,6 +47,25 @@ pub(super) fn list_scenarios(options: &ListArgs) -> CommandResult {
         "to run a scenario: scenarios run {}",
         entries.first().map_or("NAME", |entry| &entry.name)
     );
+    Ok(())
+}
+
+/// Removes the scenarios that cannot run in `world`, and says on standard error what each one lacks.
+fn retain_runnable(
+    entries: &mut Vec<NamedScenario>,
+    world: WorldKind,
+    options: &ListArgs,
+) -> CommandResult {
+    let detected = WorldAbilities::detect(world, options.etcd.as_deref(), &options.kube);
+    let (abilities, warning) = detected.map_err(|it| CommandError::BadInput(it.to_string()))?;
+    warning.inspect(|warning| eprintln!("warning: {warning}"));
+    entries.retain(|entry| {
+        let mut scenario = entry.scenario.clone();
+        scenario.cluster.version = abilities.etcd_version_for(&scenario);
+        let planted = resolve_planted_bug(None, entry).unwrap_or_default();
+        let can_run = abilities.check_can_run(&scenario, planted);
+        can_run.inspect_err(|it| eprintln!("not listed: {}: {}", entry.name, it.summary())).is_ok()
+    });
     Ok(())
 }
 

@@ -50,7 +50,17 @@ impl RunRecording {
         wall_time: Duration,
     ) -> Report {
         let RunOutcome {
-            verdict, reason, traffic, violations, said, remarks, untested, took, ..
+            verdict,
+            reason,
+            traffic,
+            violations,
+            said,
+            remarks,
+            untested,
+            inactive_checks,
+            ignored_lines,
+            took,
+            ..
         } = result.outcome;
         let never_came = untested.iter().filter(|it| it.has_never_triggered());
         Report {
@@ -65,6 +75,9 @@ impl RunRecording {
             remarks,
             never_came: never_came.map(|it| it.fault.clone()).collect(),
             untested,
+            inactive_checks,
+            ignored_lines,
+            comparison: None,
             took,
             wall: wall_time,
             trace_hash: result.trace_hash.map(|hash| format!("{hash:016x}")),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{
     CommandResult, bad_input_error,
     fuzz::{worker_args, worker_spawn_error},
-    run::{resolve_planted_bug, resolve_seed},
+    run_plan::{resolve_planted_bug, resolve_seed},
     save_report,
 };
 use crate::{

@@ -1,5 +1,7 @@
 //! Console output: live events, then the step table, the verdict and the command that reproduces the run.
 
+use std::collections::BTreeSet;
+
 use super::{
     RunReporter, color::Colorizer, format_elapsed, format_seconds, format_short_duration,
     progress::ProgressSpinner, table::format_step_table,
@@ -111,6 +113,7 @@ impl RunReporter for ConsoleReporter {
         for line in report.failure_explanation() {
             self.print_line(&line);
         }
+        report.environment_limits().iter().for_each(|line| self.print_line(line));
         self.print_line(&self.verdict_line(report));
         self.print_line(&format!("reproduce: {}", report.subject.reproduce));
     }
@@ -136,6 +139,9 @@ impl RunReporter for ConsoleReporter {
             }
             self.print_line(&format!("  reproduce: {reproduce}"));
         }
+        let limits: BTreeSet<String> =
+            reports.iter().flat_map(Report::environment_limits).collect();
+        limits.iter().for_each(|line| self.print_line(line));
         let verdict = if count == 0 { self.paint.green("PASS") } else { self.paint.red("FAILED") };
         let known = match reports.iter().filter(|report| report.known.is_some()).count() {
             0 => String::new(),

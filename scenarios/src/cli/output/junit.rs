@@ -48,7 +48,7 @@ fn write_test_suite(xml: &mut String, run: &Report) {
         }
         None => write_test_case(&mut cases, &subject.scenario, "verdict", 0.0, verdict.as_deref()),
     }
-    let not_tested = run.why_run_is_incompletely_tested();
+    let not_tested = [run.why_run_is_incompletely_tested(), run.environment_limits()].concat();
     if !not_tested.is_empty() {
         cases +=
             &format!("    <system-out>{}</system-out>\n", escape_markup(&not_tested.join("\n")));

@@ -1,6 +1,9 @@
 //! The results of a run.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chaos::{
     Violation,
@@ -33,6 +36,12 @@ pub struct RunOutcome {
     pub object_counts: BTreeMap<String, CreateDeleteCounts>,
     /// Faults that never triggered or whose effect was never checked. Empty if the run ended early.
     pub untested: Vec<UntestedFault>,
+    /// The names of the checks that could not detect a violation in this run's environment.
+    pub inactive_checks: Vec<String>,
+    /// The header lines that only tune timing, and that the environment did not apply.
+    pub ignored_lines: Vec<String>,
+    /// The distinct errors that etcd returned to the operator. Empty unless the operator runs in this process.
+    pub etcd_errors: BTreeSet<String>,
     /// How long the run took: simulated time, or real time on a real cluster.
     pub took: Duration,
 }
@@ -64,6 +73,9 @@ impl RunOutcomeWithTrace {
             situations: BTreeMap::new(),
             object_counts: BTreeMap::new(),
             untested: Vec::new(),
+            inactive_checks: Vec::new(),
+            ignored_lines: Vec::new(),
+            etcd_errors: BTreeSet::new(),
             took,
         };
         Self { outcome, trace_hash: None, trace: Vec::new(), effort: None }

@@ -42,11 +42,8 @@ impl ScenarioRun<'_> {
         &mut self,
         action: &UserAction,
     ) -> StepResult {
-        // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
-        self.user.require_simulated_kubernetes(
-            "run this scenario. The keyword `unscripted` in its header turns on checks that work \
-             only with simulated volumes and backups. Run the scenario with `--world sim`",
-        )?;
+        // Generated manifests must not reach a real cluster.
+        self.user.require_simulated_kubernetes("run an `unscripted` scenario")?;
         if action.matches_definition(&ANNOTATE_CLUSTER) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
             let key = action.annotation_key();

@@ -1,5 +1,6 @@
 //! Actions that create, edit and delete the cluster.
 
+use chaos::world::Ability;
 use serde_json::json;
 
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
@@ -94,6 +95,7 @@ pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
         state.volume = it.number_arg();
         Ok(())
     },
+    needs: &[Ability::ExpandVolumes],
     act: |user, cluster, it| {
         let size = format!("{}Gi", it.number_arg());
         Box::pin(user.change_spec(cluster, it, json!({"storage": {"size": size}})))

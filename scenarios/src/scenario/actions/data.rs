@@ -1,5 +1,7 @@
 //! Actions for backups, restores, database size and quorum recovery.
 
+use chaos::world::Ability;
+
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
 pub use crate::compat::scenario_actions_data::*;
 use crate::scenario::{
@@ -32,6 +34,7 @@ pub static BACK_UP: ActionDefinition = ActionDefinition {
         state.backed_up = true;
         Ok(())
     },
+    needs: &[Ability::RunBackupPods],
     act: |user, cluster, _| Box::pin(user.request_backup(cluster)),
     ..ACTION_DEFAULTS
 };
@@ -45,6 +48,7 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
         state.has_drills = true;
         cron_schedule(it.duration_arg()).map(drop)
     },
+    needs: &[Ability::RunBackupPods],
     act: |user, cluster, it| {
         // The parser has already rejected intervals that have no cron schedule.
         let schedule = cron_schedule(it.duration_arg()).unwrap_or_default();
@@ -96,6 +100,7 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
         state.moment = state.moment.max(Some(PointInTimeRestorePreparationStage::Followed));
         Ok(())
     },
+    needs: &[Ability::RunBackupPods],
     act: |user, cluster, it| Box::pin(user.enable_continuous_backup(cluster, it.duration_arg())),
     ..ACTION_DEFAULTS
 };

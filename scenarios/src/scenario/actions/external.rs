@@ -1,5 +1,7 @@
 //! User actions on things other than the EtcdCluster: EtcdUsers, issuers, other objects, clusters and etcd members.
 
+use chaos::world::Ability;
+
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
 use crate::{
     client::second_cluster_name,
@@ -102,6 +104,7 @@ static INSTALL_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
     meaning: "the user installs cert-manager (in the simulator only) and creates an Issuer named \
         `company`. The cluster does not use the Issuer yet",
     tell: |_, _| Ok(()),
+    needs: &[Ability::RunCertManager],
     act: |user, _, _| Box::pin(user.install_issuer()),
     ..ACTION_DEFAULTS
 };
@@ -111,6 +114,7 @@ pub static USE_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
     meaning: "the user creates a CA Issuer and sets `spec.tls.issuerRef`, so cert-manager issues \
               the certificate that the members share. A real Kubernetes cluster must already have \
               cert-manager",
+    needs: &[Ability::RunCertManager],
     act: |user, cluster, _| Box::pin(user.create_and_use_issuer(cluster)),
     ..CA_CHANGE_ACTION_DEFAULTS
 };
@@ -118,6 +122,7 @@ pub static USE_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
 static USE_MISSING_ISSUER: ActionDefinition = ActionDefinition {
     words: "use a nonexistent cert-manager issuer",
     meaning: "the user points the cluster's spec at an Issuer that does not exist",
+    needs: &[Ability::RunCertManager],
     act: |user, cluster, _| Box::pin(user.set_issuer_ref(cluster, "nobody")),
     ..CA_CHANGE_ACTION_DEFAULTS
 };
@@ -125,6 +130,7 @@ static USE_MISSING_ISSUER: ActionDefinition = ActionDefinition {
 pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
     words: "rotate the issuer's CA",
     meaning: "the Issuer's CA certificate and key are replaced abruptly, and certificates are reissued",
+    needs: &[Ability::RunCertManager],
     act: |user, _, _| Box::pin(user.replace_issuer_ca()),
     ..CA_CHANGE_ACTION_DEFAULTS
 };

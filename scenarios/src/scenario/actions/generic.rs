@@ -1,7 +1,10 @@
 //! Generic user actions: set any spec field or annotation, apply any manifest, or run the commands that the cluster's
 //! status conditions recommend.
 
-use chaos::{json_path, world::WorldResult};
+use chaos::{
+    json_path,
+    world::{Ability, WorldResult},
+};
 use serde_json::Value;
 
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData, UserAction};
@@ -105,6 +108,7 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     meaning: "the user applies this manifest, as with `kubectl apply --server-side \
         --force-conflicts`. The object can be of any kind",
     tell: track_manifest,
+    needs: &[Ability::ControlKubernetes],
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };

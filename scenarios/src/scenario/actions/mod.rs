@@ -23,7 +23,7 @@ pub(crate) mod secure_join;
 
 use std::{fmt, sync::LazyLock};
 
-use chaos::world::WorldResult;
+use chaos::world::{Ability, WorldResult};
 use futures::future::LocalBoxFuture;
 
 use super::{
@@ -52,6 +52,8 @@ pub struct ActionDefinition {
     /// When the action is invalid at this point. The message says why and how to fix it.
     pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
     pub data: EffectOnClusterData,
+    /// What the environment must be able to do, besides what the action's version or YAML needs.
+    pub needs: &'static [Ability],
     /// Whether the action directly edits an object that the operator created, such as the StatefulSet.
     ///
     /// A third-party operator under test may not create that object. The action is then skipped.
@@ -82,6 +84,7 @@ const ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     meaning: "",
     tell: |state, _| state.require_cluster(),
     data: EffectOnClusterData::Stays,
+    needs: &[],
     is_manual_edit: false,
     act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
 };

@@ -1,5 +1,7 @@
 //! Actions of another tenant, who creates faulty EtcdClusters (*neighbours*) in another namespace.
 
+use chaos::world::Ability;
+
 use super::{ACTION_DEFAULTS, ActionDefinition};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
@@ -12,8 +14,11 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 /// Default fields for the actions that create another tenant's EtcdClusters. These actions do not require the cluster
 /// under test to exist.
-const OTHER_TENANT_ACTION_DEFAULTS: ActionDefinition =
-    ActionDefinition { tell: |_, _| Ok(()), ..ACTION_DEFAULTS };
+const OTHER_TENANT_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
+    tell: |_, _| Ok(()),
+    needs: &[Ability::ControlKubernetes, Ability::OwnOperator],
+    ..ACTION_DEFAULTS
+};
 
 pub(crate) static CREATE_INVALID_NEIGHBOUR_CLUSTERS: ActionDefinition = ActionDefinition {
     words: "create broken neighbours",

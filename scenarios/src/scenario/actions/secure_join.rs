@@ -1,5 +1,7 @@
 //! User actions for joining an external etcd cluster that has TLS or authentication.
 
+use chaos::world::Ability;
+
 use super::{
     ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData, external::START_EXTERNAL_CLUSTER,
 };
@@ -96,6 +98,7 @@ static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
 pub(crate) static CONFIGURE_BACKUP_STORE: ActionDefinition = ActionDefinition {
     words: "configure a backup store",
     meaning: "the user sets `spec.backup.store` to a PVC, without a schedule",
+    needs: &[Ability::RunBackupPods],
     act: |user, cluster, _| Box::pin(user.configure_backup_store(cluster)),
     ..ACTION_DEFAULTS
 };

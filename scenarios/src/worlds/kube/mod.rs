@@ -2,6 +2,7 @@
 //!
 //! - [`KubeOptions`]: the command-line options.
 //! - `run`: sets up a run and cleans up after it, using the modules below.
+//! - `abilities`: what the options and the cluster allow.
 //! - `connection`: the Kubernetes client.
 //! - `namespace`: the run's namespace.
 //! - `pod_dialer` and `port_forward`: connections to pods.
@@ -12,6 +13,7 @@
 //! Invariant: changes outside the run's namespace are reverted at the end, whether the run passes, fails, panics or is
 //! interrupted.
 
+pub(super) mod abilities;
 mod command_variables;
 pub(crate) mod connection;
 pub mod host_commands;
@@ -20,7 +22,6 @@ pub(crate) mod operator;
 mod options;
 pub(crate) mod pod_dialer;
 mod port_forward;
-pub(crate) mod requirements;
 pub(super) mod run;
 pub(crate) mod sampler;
 mod world;

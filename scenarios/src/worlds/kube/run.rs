@@ -33,7 +33,6 @@ use super::{
     namespace::ScenarioNamespace,
     operator::RunningOperator,
     pod_dialer::{PodAccessMode, PodDialer},
-    requirements,
     sampler::ClusterStatusSampler,
     world::KubeWorld,
 };
@@ -81,7 +80,6 @@ async fn run_with_cleanup(
     // Listen before creating anything, so that a signal during setup is not lost.
     let mut signals = SignalListener::listen()?;
     let connection = KubeConnection::open(options).await?;
-    requirements::check_scenario_requirements(&connection.kube, &scenario.surroundings).await?;
     let (given, adapter) = (options.namespace.as_deref(), request.adapter.as_deref());
     let namespace = ScenarioNamespace::use_existing_or_create_temp(&connection.kube, given).await?;
     namespace.check_cluster_name_is_free(&scenario.cluster.name, adapter).await?;

@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 
 use super::{
     NamespaceSandbox,
-    bind::path_under_container_root,
+    bind::{BindMount, path_under_container_root},
     bridge::SimNetworkBridge,
     container::{self, ContainerSpec, KillOnDrop},
     image,
@@ -58,9 +58,14 @@ impl Busybox {
         Box::new(BusyboxImage { busybox: self.clone(), disk, bridges })
     }
 
-    /// Writes the root filesystem of a busybox container under `root`.
-    fn write_root_filesystem(&self, root: &Path, spec: &ContainerLaunchSpec) -> io::Result<()> {
-        image::write_image_files(root)?;
+    /// Writes the root filesystem of a busybox container under `root`, and returns its bind mounts.
+    fn write_root_filesystem(
+        &self,
+        root: &Path,
+        spec: &ContainerLaunchSpec,
+    ) -> io::Result<Vec<BindMount>> {
+        let binds = image::Image(vec![(self.program.clone(), image::ETCD_PATH)])
+            .write_root_filesystem(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;
         for folder in spec.disks.keys().map(String::as_str).chain(["bin"]) {
             fs::create_dir_all(checked_path_under_root(root, folder)?)?;
@@ -71,7 +76,10 @@ impl Busybox {
             fs::write(path, content)?;
         }
         // The container reuses the etcd image's layout, so busybox is mounted at `ETCD_PATH`. Link each applet to it.
-        self.applets.lines().try_for_each(|it| symlink(image::ETCD_PATH, root.join("bin").join(it)))
+        self.applets
+            .lines()
+            .try_for_each(|it| symlink(image::ETCD_PATH, root.join("bin").join(it)))?;
+        Ok(binds)
     }
 }
 
@@ -107,7 +115,7 @@ impl BusyboxImage {
         ContainerStartRequest { host, label, program, .. }: ContainerStartRequest,
     ) -> io::Result<BusyboxScriptProcess> {
         let root = tempfile::tempdir_in(&self.disk)?;
-        self.busybox.write_root_filesystem(root.path(), &program)?;
+        let binds = self.busybox.write_root_filesystem(root.path(), &program)?;
         let defaults = image::DEFAULT_ENV.into_iter().chain([("HOSTNAME", label.as_str())]);
         let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let spec = ContainerSpec {
@@ -115,7 +123,7 @@ impl BusyboxImage {
             env: defaults.chain(program.env).collect(),
             hostname: label,
             root: root.path().to_owned(),
-            binds: image::required_bind_mounts(&self.busybox.program)?,
+            binds,
             argv: program.argv,
         };
         let (ended, exit) = oneshot::channel();

@@ -50,6 +50,7 @@ pub(super) struct Process(Arc<Mutex<ProcessState>>);
 struct ProcessState {
     /// The process ID, or `None` once the process has been reaped.
     pid: Option<Pid>,
+    is_frozen: bool,
     lines: VecDeque<String>,
 }
 
@@ -128,8 +129,11 @@ impl Process {
         let started = thread::Builder::new().name("container".into()).spawn(|| spawn(streams))?;
         let child = started.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         let pid = Pid::from_raw(child.id().cast_signed());
-        let process =
-            Self(Arc::new(Mutex::new(ProcessState { pid: Some(pid), lines: VecDeque::new() })));
+        let process = Self(Arc::new(Mutex::new(ProcessState {
+            pid: Some(pid),
+            is_frozen: false,
+            lines: VecDeque::new(),
+        })));
         process.spawn_monitor_threads(child, pid, (output, on_line), on_exit)?;
         Ok(process)
     }
@@ -151,11 +155,21 @@ impl Process {
 
     /// Sends `SIGSTOP` and waits until every thread has stopped or the process has exited.
     pub(super) fn freeze(&self) {
+        self.0.lock().is_frozen = true;
         let Some(pid) = self.0.lock().pid else { return };
         if kill(pid, Signal::SIGSTOP).is_ok() {
             let states = WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
             let _ = waitid(Id::Pid(pid), states);
         }
+    }
+
+    pub(super) fn resume(&self) {
+        self.0.lock().is_frozen = false;
+        self.signal(Signal::SIGCONT);
+    }
+
+    pub(super) fn is_frozen(&self) -> bool {
+        self.0.lock().is_frozen
     }
 
     pub(super) fn is_running(&self) -> bool {

@@ -1,12 +1,12 @@
 //! UDP DNS server that answers queries for cluster names from a [`Resolve`].
 //!
-//! Only fully qualified names in the cluster domain resolve, so clients walk their search list as on a real cluster.
+//! Only fully qualified names in the cluster domain and in `.test` resolve, so clients walk their search list as on a real cluster.
 //! Nothing is cached.
 
 use std::{
     fmt, io,
     net::{IpAddr, Ipv4Addr, UdpSocket},
-    sync::Arc,
+    sync::{Arc, Weak},
     thread,
 };
 
@@ -14,20 +14,43 @@ use hickory_proto::{
     op::{Message, MessageType, Query, ResponseCode},
     rr::{RData, Record, RecordType, rdata::A},
 };
+use operator::cluster::identity::CLIENT_PORT;
 use parking_lot::Mutex;
-use simulator::net::Resolve;
+use simulator::{net::Resolve, world::SimulatedNameResolver};
 
 pub(super) const PORT: u16 = 53;
 
 /// Default TTL of CoreDNS's `kubernetes` plugin.
 const TTL_SECONDS: u32 = 5;
 
-const CLUSTER_DOMAIN: &str = ".cluster.local";
+/// The cluster domain, and the domain of simulated servers outside the cluster, such as S3.
+const DOMAINS: [&str; 2] = [".cluster.local", ".test"];
 
-/// Handle to the DNS server threads, which run until the process exits.
+/// Resolves a Service of etcd members to one of its endpoints, because no kube-proxy routes cluster IPs in the sandbox.
+pub(super) struct EndpointResolver(pub(super) SimulatedNameResolver);
+
+impl Resolve for EndpointResolver {
+    fn resolve(&self, name: &str) -> Vec<IpAddr> {
+        let route = |ip: IpAddr| self.0.resolve_endpoint(&ip.to_string(), CLIENT_PORT);
+        self.0.resolve(name).into_iter().map(|ip| route(ip).map_or(ip, |to| to.ip())).collect()
+    }
+}
+
+/// Handle to the DNS server threads, which end when it is dropped.
 pub(super) struct DnsServer {
     /// Resolves names for the scenario that is currently running. `None` until the first run starts.
     names: Arc<Mutex<Option<Arc<dyn Resolve>>>>,
+    sockets: Vec<UdpSocket>,
+}
+
+impl Drop for DnsServer {
+    fn drop(&mut self) {
+        // Each thread notices at its next datagram that `names` is gone.
+        self.names = Arc::default();
+        for socket in &self.sockets {
+            let _ = socket.local_addr().and_then(|own| socket.send_to(&[], own));
+        }
+    }
 }
 
 impl fmt::Debug for DnsServer {
@@ -38,14 +61,15 @@ impl fmt::Debug for DnsServer {
 
 impl DnsServer {
     pub(super) fn serve(addresses: &[Ipv4Addr]) -> io::Result<Self> {
-        let names = Arc::default();
+        let (names, mut sockets) = (Arc::default(), Vec::new());
         for address in addresses {
             let socket = UdpSocket::bind((*address, PORT))?;
-            let names = Arc::clone(&names);
+            sockets.push(socket.try_clone()?);
+            let names = Arc::downgrade(&names);
             let server = thread::Builder::new().name("dns".into());
             server.spawn(move || serve_queries(&socket, &names))?;
         }
-        Ok(Self { names })
+        Ok(Self { names, sockets })
     }
 
     pub(super) fn set_resolver(&self, resolver: Arc<dyn Resolve>) {
@@ -53,12 +77,12 @@ impl DnsServer {
     }
 }
 
-fn serve_queries(socket: &UdpSocket, resolver: &Mutex<Option<Arc<dyn Resolve>>>) {
+fn serve_queries(socket: &UdpSocket, resolver: &Weak<Mutex<Option<Arc<dyn Resolve>>>>) {
     let mut packet = [0; 4096];
     loop {
         // Ignore per-datagram errors, such as ECONNREFUSED from a client that has exited.
         let Ok((length, client)) = socket.recv_from(&mut packet) else { continue };
-        let current = resolver.lock().clone();
+        let Some(current) = resolver.upgrade().map(|it| it.lock().clone()) else { return };
         if let Some(reply) =
             current.and_then(|resolver| build_response(&packet[..length], &*resolver))
         {
@@ -85,7 +109,11 @@ pub(super) fn build_response(packet: &[u8], resolver: &dyn Resolve) -> Option<Ve
 
 fn add_answers(reply: &mut Message, query: &Query, resolver: &dyn Resolve) {
     let name = query.name().to_ascii().trim_end_matches('.').to_ascii_lowercase();
-    let found = if name.ends_with(CLUSTER_DOMAIN) { resolver.resolve(&name) } else { Vec::new() };
+    let found = if DOMAINS.iter().any(|it| name.ends_with(it)) {
+        resolver.resolve(&name)
+    } else {
+        Vec::new()
+    };
     if found.is_empty() {
         reply.metadata.response_code = ResponseCode::NXDomain;
     } else if query.query_type() == RecordType::A {

@@ -1,6 +1,7 @@
-//! Finds the etcd executable that pods run, and reads its version.
+//! Finds the etcd executables that pods run, and reads their versions.
 
 use std::{
+    collections::BTreeSet,
     env,
     ffi::OsStr,
     fmt, fs, io,
@@ -55,6 +56,34 @@ impl EtcdBinary {
         Self::find_in(etcd_flag, etcd_bin_env.as_deref(), search_path.as_deref())
     }
 
+    /// Finds etcd like [`Self::find`], but `--etcd` may also name a folder of several versions. In it, each is a file
+    /// such as `etcd-3.6.16`, or the file `etcd` in a subfolder, as a release archive unpacks. Never returns an empty list.
+    pub(crate) fn find_all(etcd_flag: Option<&Path>) -> Result<Vec<Self>, FindEtcdError> {
+        let Some(folder) = etcd_flag.filter(|it| it.is_dir()) else {
+            return Ok(vec![Self::find(etcd_flag)?]);
+        };
+        let not_etcd =
+            |reason| FindEtcdError::NotEtcd { path: folder.to_owned(), named_by: "--etcd", reason };
+        let entries = fs::read_dir(folder).map_err(|error| not_etcd(error.to_string()))?;
+        let paths = entries.flatten().map(|it| it.path());
+        let paths = paths.map(|path| if path.is_dir() { path.join("etcd") } else { path });
+        let paths: BTreeSet<_> =
+            paths.filter(|it| name_suffix(it).is_some() && is_executable(it)).collect();
+        let found: Vec<_> =
+            paths.iter().filter_map(|it| Self::from_path(it, "--etcd").ok()).collect();
+        if found.is_empty() {
+            let why = "the folder has no etcd binary named `etcd`, `etcd-VERSION` or `FOLDER/etcd`";
+            return Err(not_etcd(why.to_owned()));
+        }
+        Ok(found)
+    }
+
+    /// Returns the `etcdutl` beside this binary, with the same suffix: `etcdutl-3.6` for `etcd-3.6`.
+    pub(crate) fn etcdutl(&self) -> Option<PathBuf> {
+        let name = format!("etcdutl{}", name_suffix(&self.path)?);
+        Some(self.path.with_file_name(name)).filter(|it| is_executable(it))
+    }
+
     fn find_in(
         etcd_flag: Option<&Path>,
         etcd_bin_env: Option<&OsStr>,
@@ -80,6 +109,13 @@ impl EtcdBinary {
             .ok_or_else(|| not_etcd("its --version output contains no etcd version".to_owned()))?;
         Ok(Self { path: found, version: version.to_owned() })
     }
+}
+
+/// Returns what follows `etcd` in the file's name, or `None` for another program, such as `etcdctl`.
+fn name_suffix(path: &Path) -> Option<&str> {
+    let suffix = path.file_name()?.to_str()?.strip_prefix("etcd")?;
+    let version = suffix.trim_start_matches(['-', '_', 'v']);
+    (suffix.is_empty() || version.starts_with(|it: char| it.is_ascii_digit())).then_some(suffix)
 }
 
 fn is_executable(path: &Path) -> bool {
@@ -120,6 +156,22 @@ mod tests {
         assert_eq!(found.version, "3.6.16");
         let found = EtcdBinary::find_in(None, Some(OsStr::new("")), search).unwrap();
         assert_eq!(found.version, "3.4.0", "an empty ETCD_BIN is ignored");
+    }
+
+    #[test]
+    fn a_folder_has_versions_as_files_and_as_unpacked_releases() {
+        let dir = tempfile::tempdir().unwrap();
+        let release = dir.path().join("etcd-v3.6.16-linux-amd64");
+        fs::create_dir(&release).unwrap();
+        assert!(EtcdBinary::find_all(Some(dir.path())).is_err());
+        write_fake_etcd(dir.path(), "etcd-3.5", "3.5.21");
+        write_fake_etcd(dir.path(), "etcdctl-3.7", "3.7.1");
+        write_fake_etcd(&release, "etcd", "3.6.16");
+        write_fake_etcd(&release, "etcdutl", "3.6.16");
+        fs::write(dir.path().join("etcd-v3.6.16-linux-amd64.tar.gz"), "").unwrap();
+        let found = EtcdBinary::find_all(Some(dir.path())).unwrap();
+        let found: Vec<_> = found.iter().map(|it| (&*it.version, it.etcdutl().is_some())).collect();
+        assert_eq!(found, [("3.5.21", false), ("3.6.16", true)]);
     }
 
     #[test]

@@ -1,15 +1,15 @@
 //! Fault injection for pods that are real processes. The kubelet is not notified, and detects faults as it would on a
 //! real node.
 
-use std::{fs, io, net::Ipv4Addr, sync::Arc};
+use std::{io, net::Ipv4Addr, sync::Arc};
 
+use chaos::world::Volume;
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 
 use super::{
-    container::Process,
-    network,
-    runtime::{Pod, PodRegistry, ProcessRuntime},
+    container::Process, network, pod::Pod, pod_registry::PodRegistry, runtime::ProcessRuntime,
+    volume::DirectoryVolume,
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -28,7 +28,7 @@ impl From<NoSuchPod> for io::Error {
 /// Injects faults into pods that run as real processes. Pods are identified by namespace and name.
 #[derive(Clone)]
 pub struct ProcessFaultInjector {
-    pods: Arc<Mutex<PodRegistry>>,
+    pub(super) pods: Arc<Mutex<PodRegistry>>,
 }
 
 impl ProcessRuntime {
@@ -42,7 +42,9 @@ impl ProcessRuntime {
 impl ProcessFaultInjector {
     /// Sends `SIGKILL` to every process of the pod.
     pub fn kill(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
-        self.signal_pod(namespace, name, Signal::SIGKILL)
+        self.with_pod(namespace, name, |pod| {
+            pod.running_processes().for_each(|process| process.signal(Signal::SIGKILL))
+        })
     }
 
     /// Sends `SIGSTOP` to every process of the pod. Connections are still accepted but get no response.
@@ -52,7 +54,7 @@ impl ProcessFaultInjector {
 
     /// Sends `SIGCONT` to every process of the pod.
     pub fn resume(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
-        self.signal_pod(namespace, name, Signal::SIGCONT)
+        self.with_pod(namespace, name, |pod| pod.running_processes().for_each(Process::resume))
     }
 
     /// Deletes the contents of a persistent volume, even if a process is using it.
@@ -61,15 +63,7 @@ impl ProcessFaultInjector {
     /// When the directory cannot be emptied.
     pub fn wipe_volume(&self, volume: &str) -> io::Result<()> {
         let folder = self.pods.lock().volume_dir(volume);
-        for entry in fs::read_dir(folder)? {
-            let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                fs::remove_dir_all(entry.path())?;
-            } else {
-                fs::remove_file(entry.path())?;
-            }
-        }
-        Ok(())
+        DirectoryVolume::new(folder, &self.pods).wipe()
     }
 
     /// Drops all packets from `from` to `to`, in that direction only, until
@@ -83,7 +77,7 @@ impl ProcessFaultInjector {
         to: (&str, &str),
     ) -> io::Result<OneWayPartition> {
         let (from, to) = (self.pod_ip(from)?, self.pod_ip(to)?);
-        network::add_blackhole_rule(from, to)?;
+        self.set_packets_dropped(from, to, true)?;
         Ok(OneWayPartition { from, to })
     }
 
@@ -92,7 +86,26 @@ impl ProcessFaultInjector {
     /// # Errors
     /// When the netlink request fails.
     pub fn remove_one_way_partition(&self, partition: &OneWayPartition) -> io::Result<()> {
-        network::remove_blackhole_rule(partition.from, partition.to)
+        self.set_packets_dropped(partition.from, partition.to, false)
+    }
+
+    /// Starts or stops dropping the packets from `from` to `to`. Each is a pod, or a host in this process.
+    pub(crate) fn set_packets_dropped(
+        &self,
+        from: Ipv4Addr,
+        to: Ipv4Addr,
+        are_dropped: bool,
+    ) -> io::Result<()> {
+        let pods = self.pods.lock();
+        let receiver = pods.all().map(|pod| &pod.network).find(|it| it.ip() == to);
+        network::set_packets_dropped(receiver, from, to, are_dropped)
+    }
+
+    /// Returns the name and address of each pod in `namespace`.
+    pub(crate) fn pod_addresses(&self, namespace: &str) -> Vec<(String, Ipv4Addr)> {
+        let pods = self.pods.lock();
+        let found = pods.all().filter(|pod| pod.sandbox.namespace == namespace);
+        found.map(|pod| (pod.sandbox.name.clone(), pod.network.ip())).collect()
     }
 
     /// Brings the pod's network link up or down.
@@ -101,12 +114,6 @@ impl ProcessFaultInjector {
     /// When there is no such pod or the netlink request fails.
     pub fn set_link_up(&self, namespace: &str, name: &str, is_up: bool) -> io::Result<()> {
         self.with_pod(namespace, name, |pod| pod.network.set_link_up(is_up))?
-    }
-
-    fn signal_pod(&self, namespace: &str, name: &str, signal: Signal) -> Result<(), NoSuchPod> {
-        self.with_pod(namespace, name, |pod| {
-            pod.running_processes().for_each(|process| process.signal(signal));
-        })
     }
 
     fn pod_ip(&self, (namespace, name): (&str, &str)) -> Result<Ipv4Addr, NoSuchPod> {

@@ -1,13 +1,17 @@
-//! Emulates the official etcd image with an etcd executable from this machine.
+//! Emulates the images of etcd and the operator with executables from this machine.
 //!
-//! An image can be pulled only if a local executable has exactly the version in the image's tag.
+//! An etcd image can be pulled only if a local executable has exactly the version in the image's tag.
 
 use std::{
-    fs, io,
+    collections::BTreeSet,
+    env, fs, io,
     path::{Path, PathBuf},
 };
 
-use simulator::kubernetes::runtime::{Container, StartFailed};
+use simulator::{
+    kubernetes::runtime::{Container, StartFailed},
+    world::OPERATOR_IMAGE,
+};
 
 use super::{
     bind::{BindMount, path_under_container_root},
@@ -16,6 +20,11 @@ use super::{
 };
 
 pub(super) const ETCD_PATH: &str = "/usr/local/bin/etcd";
+
+const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
+const OPERATOR_PATH: &str = "/operator";
+
+pub(super) const TERMINATION_LOG_PATH: &str = "/dev/termination-log";
 
 pub(super) const WORKING_DIR: &str = "/var/lib/etcd/";
 
@@ -38,17 +47,37 @@ const IMAGE_FILES: [(&str, &str); 3] = [
     ("etc/nsswitch.conf", "hosts: files dns\n"),
 ];
 
+/// The executables of an image: the path of each on this machine, and in the container.
+#[derive(Debug)]
+pub(super) struct Image(pub(super) Vec<(PathBuf, &'static str)>);
+
+/// Returns the `operator` binary beside this program, where Cargo and the release archive put it.
+pub(in crate::worlds) fn operator_binary() -> Option<PathBuf> {
+    Some(env::current_exe().ok()?.with_file_name("operator")).filter(|it| it.is_file())
+}
+
 #[derive(Debug)]
 pub(super) struct ImageRegistry(pub(super) Vec<EtcdBinary>);
 
 impl ImageRegistry {
-    /// Returns the etcd executable for an image reference, or `ErrImagePull`.
-    pub(super) fn pull(&self, reference: &str) -> Result<&EtcdBinary, StartFailed> {
+    /// Returns the image for a reference, or `ErrImagePull`.
+    pub(super) fn pull(&self, reference: &str) -> Result<Image, StartFailed> {
+        if let Some(operator) = operator_binary().filter(|_| reference == OPERATOR_IMAGE) {
+            return Ok(Image(vec![(operator, OPERATOR_PATH)]));
+        }
+        let etcd = self.find_etcd(reference)?;
+        // The `registry.k8s.io` image does not contain `etcdutl`.
+        let etcdutl = etcd.etcdutl().filter(|_| !reference.starts_with("registry.k8s.io/"));
+        let etcdutl = etcdutl.map(|path| (path, ETCDUTL_PATH));
+        Ok(Image([(etcd.path.clone(), ETCD_PATH)].into_iter().chain(etcdutl).collect()))
+    }
+
+    fn find_etcd(&self, reference: &str) -> Result<&EtcdBinary, StartFailed> {
         let failed = |message| StartFailed { reason: "ErrImagePull".into(), message };
         let Some(version) = etcd_version(reference) else {
             return Err(failed(format!(
-                "not modelled: --world process cannot run image \"{reference}\". Only etcd images \
-                 with a version tag are supported"
+                "not modelled: --world process cannot run image \"{reference}\". Only the \
+                 operator's image and etcd images with a version tag are supported"
             )));
         };
         self.0.iter().find(|program| program.version == version).ok_or_else(|| {
@@ -82,30 +111,34 @@ pub(super) fn container_command_line(container: &Container) -> Vec<String> {
     if argv.is_empty() { vec![ETCD_PATH.to_owned()] } else { argv }
 }
 
-/// Writes the image's files under `root`, with empty mount points for the executable and the devices.
-pub(super) fn write_image_files(root: &Path) -> io::Result<()> {
-    for folder in IMAGE_DIRS {
-        fs::create_dir_all(root.join(folder))?;
+impl Image {
+    /// Writes the image's files under `root`. Returns the bind mounts that complete it: the executables, their libraries
+    /// and the devices.
+    pub(super) fn write_root_filesystem(&self, root: &Path) -> io::Result<Vec<BindMount>> {
+        for folder in IMAGE_DIRS {
+            fs::create_dir_all(root.join(folder))?;
+        }
+        for (file, content) in IMAGE_FILES {
+            fs::write(root.join(file), content)?;
+        }
+        let executables = self.0.iter().map(|(_, place)| *place);
+        for place in executables.chain(HOST_DEVICES).chain([TERMINATION_LOG_PATH]) {
+            let place = path_under_container_root(root, place);
+            fs::create_dir_all(place.parent().unwrap_or(root))?;
+            fs::write(place, "")?;
+        }
+        let mut shared = BTreeSet::from(HOST_DEVICES);
+        for (program, _) in &self.0 {
+            shared.extend(libraries::required_library_dirs(program)?);
+        }
+        let all = shared.into_iter().map(|path| (path.into(), path)).chain(self.0.iter().cloned());
+        let bind = |(source, target): (PathBuf, &str)| BindMount {
+            source,
+            target: target.to_owned(),
+            read_only: false,
+        };
+        Ok(all.map(bind).collect())
     }
-    for (file, content) in IMAGE_FILES {
-        fs::write(root.join(file), content)?;
-    }
-    for place in HOST_DEVICES.into_iter().chain([ETCD_PATH]) {
-        let place = path_under_container_root(root, place);
-        fs::create_dir_all(place.parent().unwrap_or(root))?;
-        fs::write(place, "")?;
-    }
-    Ok(())
-}
-
-/// Returns the bind mounts that a container needs to run `program`: the executable, its libraries and `/dev` files.
-pub(super) fn required_bind_mounts(program: &Path) -> io::Result<Vec<BindMount>> {
-    let shared = HOST_DEVICES.into_iter().chain(libraries::required_library_dirs(program)?);
-    let shared = shared.map(|path| (PathBuf::from(path), path));
-    let all = shared.chain([(program.to_owned(), ETCD_PATH)]);
-    Ok(all
-        .map(|(source, target)| BindMount { source, target: target.to_owned(), read_only: false })
-        .collect())
 }
 
 #[cfg(test)]

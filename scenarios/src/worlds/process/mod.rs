@@ -1,7 +1,9 @@
 //! The `process` world's container runtime: pods of the simulated Kubernetes run as real etcd processes.
 //!
 //! - [`enter_sandbox`] re-executes the current command in private Linux namespaces.
-//! - [`ProcessRuntime`] starts containers there for the simulated kubelet. Each runs an [`EtcdBinary`] from the host.
+//! - [`ProcessRuntime`] starts containers there for the simulated kubelet. Each runs an [`EtcdBinary`] or the
+//!   `operator` binary from the host.
+//! - `inspect` and `volume` let faults and checks read and damage the real data directories.
 //! - [`OperatorProgram`] runs an operator executable, and [`Busybox`] runs shell scripts. The `bridge` module proxies
 //!   their connections into the simulated network.
 //!
@@ -12,26 +14,35 @@ mod bind;
 mod bridge;
 mod busybox;
 mod container;
+mod database;
 mod dns;
 mod etcd_binary;
+mod event_queue;
 mod faults;
 mod files;
 mod image;
+mod inspect;
 mod libraries;
 mod network;
 mod operator_pod;
 mod operator_program;
+mod overload;
 mod permission;
+mod pod;
+mod pod_registry;
 mod probe;
 pub(super) mod run;
 mod runtime;
 mod sandbox;
 mod supervisor;
+mod volume;
+mod wal;
 
 pub use address::ips_for_in_process_hosts;
 pub use busybox::Busybox;
 pub use etcd_binary::{EtcdBinary, FindEtcdError};
 pub use faults::{NoSuchPod, OneWayPartition, ProcessFaultInjector};
+pub(super) use image::operator_binary;
 pub use operator_program::{OperatorLaunchCommands, OperatorProgram};
 pub use permission::SandboxError;
 pub use runtime::ProcessRuntime;

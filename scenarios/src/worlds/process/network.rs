@@ -5,7 +5,7 @@
 
 use std::{
     fs::File,
-    io,
+    io::{self, ErrorKind},
     net::Ipv4Addr,
     os::fd::{AsFd, AsRawFd, OwnedFd},
     thread,
@@ -21,6 +21,9 @@ use rtnetlink::{
 use super::address::{CLUSTER_DNS_IP, POD_GATEWAY_IP};
 
 const LOOPBACK_INDEX: u32 = 1;
+/// The routing table of a host's own addresses.
+const LOCAL_TABLE: u32 = 255;
+const DROP_RULE_PRIORITY: u32 = 1;
 
 #[derive(Debug)]
 pub(super) struct PodNetwork {
@@ -68,6 +71,7 @@ impl PodNetwork {
 pub(super) fn init_sandbox_network() -> io::Result<()> {
     with_netlink(None, async |netlink| {
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
+        make_room_for_drop_rules(&netlink).await?;
         // On loopback, every address in the prefix becomes local.
         for (address, prefix) in [(POD_GATEWAY_IP, 24), (CLUSTER_DNS_IP, 32)] {
             netlink.address().add(LOOPBACK_INDEX, address.into(), prefix).execute().await?;
@@ -91,6 +95,7 @@ pub(super) fn create_pod_network(interface_suffix: u64, ip: Ipv4Addr) -> io::Res
     })?;
     with_netlink(Some(&namespace), async |netlink| {
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
+        make_room_for_drop_rules(&netlink).await?;
         let index = link_index(&netlink, &inner).await?;
         let eth0 = LinkUnspec::new_with_index(index).name("eth0").up();
         netlink.link().set(eth0.build()).execute().await?;
@@ -118,20 +123,39 @@ pub(super) fn create_net_namespace_for_all_cluster_ips<T: Send>(
     Ok((namespace, sockets))
 }
 
-/// Silently drops all packets from `from` to `to`, in that direction only.
-pub(super) fn add_blackhole_rule(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
-    with_netlink(None, async |netlink| {
+/// Starts or stops dropping the packets from `from` to `to`, in that direction only. `receiver` is the network of the
+/// pod with the address `to`, if there is one.
+///
+/// The receiver drops them, because a rule at the sender would fail its system calls instead of losing its packets.
+pub(super) fn set_packets_dropped(
+    receiver: Option<&PodNetwork>,
+    from: Ipv4Addr,
+    to: Ipv4Addr,
+    are_dropped: bool,
+) -> io::Result<()> {
+    let changed = with_netlink(receiver.map(|it| &it.namespace), async |netlink| {
         let rule = netlink.rule().add().v4().source_prefix(from, 32).destination_prefix(to, 32);
-        rule.action(RuleAction::Blackhole).execute().await
-    })
+        let mut rule = rule.priority(DROP_RULE_PRIORITY).action(RuleAction::Blackhole);
+        if are_dropped {
+            rule.execute().await
+        } else {
+            netlink.rule().del(rule.message_mut().clone()).execute().await
+        }
+    });
+    match changed {
+        // Faults can overlap, and a rule disappears with its pod.
+        Err(error) if matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound) => {
+            Ok(())
+        }
+        changed => changed,
+    }
 }
 
-pub(super) fn remove_blackhole_rule(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
-    with_netlink(None, async |netlink| {
-        let request = netlink.rule().add().v4().source_prefix(from, 32).destination_prefix(to, 32);
-        let rule = request.action(RuleAction::Blackhole).message_mut().clone();
-        netlink.rule().del(rule).execute().await
-    })
+/// Moves the routing rule that delivers local packets behind the rules of [`set_packets_dropped`]. Linux puts it first.
+async fn make_room_for_drop_rules(netlink: &Handle) -> Result<(), rtnetlink::Error> {
+    let local = || netlink.rule().add().v4().table_id(LOCAL_TABLE).action(RuleAction::ToTable);
+    local().priority(DROP_RULE_PRIORITY + 1).execute().await?;
+    netlink.rule().del(local().priority(0).message_mut().clone()).execute().await
 }
 
 async fn bring_link_up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Error> {

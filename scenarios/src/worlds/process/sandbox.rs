@@ -7,12 +7,15 @@
 use std::{
     env, fs, io,
     net::Ipv4Addr,
+    panic::resume_unwind,
     path::{Path, PathBuf},
     sync::Arc,
+    thread,
 };
 
 use nix::{
     mount::{MsFlags, mount},
+    sched::{CloneFlags, unshare},
     sys::{
         prctl,
         signal::{SigSet, Signal},
@@ -28,6 +31,9 @@ pub(super) const SUPERVISOR_PID_ENV: &str = "SCENARIOS_SUPERVISOR_PID";
 /// Mount point of the sandbox's private tmpfs. `/sys/bus` is used because it exists on every Linux system and no run
 /// needs its contents. A temporary directory is not used, because it would be left behind if the run were killed.
 const TMPFS_MOUNT_POINT: &str = "/sys/bus";
+
+/// As much as a main thread has. A run's futures are large in a build without optimization.
+const RUN_STACK_BYTES: usize = 8 << 20;
 
 /// A handle that proves this process runs in private Linux namespaces. See [`enter_sandbox`](super::enter_sandbox).
 #[derive(Debug)]
@@ -49,6 +55,26 @@ impl NamespaceSandbox {
             .map_err(|errno| SandboxError::from_failed_step("unblock signals", errno.into()))?;
         exit_when_supervisor_dies(supervisor)?;
         set_up_sandbox().map(Some)
+    }
+
+    /// Runs `work` on a new thread, in a sandbox with a network and files of its own. Several can run concurrently.
+    pub(super) fn run_nested<T: Send>(
+        &self,
+        work: impl FnOnce(&Self) -> T + Send,
+    ) -> Result<T, SandboxError> {
+        let nested = || {
+            unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS).map_err(|errno| {
+                SandboxError::from_failed_step("create the namespaces of a run", errno.into())
+            })?;
+            Ok(work(&set_up_sandbox()?))
+        };
+        thread::scope(|scope| {
+            let thread = thread::Builder::new().stack_size(RUN_STACK_BYTES);
+            let thread = thread.spawn_scoped(scope, nested);
+            let thread =
+                thread.map_err(|it| SandboxError::from_failed_step("start a thread", it))?;
+            thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+        })
     }
 
     pub fn set_resolver(&self, resolver: Arc<dyn Resolve>) {

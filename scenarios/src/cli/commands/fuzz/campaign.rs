@@ -7,7 +7,9 @@ use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    generator::SeededScenarioFactory, saved_failures::SavedFailures, worker::campaign_worker_args,
+    generator::SeededScenarioFactory,
+    saved_failures::SavedFailures,
+    worker::{campaign_worker_args, worker_spawn_error},
 };
 use crate::{
     cli::{
@@ -36,7 +38,7 @@ use crate::{
 pub(super) struct FuzzCampaign<'a> {
     pub(super) options: &'a FuzzArgs,
     pub(super) role: FuzzCampaignMode,
-    generator: SeededScenarioFactory,
+    pub(super) generator: SeededScenarioFactory,
     pub(super) tally: CampaignStats,
     /// The new failures: those whose cause matches no scenario marked `known to fail`.
     pub(super) found: Vec<FuzzFailure>,
@@ -69,6 +71,8 @@ impl<'a> FuzzCampaign<'a> {
     pub(super) fn new(options: &'a FuzzArgs, role: FuzzCampaignMode) -> CommandResult<Self> {
         let (began, generator) = (real_monotonic_time(), SeededScenarioFactory::new(options)?);
         let targets = situations::fault_combinations_to_cover(&generator.kinds);
+        let can_run = |scenario: &Scenario| generator.check_can_run(scenario);
+        let saved_failures = SavedFailures::load(&options.out, &options.regressions, can_run);
         let campaign = Self {
             options,
             role,
@@ -78,7 +82,7 @@ impl<'a> FuzzCampaign<'a> {
             texts: BTreeMap::new(),
             files: BTreeMap::new(),
             known: Vec::new(),
-            saved_failures: SavedFailures::load(&options.out, &options.regressions),
+            saved_failures,
             state: FuzzShardState::Running,
             began,
             took: None,
@@ -213,7 +217,7 @@ impl<'a> FuzzCampaign<'a> {
             scenario: file.to_string_lossy().into_owned(),
             faults: fault_count(&scenario),
             tried: 0,
-            reproduce: failure::reproduce_command(&file, seed, self.options.planted),
+            reproduce: self.options.reproduce_command(&file, seed),
             // The coverage is already counted in the tally.
             attempt: FuzzRunResult { coverage: PlannerCoverage::default(), ..result.attempt },
             lines: instruction_count(&scenario),
@@ -293,8 +297,4 @@ impl<'a> FuzzCampaign<'a> {
             eprintln!("{line}");
         }
     }
-}
-
-pub(in crate::cli::commands) fn worker_spawn_error(why: std::io::Error) -> CommandError {
-    failed_operation_error(format!("start a worker process: {why}"))
 }

@@ -1,19 +1,28 @@
 //! Turns seeds into scenarios, according to the generator and fault options of `scenarios fuzz`.
 
-use chaos::faults::Fault;
+use std::iter;
+
+use chaos::{faults::Fault, mutants::PlantedBug};
 use clap::ValueEnum;
 use rand::Rng;
 use simulator::determinism::Seed;
 
 use super::filter_fault_kinds;
 use crate::{
-    cli::{FuzzArgs, ScenarioGeneratorKind, commands::CommandResult},
+    cli::{
+        FuzzArgs, ScenarioGeneratorKind, WorldKind,
+        commands::{CommandError, CommandResult, bad_input_error},
+    },
     fuzz::{generate, unscripted},
     scenario::Scenario,
+    worlds::{MissingAbilities, WorldAbilities, kube::KubeOptions},
 };
 
 /// With `--generator mixed`, the fraction of seeds that generate random user actions instead of predefined steps.
 const UNSCRIPTED_SCENARIO_FRACTION: f64 = 0.75;
+
+/// If the world can run none of this many scenarios, the campaign does not start.
+const MAX_DRAWS_OF_FIRST_SEED: usize = 200;
 
 /// Generates fuzzing scenarios from seeds. Used by both the main process and its worker processes.
 pub(super) struct SeededScenarioFactory {
@@ -22,6 +31,8 @@ pub(super) struct SeededScenarioFactory {
     pub(super) kinds: Vec<Fault>,
     /// The fault kinds that may be injected with `--generator unscripted`. A superset of `kinds`.
     all_kinds: Vec<Fault>,
+    pub(super) abilities: WorldAbilities,
+    planted: Option<&'static PlantedBug>,
 }
 
 impl SeededScenarioFactory {
@@ -33,9 +44,30 @@ impl SeededScenarioFactory {
         let kind = options.generator.unwrap_or(default);
         let mut known = Fault::one_of_each_kind();
         known.retain(|it| it.definition().is_drawn || kind != ScenarioGeneratorKind::Scripted);
-        let all_kinds = filter_fault_kinds(known, &options.only, &options.without)?;
+        let abilities =
+            WorldAbilities::detect(options.world, options.etcd.as_deref(), &KubeOptions::default());
+        let abilities = abilities.map_err(|it| CommandError::BadInput(it.to_string()))?.0;
+        let mut all_kinds = filter_fault_kinds(known, &options.only, &options.without)?;
+        all_kinds.retain(|it| abilities.has_all(it.definition().needs));
+        if all_kinds.is_empty() && !options.only.is_empty() && options.world != WorldKind::Sim {
+            return Err(bad_input_error(format!(
+                "`--world {}` can inject none of the faults that --only selects. Use `--world sim`",
+                options.world.name()
+            )));
+        }
         let kinds = all_kinds.iter().copied().filter(|it| it.definition().is_drawn).collect();
-        Ok(Self { kind, kinds, all_kinds })
+        let factory = Self { kind, kinds, all_kinds, abilities, planted: options.planted };
+        let can_run = |it: Scenario| factory.check_can_run(&it).is_ok();
+        if !factory.draws(options.seed).take(MAX_DRAWS_OF_FIRST_SEED).any(can_run) {
+            let missing = factory.check_can_run(&factory.draw(options.seed));
+            missing
+                .map_err(|it| bad_input_error(format!("no generated scenario can run. {it}")))?;
+        }
+        Ok(factory)
+    }
+
+    pub(super) fn check_can_run(&self, scenario: &Scenario) -> Result<(), MissingAbilities> {
+        self.abilities.check_can_run(scenario, self.planted)
     }
 
     /// Returns the `scenarios fuzz` arguments that affect scenario generation, such as `--only=kill`.
@@ -46,10 +78,21 @@ impl SeededScenarioFactory {
         let kind = kind.map(|it| format!("--generator={}", it.get_name()));
         let only = options.only.iter().map(|words| format!("--only={words}"));
         let without = options.without.iter().map(|words| format!("--without={words}"));
-        kind.into_iter().chain(only).chain(without).collect()
+        kind.into_iter().chain(only).chain(without).chain(options.world_args()).collect()
     }
 
+    /// Returns the first scenario for `seed` that the world can run. In `sim`, that is the first one drawn.
     pub(super) fn generate_scenario(&self, seed: u64) -> Scenario {
+        let runnable = self.draws(seed).find(|it| self.check_can_run(it).is_ok());
+        runnable.unwrap_or_else(|| unreachable!("the sequence of draws has no end"))
+    }
+
+    fn draws(&self, seed: u64) -> impl Iterator<Item = Scenario> {
+        let seeds = iter::successors(Some(Seed(seed)), |it| Some(it.derive("redraw")));
+        seeds.map(|it| self.draw(it.0))
+    }
+
+    fn draw(&self, seed: u64) -> Scenario {
         let is_unscripted = match self.kind {
             // Choose by a hash of the seed, so that every shard gets both kinds.
             ScenarioGeneratorKind::Mixed => {
@@ -57,9 +100,11 @@ impl SeededScenarioFactory {
             }
             kind => kind == ScenarioGeneratorKind::Unscripted,
         };
-        match is_unscripted {
+        let mut scenario = match is_unscripted {
             true => unscripted::generate_unscripted_scenario(seed, &self.all_kinds),
             false => generate::scenario(seed, &self.kinds),
-        }
+        };
+        scenario.cluster.version = self.abilities.etcd_version_for(&scenario);
+        scenario
     }
 }

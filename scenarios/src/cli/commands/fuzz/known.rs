@@ -4,7 +4,7 @@
 //! why it fails. Other failures with the same cause count as that bug. If the scenario now passes, nothing is recorded,
 //! so an outdated mark cannot hide a new failure.
 
-use super::campaign::{FuzzCampaign, worker_spawn_error};
+use super::{campaign::FuzzCampaign, worker::worker_spawn_error};
 use crate::{
     cli::commands::CommandResult,
     fuzz::{

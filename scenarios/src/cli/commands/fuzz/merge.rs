@@ -6,9 +6,10 @@
 use std::{path::Path, time::Duration};
 
 use super::{
-    campaign::{FuzzCampaign, FuzzCampaignMode, worker_spawn_error},
+    campaign::{FuzzCampaign, FuzzCampaignMode},
     reports::current_build_id,
     shards::CampaignShardResults,
+    worker::worker_spawn_error,
 };
 use crate::{
     cli::{
@@ -17,7 +18,7 @@ use crate::{
         output::{campaign as show, index, summary},
     },
     fuzz::{
-        failure::{self, FuzzFailure},
+        failure::FuzzFailure,
         group::group_by_cause,
         shard::{ScenarioSuiteResult, ShardMergeSummary, ShardResult},
         worker::FuzzWorkerTask,
@@ -118,7 +119,7 @@ impl FuzzCampaign<'_> {
             let file = self.scenario_path(seed);
             for found in self.found.iter_mut().filter(|found| found.attempt.seed == seed) {
                 found.scenario = file.to_string_lossy().into_owned();
-                found.reproduce = failure::reproduce_command(&file, seed, self.options.planted);
+                found.reproduce = self.options.reproduce_command(&file, seed);
             }
         }
         Ok(())

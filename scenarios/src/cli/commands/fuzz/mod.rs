@@ -14,29 +14,43 @@ mod shards;
 mod shrink;
 mod worker;
 
-pub(super) use campaign::{FuzzCampaignMode, worker_spawn_error};
+pub(super) use campaign::FuzzCampaignMode;
 use chaos::faults::Fault;
 pub(super) use merge::merge_shards;
 pub(super) use saved_failures::{scenario_files_in, unloadable_scenario_files};
-pub(super) use worker::worker_args;
+pub(super) use worker::{worker_args, worker_spawn_error};
 
 use self::{campaign::FuzzCampaign, generator::SeededScenarioFactory, reports::CampaignOutcome};
 use super::{CommandResult, bad_input_error};
 use crate::{
-    cli::FuzzArgs, fuzz::worker::FuzzWorkerTask, report::Verdict,
-    scenario::sentence::format_pattern_for_help, stop_signal,
+    cli::FuzzArgs,
+    fuzz::worker::FuzzWorkerTask,
+    report::{Verdict, run::WorldKind},
+    scenario::sentence::format_pattern_for_help,
+    stop_signal,
 };
 
 pub(super) fn run_fuzz(options: &FuzzArgs) -> CommandResult<Verdict> {
+    if !matches!(options.world, WorldKind::Sim | WorldKind::Process) {
+        return Err(bad_input_error(
+            "`scenarios fuzz` supports `--world sim` and `--world process`",
+        ));
+    }
+    if options.etcd.is_some() && options.world != WorldKind::Process {
+        return Err(bad_input_error("--etcd (the etcd binary) requires `--world process`"));
+    }
     let generator = SeededScenarioFactory::new(options)?;
     if options.worker {
-        return Ok(worker::run_worker(options, &generator));
+        return worker::run_worker(options, &generator);
     }
     if options.print {
         for seed in shard_seeds(options) {
             print!("{}", generator.generate_scenario(seed));
         }
         return Ok(Verdict::Pass);
+    }
+    if options.world != WorldKind::Sim {
+        worker::check_that_workers_start(options)?;
     }
     run_campaign(options, FuzzCampaignMode::Shard { folder: options.out.clone(), suite: None })?
         .to_command_result()

@@ -20,7 +20,7 @@ use crate::{
         group::group_by_cause,
         shard::{FuzzShardState, ShardResult, build_id, shard_result_path},
     },
-    report::Verdict,
+    report::{Verdict, describe_environment_limits},
     stop_signal::{self, StopSignal},
 };
 
@@ -81,9 +81,15 @@ impl FuzzCampaign<'_> {
         self.write_junit_report()?;
         self.save_shard_result()?;
         let shown = self.to_campaign_result();
+        let inactive_checks = self.generator.abilities.checks_that_are_always_inactive();
         if self.options.json {
-            println!("{:#}", show::render_json(&shown));
+            let mut document = show::render_json(&shown);
+            document["inactive_checks"] = inactive_checks.into();
+            println!("{document:#}");
         } else {
+            describe_environment_limits(&inactive_checks, &[])
+                .iter()
+                .for_each(|it| println!("{it}"));
             print!("{}", show::render_text(&shown));
         }
         let (verdict, stopped, notes) =

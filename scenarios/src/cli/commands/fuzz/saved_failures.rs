@@ -13,6 +13,7 @@ use chaos::text;
 use crate::{
     fuzz::{failure, worker::FuzzWorkerTask},
     scenario::{Scenario, parse},
+    worlds::MissingAbilities,
 };
 
 #[derive(Default)]
@@ -53,9 +54,13 @@ fn read_scenario(path: &Path) -> Option<Scenario> {
 }
 
 impl SavedFailures {
-    /// Loads the saved scenarios in `folder`. Warns about and skips a `fuzz-SEED.scenario` file that cannot be parsed.
-    /// The caller runs `regressions`, so only those marked `known to fail` are loaded.
-    pub(super) fn load(folder: &Path, regressions: &[PathBuf]) -> Self {
+    /// Loads the saved scenarios in `folder`. Warns about and skips a `fuzz-SEED.scenario` file that cannot be parsed,
+    /// and a scenario that fails `can_run`. The caller runs `regressions`, so only those marked `known to fail` are loaded.
+    pub(super) fn load(
+        folder: &Path,
+        regressions: &[PathBuf],
+        can_run: impl Fn(&Scenario) -> Result<(), MissingAbilities>,
+    ) -> Self {
         let mut saved = Self::default();
         for path in scenario_files_in(folder).chain(regressions.to_vec()).collect::<BTreeSet<_>>() {
             let named_seed = seed_from_file_name(&path).filter(|_| !regressions.contains(&path));
@@ -65,6 +70,10 @@ impl SavedFailures {
                 }
                 continue;
             };
+            if let Err(missing) = can_run(&scenario) {
+                eprintln!("skipped {}: {}", path.display(), missing.summary());
+                continue;
+            }
             if let Some(note) = scenario.run_as.known.clone() {
                 let seed = named_seed.or(scenario.run_as.seed).unwrap_or(1);
                 let task = FuzzWorkerTask {

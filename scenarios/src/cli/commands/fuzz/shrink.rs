@@ -7,8 +7,8 @@ use std::time::Duration;
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    campaign::{FuzzCampaign, worker_spawn_error},
-    worker::campaign_worker_args,
+    campaign::FuzzCampaign,
+    worker::{campaign_worker_args, worker_spawn_error},
 };
 use crate::{
     cli::{commands::CommandResult, output::format_short_duration},
@@ -17,6 +17,7 @@ use crate::{
         group::group_by_cause,
         timed_shrink::{ShrinkLimits, SmallestFailingScenario, shrink_with_limits},
     },
+    report::run::WorldKind,
     scenario::{Scenario, ScenarioOptions},
     stop_signal,
 };
@@ -29,7 +30,8 @@ const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 impl FuzzCampaign<'_> {
     /// Minimizes one failing scenario per failure cause, until the `--shrink-total` time budget is used up.
     pub(super) fn shrink_failures(&mut self) -> CommandResult {
-        if self.options.no_shrink {
+        // Shrinking needs runs that are fast and repeatable.
+        if self.options.no_shrink || self.options.world != WorldKind::Sim {
             return Ok(());
         }
         let examples: Vec<_> =

@@ -2,21 +2,32 @@
 //!
 //! The HTML report of a failure comes from the run that failed, and not from a rerun.
 
-use std::io::Write;
+use std::{
+    env,
+    io::Write,
+    process::{Command, Stdio},
+};
 
 use chaos::mutants::PlantedBug;
 use simulator::determinism::real_monotonic_time;
 
 use super::generator::SeededScenarioFactory;
 use crate::{
-    cli::{FuzzArgs, commands::recording::RunRecording},
+    cli::{
+        FuzzArgs,
+        commands::{
+            CommandError, CommandResult, adapter_setup::into_prepared_world,
+            failed_operation_error, recording::RunRecording,
+        },
+    },
     fuzz::{
         cpu::cpu_time,
-        failure, run_scenario_with_event_sink,
+        failure, run_scenario_in,
         worker::{FuzzWorkerTask, WorkerTaskResult},
     },
-    report::{RunParameters, Verdict, run::WorldKind},
+    report::{RunParameters, Verdict},
     scenario::parse,
+    worlds::{PreparedWorld, kube::KubeOptions, prepare_world},
 };
 
 /// Returns the command-line arguments that start this program as a worker.
@@ -39,21 +50,41 @@ pub(super) fn campaign_worker_args(options: &FuzzArgs) -> Vec<String> {
 }
 
 /// Runs tasks from standard input until standard input or standard output is closed.
-pub(super) fn run_worker(options: &FuzzArgs, generator: &SeededScenarioFactory) -> Verdict {
+pub(super) fn run_worker(
+    options: &FuzzArgs,
+    generator: &SeededScenarioFactory,
+) -> CommandResult<Verdict> {
+    let world = prepare_world(options.world, options.etcd.as_deref(), &KubeOptions::default());
+    let world = into_prepared_world(world)?;
     let lines = std::io::stdin().lines().map_while(Result::ok);
     for task in lines.map_while(|line| serde_json::from_str::<FuzzWorkerTask>(&line).ok()) {
         let mut out = std::io::stdout().lock();
-        let answer = run_task(options, generator, &task);
+        let answer = run_task(options, &world, generator, &task);
         let written = serde_json::to_writer(&mut out, &answer).is_ok() && writeln!(out).is_ok();
         if !written {
             break;
         }
     }
-    Verdict::Pass
+    Ok(Verdict::Pass)
+}
+
+/// Starts a worker with no tasks. If it cannot prepare the world, it prints why, and its exit code ends the command.
+pub(super) fn check_that_workers_start(options: &FuzzArgs) -> CommandResult {
+    let start = |program| {
+        Command::new(program).args(campaign_worker_args(options)).stdin(Stdio::null()).status()
+    };
+    let status = env::current_exe().and_then(start).map_err(worker_spawn_error)?;
+    match status.code().and_then(|it| u8::try_from(it).ok()) {
+        Some(0) => Ok(()),
+        code => {
+            Err(CommandError::EndedElsewhere(code.unwrap_or(Verdict::Crash.exit_code()).into()))
+        }
+    }
 }
 
 fn run_task(
     options: &FuzzArgs,
+    world: &PreparedWorld,
     generator: &SeededScenarioFactory,
     task: &FuzzWorkerTask,
 ) -> WorkerTaskResult {
@@ -63,7 +94,7 @@ fn run_task(
     let scenario = given.unwrap_or_else(|| generator.generate_scenario(task.seed));
     let (mut recording, began) = (RunRecording::default(), real_monotonic_time());
     let (attempt, ran) =
-        run_scenario_with_event_sink(&scenario, task.seed, options.planted, &mut |event| {
+        run_scenario_in(world, &scenario, task.seed, options.planted, &mut |event| {
             if options.html {
                 recording.record_event(event);
             }
@@ -72,10 +103,10 @@ fn run_task(
         let file = failure::scenario_path(&options.out, task.seed);
         let subject = RunParameters {
             scenario: file.to_string_lossy().into_owned(),
-            world: WorldKind::Sim.name().to_owned(),
+            world: options.world.name().to_owned(),
             seed: task.seed,
             etcd_version: scenario.cluster.version.to_string(),
-            reproduce: failure::reproduce_command(&file, task.seed, options.planted),
+            reproduce: options.reproduce_command(&file, task.seed),
         };
         let report = recording.build_report(subject, ran, real_monotonic_time() - began);
         let written = failure::with_failure_header(&scenario, &attempt, options.planted, is_given);
@@ -84,4 +115,8 @@ fn run_task(
     let cpu = cpu_time().zip(cpu_before).map(|(now, before)| now.saturating_sub(before));
     let cpu_ms = u64::try_from(cpu.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
     WorkerTaskResult { attempt, page, is_remembered: task.is_remembered, tag: task.tag, cpu_ms }
+}
+
+pub(in crate::cli::commands) fn worker_spawn_error(why: std::io::Error) -> CommandError {
+    failed_operation_error(format!("start a worker process: {why}"))
 }

@@ -13,7 +13,7 @@ mod reporter;
 
 use std::{sync::Arc, time::Duration};
 
-use chaos::faults::Fault;
+use chaos::{faults::Fault, world::Ability};
 use checkpoint::SoakCheckpoint;
 use reporter::SoakReporter;
 use serde_json::json;
@@ -41,13 +41,17 @@ const DEFAULT_ETCD_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patc
 
 pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     validate_options(options)?;
-    let kinds = selected_fault_kinds(&options.only, &options.without)?;
+    let mut kinds = selected_fault_kinds(&options.only, &options.without)?;
     let entered = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
     let world = into_prepared_world(entered)?;
-    let only = world.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
-    let version = options.etcd_version.or(only).unwrap_or(DEFAULT_ETCD_VERSION);
-    let upgrades =
-        if only.is_some() { vec![] } else { versions_to_upgrade_to(&options.upgrade_to) };
+    let abilities = world.abilities().map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let version =
+        options.etcd_version.unwrap_or(abilities.nearest_etcd_version(DEFAULT_ETCD_VERSION));
+    let scenario = initial_scenario(options, version);
+    abilities.check_can_run(&scenario, options.planted).map_err(bad_input_error)?;
+    kinds.retain(|kind| abilities.has_all(kind.definition().needs));
+    let mut upgrades = versions_to_upgrade_to(&options.upgrade_to);
+    upgrades.retain(|it| abilities.has(&Ability::RunEtcd(*it)));
     let journal = options.out.as_deref().map(SoakJournal::open).transpose()?;
     let next = journal.as_ref().and_then(SoakJournal::next_seed);
     let resumable = journal.as_ref().filter(|_| options.resume);
@@ -64,7 +68,7 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     let request = RunRequest {
         planted: options.planted,
         soak: Some(soak),
-        ..RunRequest::new(initial_scenario(options, version), seed)
+        ..RunRequest::new(scenario, seed)
     };
     if options.world != WorldKind::Kube {
         // Without a handler, a signal ends the soak run before its final report.
@@ -215,8 +219,6 @@ fn validate_options(options: &cli::SoakArgs) -> CommandResult {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
         "--etcd (the etcd binary) requires `--world process`. With any other --world, use \
          --etcd-version"
-    } else if options.planted.is_some() && options.world != WorldKind::Sim {
-        "planted bugs require `--world sim`. Switch to `--world sim`, or remove --planted"
     } else if options.metrics.is_some() && options.world == WorldKind::Process {
         "--metrics is unreachable with `--world process`, which runs in a private network \
          namespace. Remove --metrics, and read soak.jsonl in the --out directory instead"

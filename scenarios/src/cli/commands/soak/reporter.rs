@@ -22,7 +22,7 @@ use crate::{
         output::{format_seconds, progress::ProgressSpinner},
     },
     report::{
-        RunParameters, Verdict, format_count,
+        RunParameters, Verdict, describe_environment_limits, format_count,
         run::{
             DiagramMarker, DiagramMarkerKind, RunEvent, RunOutcomeWithTrace, SoakProgress,
             WorldKind,
@@ -263,12 +263,14 @@ impl<'a> SoakReporter<'a> {
             "verdict": verdict,
             "reason": reason,
             "said": outcome.said,
+            "inactive_checks": outcome.inactive_checks,
             "episode": self.episode.episode_summary_lines(),
             "situations": outcome.situations,
             "world_s": took.as_secs(),
             "reproduce": self.subject.reproduce,
         });
         let mut text: Vec<String> = reason.iter().map(|reason| format!("why: {reason}")).collect();
+        text.extend(describe_environment_limits(&outcome.inactive_checks, &[]));
         if outcome.verdict != Verdict::Pass {
             let rule = outcome.violations.first().map(|it| it.describe_violated_invariant());
             text.extend(rule.map(|rule| format!("rule: {rule}")));

@@ -45,7 +45,7 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
     if let Some(reason) = &report.reason {
         html += &format!("<p class=\"reason\">{}</p>\n", escape_markup(reason));
     }
-    for line in report.failure_explanation() {
+    for line in [report.failure_explanation(), report.environment_limits()].concat() {
         html += &format!("<p class=\"said\">{}</p>\n", escape_markup(&line));
     }
     html += &format!("<p>reproduce: <code>{}</code></p>\n", escape_markup(&subject.reproduce));

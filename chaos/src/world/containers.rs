@@ -1,0 +1,86 @@
+//! Direct access to the containers behind a simulated Kubernetes, which run simulated etcd or real processes.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use simulator::runtime::SimRuntime;
+
+use super::{NAMESPACE, Volume};
+
+/// A running etcd member, as seen without asking it over the network.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RunningMember {
+    pub cluster: u64,
+    pub id: u64,
+    /// The index of the Raft log at which `members` is the membership.
+    pub applied: u64,
+    /// Whether each member is a learner, by member ID.
+    pub members: BTreeMap<u64, bool>,
+}
+
+impl RunningMember {
+    #[must_use]
+    pub fn new(cluster: u64, id: u64, applied: u64, members: BTreeMap<u64, bool>) -> Self {
+        Self { cluster, id, applied, members }
+    }
+}
+
+/// A container runtime, as faults and checks use it. `pod` is the name of a pod in [`NAMESPACE`].
+pub trait Containers: Send + Sync {
+    /// Returns the PersistentVolume called `name`, if a pod has ever mounted it.
+    fn volume(&self, name: &str) -> Option<Arc<dyn Volume>>;
+
+    fn running_member(&self, pod_uid: &str) -> Option<RunningMember>;
+
+    fn oom_kill(&self, pod: &str);
+
+    fn set_image_registry_down(&self, is_down: bool);
+
+    /// Makes the backup store's volume fail all access. A simulated volume follows `BackupStoreFaults` by itself.
+    fn set_store_volume_down(&self, _is_down: bool) {}
+
+    /// Returns the key and value that [`Self::flip_database_bit`] corrupts, if they must be written first.
+    fn bit_flip_target(&self) -> Option<(&'static str, &'static str)> {
+        None
+    }
+
+    /// Flips a bit in the database of the pod's member, in data that no client reads. Returns whether it did.
+    fn flip_database_bit(&self, pod: &str) -> bool;
+
+    /// Whether the pod's member serves a database with a flipped bit. The member's volume may be gone by now.
+    fn serves_flipped_bit(&self, pod: &str) -> bool;
+
+    fn knows_corrupt_alarm(&self, pod: &str) -> bool;
+}
+
+impl Containers for SimRuntime {
+    fn volume(&self, name: &str) -> Option<Arc<dyn Volume>> {
+        Some(Arc::new(self.persistent_volume_disk(name)?))
+    }
+
+    fn running_member(&self, pod_uid: &str) -> Option<RunningMember> {
+        let (_, status) = self.member_status(pod_uid)?;
+        let members = status.members.iter().map(|(id, _, is_learner)| (*id, *is_learner));
+        Some(RunningMember::new(status.cluster, status.id, status.applied, members.collect()))
+    }
+
+    fn oom_kill(&self, pod: &str) {
+        self.oom_kill_if_running(NAMESPACE, pod);
+    }
+
+    fn set_image_registry_down(&self, is_down: bool) {
+        self.set_registry_down(is_down);
+    }
+
+    fn flip_database_bit(&self, pod: &str) -> bool {
+        self.corrupt_database(NAMESPACE, pod)
+    }
+
+    fn serves_flipped_bit(&self, pod: &str) -> bool {
+        self.has_bit_flip(NAMESPACE, pod)
+    }
+
+    fn knows_corrupt_alarm(&self, pod: &str) -> bool {
+        self.has_corrupt_alarm(NAMESPACE, pod)
+    }
+}

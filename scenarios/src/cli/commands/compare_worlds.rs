@@ -1,0 +1,150 @@
+//! `scenarios run --worlds sim,process`: checks that the simulator can produce the outcome of a run on real etcd.
+//!
+//! Faults hit other members at other times in a real run, so one simulated run says little. The real outcome has to be
+//! among those of many seeds.
+//!
+//! Invariant: a rerun never replaces a safety violation or a crash.
+
+use std::{
+    collections::BTreeMap,
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
+    time::Duration,
+};
+
+use super::{
+    CommandResult, path_that_avoids_overwriting,
+    run_plan::{PlannedRun, RunSetup},
+    save_report,
+    single_run::{FinishedRun, run_once},
+};
+use crate::{
+    cli::output::RunReporter,
+    report::{
+        Verdict, WorldComparison,
+        run::{RunBehavior, RunOutcomeWithTrace, RunRequest},
+    },
+    scenario::{Scenario, ScenarioOptions},
+    worlds::sim,
+};
+
+const SIMULATED_SEEDS: u64 = 20;
+
+const MAX_RERUNS: usize = 2;
+
+pub(super) fn run_and_compare(
+    setup: &RunSetup<'_>,
+    planned: &PlannedRun<'_>,
+    reporter: &mut dyn RunReporter,
+) -> CommandResult<FinishedRun> {
+    let scenario = setup.scenario_to_run(planned.entry)?.0;
+    let seeds = (0..SIMULATED_SEEDS).map(|it| planned.seed.wrapping_add(it));
+    let simulated: Vec<_> = seeds.map(|seed| simulate(&scenario, seed, planned)).collect();
+    let mut earlier = Vec::new();
+    let mut ran = run_once(setup, planned, reporter)?;
+    while earlier.len() < MAX_RERUNS && needs_rerun(ran.report.verdict, &ran.behavior, &simulated) {
+        earlier.push(ran.behavior);
+        ran = run_once(setup, planned, reporter)?;
+    }
+    let mut comparison = compare(&ran.behavior, &earlier, &simulated);
+    if ran.report.verdict != Verdict::Undecided && !ran.behavior.has_outcome_among(&simulated) {
+        comparison.divergence = Some(save_divergence(setup, planned, &scenario, &comparison)?);
+        if ran.report.verdict == Verdict::Pass {
+            ran.report.verdict = Verdict::Nondeterminism;
+            ran.report.reason = Some("no simulated run had the outcome of the real run".to_owned());
+        }
+    }
+    ran.report.comparison = Some(comparison);
+    Ok(ran)
+}
+
+fn simulate(scenario: &Scenario, seed: u64, planned: &PlannedRun<'_>) -> RunBehavior {
+    let request =
+        RunRequest { planted: planned.planted, ..RunRequest::new(scenario.clone(), seed) };
+    let mut behavior = RunBehavior::default();
+    let run = || sim::run(&request, &mut |event| behavior.record_event(&event));
+    let ran = catch_unwind(AssertUnwindSafe(run)).ok().and_then(Result::ok);
+    let ran = ran.unwrap_or_else(|| RunOutcomeWithTrace::from_crash(String::new(), Duration::ZERO));
+    behavior.record_outcome(scenario, &ran.outcome);
+    behavior
+}
+
+fn needs_rerun(verdict: Verdict, real: &RunBehavior, simulated: &[RunBehavior]) -> bool {
+    !matches!(verdict, Verdict::Safety | Verdict::Crash) && !real.has_outcome_among(simulated)
+}
+
+fn compare(
+    last: &RunBehavior,
+    earlier: &[RunBehavior],
+    simulated: &[RunBehavior],
+) -> WorldComparison {
+    let mut simulated_outcomes = BTreeMap::new();
+    for run in simulated {
+        *simulated_outcomes.entry(run.describe_outcome()).or_default() += 1;
+    }
+    let real = || earlier.iter().chain([last]);
+    let only_real = real().flat_map(|it| &it.sightings);
+    let only_real = only_real.filter(|it| !simulated.iter().any(|run| run.sightings.contains(*it)));
+    WorldComparison {
+        real_outcomes: real().map(RunBehavior::describe_outcome).collect(),
+        simulated_outcomes,
+        only_in_real_runs: only_real.cloned().collect(),
+        divergence: None,
+    }
+}
+
+/// Saves `scenario` with the outcomes as its description, and returns the file's path.
+fn save_divergence(
+    setup: &RunSetup<'_>,
+    planned: &PlannedRun<'_>,
+    scenario: &Scenario,
+    comparison: &WorldComparison,
+) -> CommandResult<String> {
+    let title = "Its outcome on real etcd differs from every simulated one.".to_owned();
+    let story = [title].into_iter().chain(comparison.to_report_lines()).collect();
+    let planted = planned.planted.map(|bug| bug.name.to_owned());
+    let run_as = ScenarioOptions { seed: Some(planned.seed), planted, known: None };
+    let text = Scenario { story, run_as, ..scenario.clone() }.to_string();
+    let name = Path::new(&planned.entry.name).file_stem().unwrap_or_default().to_string_lossy();
+    let usual = setup.options.divergences.join(format!("divergence-{name}.scenario"));
+    let path = path_that_avoids_overwriting(&usual, &text);
+    save_report(&path, &text)?;
+    Ok(path.display().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{report::run::RunOutcome, scenario::library};
+
+    fn behavior(verdict: Verdict, etcd_errors: &[&str]) -> RunBehavior {
+        let crashed = RunOutcomeWithTrace::from_crash(String::new(), Duration::ZERO).outcome;
+        let etcd_errors = etcd_errors.iter().map(|it| (*it).to_owned()).collect();
+        let scenario = library::find("power-cut").expect("a built-in scenario").scenario;
+        let mut behavior = RunBehavior::default();
+        behavior.record_outcome(&scenario, &RunOutcome { verdict, etcd_errors, ..crashed });
+        behavior
+    }
+
+    #[test]
+    fn only_an_unexplained_outcome_that_timing_can_cause_is_rerun() {
+        let simulated = [behavior(Verdict::Pass, &[])];
+        let rerun =
+            Verdict::ALL.into_iter().filter(|it| needs_rerun(*it, &behavior(*it, &[]), &simulated));
+        assert_eq!(
+            rerun.collect::<Vec<_>>(),
+            [Verdict::Liveness, Verdict::Nondeterminism, Verdict::Undecided]
+        );
+    }
+
+    #[test]
+    fn the_comparison_keeps_what_only_a_discarded_run_saw() {
+        let simulated =
+            [behavior(Verdict::Pass, &["both"]), behavior(Verdict::Pass, &["simulated"])];
+        let earlier = [behavior(Verdict::Liveness, &["both", "real"])];
+        let comparison = compare(&behavior(Verdict::Pass, &[]), &earlier, &simulated);
+        assert_eq!(comparison.real_outcomes, ["liveness", "pass"]);
+        assert_eq!(comparison.simulated_outcomes, [("pass".to_owned(), 2)].into());
+        assert_eq!(comparison.only_in_real_runs, ["etcd error `real`".to_owned()].into());
+    }
+}

@@ -1,0 +1,113 @@
+//! Decides which runs `scenarios run` performs: their seeds, planted bugs and etcd versions, and whether the world can
+//! run them.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use chaos::{adapter::Adapter, mutants::PlantedBug};
+
+use super::{CommandError, CommandResult, adapter_setup, bad_input_error};
+use crate::{
+    cli::RunArgs,
+    scenario::{Scenario, library::NamedScenario},
+    worlds::{PreparedWorld, WorldAbilities},
+};
+
+#[derive(Clone, Copy)]
+pub(super) struct PlannedRun<'a> {
+    pub(super) entry: &'a NamedScenario,
+    pub(super) seed: u64,
+    pub(super) planted: Option<&'static PlantedBug>,
+    pub(super) is_strict: bool,
+}
+
+/// Returns a run for each scenario and seed. Command-line options override the scenario file's seed and planted bug.
+pub(super) fn plan_runs<'a>(
+    options: &RunArgs,
+    entries: &'a [NamedScenario],
+    is_strict: bool,
+) -> CommandResult<Vec<PlannedRun<'a>>> {
+    let mut runs = Vec::new();
+    for entry in entries {
+        let first = resolve_seed(options.seed, entry);
+        let planted = resolve_planted_bug(options.planted, entry)?;
+        let seeds = first..=first.saturating_add(options.seeds - 1);
+        runs.extend(seeds.map(|seed| PlannedRun { entry, seed, planted, is_strict }));
+    }
+    Ok(runs)
+}
+
+pub(super) fn resolve_seed(from_command_line: Option<u64>, entry: &NamedScenario) -> u64 {
+    from_command_line.or(entry.scenario.run_as.seed).unwrap_or(1)
+}
+
+pub(super) fn resolve_planted_bug(
+    from_command_line: Option<&'static PlantedBug>,
+    entry: &NamedScenario,
+) -> CommandResult<Option<&'static PlantedBug>> {
+    let named = entry.scenario.run_as.planted.as_ref().filter(|_| from_command_line.is_none());
+    let named = named.map(|name| PlantedBug::parse(name)).transpose();
+    Ok(from_command_line
+        .or(named.map_err(|why| bad_input_error(format!("{}: {why}", entry.name)))?))
+}
+
+/// What all runs of one command share.
+pub(super) struct RunSetup<'a> {
+    pub(super) options: &'a RunArgs,
+    pub(super) world: PreparedWorld,
+    pub(super) adapter: Option<Arc<Adapter>>,
+    abilities: WorldAbilities,
+}
+
+impl<'a> RunSetup<'a> {
+    pub(super) fn new(
+        options: &'a RunArgs,
+        world: PreparedWorld,
+        adapter: Option<Arc<Adapter>>,
+    ) -> CommandResult<Self> {
+        let abilities = world.abilities().map_err(|it| CommandError::Cannot(it.to_string()))?;
+        Ok(Self { options, world, adapter, abilities })
+    }
+
+    /// Returns the scenario of `entry` as it will run, and the lines that the adapter has removed from it.
+    pub(super) fn scenario_to_run(
+        &self,
+        entry: &NamedScenario,
+    ) -> CommandResult<(Scenario, Vec<String>)> {
+        let (mut scenario, left_out) =
+            adapter_setup::adapt_scenario(self.options, self.adapter.as_deref(), &entry.scenario)?;
+        let nearest = self.abilities.etcd_version_for(&scenario);
+        scenario.cluster.version = self.options.etcd_version.unwrap_or(nearest);
+        Ok((scenario, left_out))
+    }
+
+    /// Skips the runs that the world cannot run, if `--all` or a pattern selected them.
+    ///
+    /// # Errors
+    ///
+    /// If the user has named such a scenario, or if no run is left.
+    pub(super) fn select_runnable<'b>(
+        &self,
+        mut runs: Vec<PlannedRun<'b>>,
+    ) -> CommandResult<Vec<PlannedRun<'b>>> {
+        let mut unrunnable = Vec::new();
+        for seeds in runs.chunk_by(|one, other| one.entry.name == other.entry.name) {
+            let PlannedRun { entry, planted, .. } = seeds[0];
+            let can_run = self.abilities.check_can_run(&self.scenario_to_run(entry)?.0, planted);
+            unrunnable.extend(can_run.err().map(|missing| (&entry.name, missing)));
+        }
+        let names: BTreeSet<&String> = unrunnable.iter().map(|(name, _)| *name).collect();
+        runs.retain(|run| !names.contains(&run.entry.name));
+        let rejected = unrunnable
+            .iter()
+            .filter(|(name, _)| runs.is_empty() || self.options.scenarios.contains(name));
+        let rejected: Vec<String> =
+            rejected.map(|(name, missing)| format!("error: {name}: {missing}")).collect();
+        if !rejected.is_empty() {
+            return Err(CommandError::BadInput(rejected.join("\n")));
+        }
+        for (name, missing) in unrunnable {
+            eprintln!("skipped {name}: {}", missing.summary());
+        }
+        Ok(runs)
+    }
+}

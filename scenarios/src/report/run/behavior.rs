@@ -1,0 +1,87 @@
+//! What a run did, reduced to what does not depend on timing, so that runs in different worlds can be compared.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{ClusterSnapshot, PodRole, RunEvent, RunOutcome};
+use crate::{
+    report::Verdict,
+    scenario::{Instruction, Scenario},
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct RunBehavior {
+    outcome: ComparableOutcome,
+    /// The planner rules, waiting reasons and etcd errors that occurred.
+    pub(crate) sightings: BTreeSet<String>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct ComparableOutcome {
+    verdict: Option<Verdict>,
+    violated_invariant: Option<&'static str>,
+    /// `None` if the run ended at an arbitrary moment.
+    final_state: Option<ClusterState>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct ClusterState {
+    voters: usize,
+    learners: usize,
+    /// The status of each condition, by type.
+    conditions: BTreeMap<String, Option<bool>>,
+}
+
+impl RunBehavior {
+    pub(crate) fn record_event(&mut self, event: &RunEvent) {
+        let RunEvent::Looked(snapshot) = event else { return };
+        for plan in &snapshot.plans.new {
+            self.sightings.extend(plan.rule.iter().map(|it| format!("planner rule `{it}`")));
+            self.sightings.extend(plan.waiting.iter().map(|it| format!("waiting reason `{it}`")));
+        }
+        self.outcome.final_state = Some(ClusterState::of(snapshot));
+    }
+
+    pub(crate) fn record_outcome(&mut self, scenario: &Scenario, outcome: &RunOutcome) {
+        self.sightings.extend(outcome.etcd_errors.iter().map(|it| format!("etcd error `{it}`")));
+        self.outcome.verdict = Some(outcome.verdict);
+        self.outcome.violated_invariant = outcome.violations.first().map(|it| it.invariant);
+        let ends_with_check =
+            matches!(scenario.instructions().last(), Some(Instruction::Expect(_)));
+        if outcome.verdict != Verdict::Pass || !ends_with_check {
+            self.outcome.final_state = None;
+        }
+    }
+
+    pub(crate) fn has_outcome_among(&self, others: &[Self]) -> bool {
+        others.iter().any(|it| it.outcome == self.outcome)
+    }
+
+    /// Returns, for example, `pass, voters=3, learners=0, Available=True`.
+    pub(crate) fn describe_outcome(&self) -> String {
+        let ComparableOutcome { verdict, violated_invariant, final_state } = &self.outcome;
+        let verdict = verdict.map(|it| it.to_string());
+        let invariant = violated_invariant.map(|it| format!("violating `{it}`"));
+        let parts = [verdict, invariant, final_state.as_ref().map(ClusterState::describe)];
+        parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+    }
+}
+
+impl ClusterState {
+    fn of(snapshot: &ClusterSnapshot) -> Self {
+        let count =
+            |roles: &[PodRole]| snapshot.pods.values().filter(|it| roles.contains(it)).count();
+        Self {
+            voters: count(&[PodRole::Leader, PodRole::Voter]),
+            learners: count(&[PodRole::Learner]),
+            conditions: snapshot.conditions.iter().map(|it| (it.kind.clone(), it.holds)).collect(),
+        }
+    }
+
+    fn describe(&self) -> String {
+        let conditions = self.conditions.iter().map(|(kind, holds)| {
+            format!(", {kind}={}", holds.map_or("Unknown", |it| if it { "True" } else { "False" }))
+        });
+        let conditions: String = conditions.collect();
+        format!("voters={}, learners={}{conditions}", self.voters, self.learners)
+    }
+}

@@ -1,0 +1,186 @@
+//! Works out what a scenario needs from the environment that it runs in, from the definitions of its lines.
+
+use std::collections::BTreeMap;
+
+use chaos::world::{Ability, S3_HOST};
+use operator::api::version::DEFAULT_VERSION;
+use serde_json::Value;
+use simulator::kubernetes::control_plane::VolumeTopology;
+
+use super::{
+    Action, EnvironmentSetting, Expectation, Instruction, Oracle, Scenario, UserAction,
+    actions::generic::PATCH_SPEC,
+    kubernetes_setup::{
+        TAINTED_CONTROL_PLANE_SENTENCE, scenario_lines_for_add_ons, volume_topology_sentence,
+    },
+    parse_version,
+};
+
+/// Generated manifests must not reach a shared cluster, and the oracles read the volumes and the backup store.
+const UNSCRIPTED_NEEDS: [Ability; 2] = [Ability::ControlKubernetes, Ability::InspectVolumes];
+
+impl Scenario {
+    /// Returns each ability that the scenario needs, with the first line that needs it.
+    pub(crate) fn needs(&self) -> BTreeMap<Ability, String> {
+        let cluster = (vec![Ability::RunEtcd(self.cluster.version)], self.cluster.to_string());
+        let header = self.header_needs().into_iter().map(|(it, line)| (vec![it], line));
+        let steps = self.instructions().map(|it| (it.needs(), it.to_string()));
+        let finally = self.finally.iter().map(|it| (it.needs(), it.to_string()));
+        let mut needs = BTreeMap::new();
+        for (abilities, line) in [cluster].into_iter().chain(header).chain(steps).chain(finally) {
+            for ability in abilities {
+                needs.entry(ability).or_insert_with(|| line.clone());
+            }
+        }
+        needs
+    }
+
+    /// Whether a step names an etcd version, so that the result depends on the version that the cluster starts with.
+    pub(crate) fn changes_etcd_version(&self) -> bool {
+        self.instructions().flat_map(Instruction::needs).any(|it| matches!(it, Ability::RunEtcd(_)))
+    }
+
+    fn header_needs(&self) -> Vec<(Ability, String)> {
+        let setup = &self.surroundings;
+        let mut lines: Vec<(Ability, &str)> = Vec::new();
+        if self.unscripted {
+            lines.extend(UNSCRIPTED_NEEDS.map(|it| (it, "unscripted")));
+        }
+        let volumes = match setup.places.volumes {
+            VolumeTopology::Everywhere => None,
+            VolumeTopology::Node => Some(Ability::NodeLocalVolumes),
+            VolumeTopology::Zone => Some(Ability::ZonalVolumes),
+        };
+        lines.extend(volumes.zip(volume_topology_sentence(setup.places.volumes)));
+        if setup.places.control_plane {
+            lines.push((Ability::TaintedControlPlane, TAINTED_CONTROL_PLANE_SENTENCE));
+        }
+        let add_ons = scenario_lines_for_add_ons(setup.installed).into_iter();
+        lines.extend(add_ons.map(|line| (Ability::ControlKubernetes, line)));
+        let settings =
+            setup.environment.non_default_settings().filter(|it| !it.only_tunes_timing());
+        let settings =
+            settings.flat_map(|it| it.needs().iter().map(move |need| (*need, it.to_string())));
+        lines.into_iter().map(|(it, line)| (it, line.to_owned())).chain(settings).collect()
+    }
+}
+
+impl EnvironmentSetting {
+    pub(crate) fn needs(self) -> &'static [Ability] {
+        match self {
+            Self::KubernetesSlowdown(_)
+            | Self::DnsCache(_)
+            | Self::Nodes(_)
+            | Self::Tainted
+            | Self::ClockSkew(_) => &[Ability::ControlKubernetes],
+            Self::Latency(_) => &[Ability::SetLatency],
+            Self::SnapshotTransfer(_) => &[Ability::ImpairBackupStore],
+            Self::TwoOperators => &[Ability::ControlKubernetes, Ability::OwnOperator],
+        }
+    }
+
+    /// Whether a scenario means the same without this line, so that an environment may ignore it.
+    pub(crate) fn only_tunes_timing(self) -> bool {
+        !matches!(self, Self::Nodes(_) | Self::Tainted | Self::TwoOperators)
+    }
+}
+
+impl Instruction {
+    fn needs(&self) -> Vec<Ability> {
+        match self {
+            Self::Do(Action::User(action)) => action.needs(),
+            Self::Do(Action::Strike(scheduled)) => scheduled.fault.definition().needs.to_vec(),
+            Self::Do(Action::Wait(_) | Action::Heal) => Vec::new(),
+            Self::Expect(expectation) => expectation.needs(),
+        }
+    }
+}
+
+impl UserAction {
+    fn needs(&self) -> Vec<Ability> {
+        let mut needs = self.row.needs.to_vec();
+        needs.extend(self.version_arg().map(Ability::RunEtcd));
+        let yaml = self.yaml_argument().value();
+        match yaml["kind"].as_str() {
+            None => needs.extend(spec_needs(yaml)),
+            Some("EtcdCluster") => needs.extend(spec_needs(&yaml["spec"])),
+            Some("EtcdBackup") => needs.extend(backup_needs(&yaml["spec"])),
+            Some(_) => {}
+        }
+        if self.matches_definition(&PATCH_SPEC) && !yaml["storage"]["size"].is_null() {
+            needs.push(Ability::ExpandVolumes);
+        }
+        needs
+    }
+}
+
+impl Expectation {
+    /// What every oracle needs is in [`UNSCRIPTED_NEEDS`], because only an unscripted scenario has oracles.
+    fn needs(&self) -> Vec<Ability> {
+        match self {
+            Self::Oracle { oracle: Oracle::EditHasEffect(patch), .. } => spec_needs(patch.value()),
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// Returns what the fields of an EtcdCluster's spec, or of a patch for it, need.
+fn spec_needs(spec: &Value) -> Vec<Ability> {
+    let mut needs = Vec::new();
+    // The operator rejects an invalid or unsupported version, and starts no pod for it.
+    let version = spec
+        .get("version")
+        .and_then(|it| if it.is_null() { Some(DEFAULT_VERSION) } else { it.as_str() });
+    needs.extend(version.and_then(|it| parse_version(it).ok()).map(Ability::RunEtcd));
+    for settings in [&spec["backup"], &spec["bootstrap"]["restore"]] {
+        if !settings.is_null() {
+            needs.extend(backup_needs(settings));
+        }
+    }
+    if !spec["tls"]["issuerRef"].is_null() {
+        needs.push(Ability::RunCertManager);
+    }
+    needs
+}
+
+fn backup_needs(settings: &Value) -> impl Iterator<Item = Ability> + use<> {
+    let uses_s3 = settings.to_string().contains(S3_HOST);
+    [Ability::RunBackupPods].into_iter().chain(uses_s3.then_some(Ability::ServeS3))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::parse;
+
+    fn needs_of(header: &str, lines: &str) -> Vec<String> {
+        let text = format!(
+            "{header}\ncluster demo: size 3, version 3.6.16\nstep \"a\"\ncreate the cluster\n{lines}"
+        );
+        let needs = parse(&text).expect("a scenario").needs().into_keys();
+        needs.map(|it| it.to_string()).filter(|it| it != "run etcd 3.6.16").collect()
+    }
+
+    #[test]
+    fn header_lines_that_only_tune_timing_need_nothing() {
+        assert!(
+            needs_of("network latency is up to 5ms\nKubernetes is 2 times slower", "").is_empty()
+        );
+        assert_eq!(
+            needs_of("there are 5 worker nodes", ""),
+            ["control the whole Kubernetes cluster"]
+        );
+    }
+
+    #[test]
+    fn a_patch_needs_what_its_fields_need() {
+        let patch = |yaml| needs_of("", &format!("patch the spec with {yaml}"));
+        assert_eq!(patch("{version: \"3.7.1\"}"), ["run etcd 3.7.1"]);
+        assert_eq!(patch("{version: null}"), [format!("run etcd {DEFAULT_VERSION}")]);
+        assert!(patch("{version: latest, backup: null, size: 5}").is_empty());
+        assert_eq!(
+            patch("{backup: {store: {s3: {endpoint: \"http://s3.test:9000\"}}}}"),
+            ["run backup and restore pods", "serve the simulated S3 bucket"]
+        );
+    }
+}
