@@ -59,6 +59,30 @@ jobs:
       - uses: ./.github/actions/merge
         with: {program: bin/scenarios, require-coverage: true}
 
+  real-etcd:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    needs: build
+    strategy:
+      matrix:
+        etcd: [3.5.21, 3.6.16, 3.7.5]
+      fail-fast: false
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/rust
+      - uses: Swatinem/rust-cache@v2
+      - uses: ./.github/actions/test-tools
+        with: {etcd: "${{ matrix.etcd }}"}
+      - run: cargo build --locked --release --workspace --bin scenarios --bin operator
+      - name: Run the catalogue
+        run: target/release/scenarios run --all --world process --jobs 6 --quiet --html report/catalogue.html
+      - name: Fuzz
+        if: ${{ !cancelled() }}
+        env: {SEED: "${{ needs.build.outputs.seed }}"}
+        run: target/release/scenarios fuzz --world process --seed "$SEED" --for 45m --jobs 6 --keep-going --html --out report/found
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with: {name: "real-etcd-${{ matrix.etcd }}", path: report}
   porcupine:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
