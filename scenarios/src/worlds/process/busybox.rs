@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 
 use super::{
     NamespaceSandbox,
-    bind::{BindMount, path_under_container_root},
+    bind::{BindMount, path_under},
     bridge::SimNetworkBridge,
     container::{self, ContainerSpec, KillOnDrop},
     image,
@@ -68,10 +68,10 @@ impl Busybox {
             .write_root_filesystem(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;
         for folder in spec.disks.keys().map(String::as_str).chain(["bin"]) {
-            fs::create_dir_all(checked_path_under_root(root, folder)?)?;
+            fs::create_dir_all(path_under(root, folder)?)?;
         }
         for (path, content) in &spec.files {
-            let path = checked_path_under_root(root, path)?;
+            let path = path_under(root, path)?;
             fs::create_dir_all(path.parent().unwrap_or(root))?;
             fs::write(path, content)?;
         }
@@ -81,16 +81,6 @@ impl Busybox {
             .try_for_each(|it| symlink(image::ETCD_PATH, root.join("bin").join(it)))?;
         Ok(binds)
     }
-}
-
-fn checked_path_under_root(root: &Path, path: &str) -> io::Result<PathBuf> {
-    if path.split('/').any(|part| part == "..") {
-        return Err(io::Error::other(format!(
-            "not modelled: the simulator does not support `..` in \
-             the container path {path}"
-        )));
-    }
-    Ok(path_under_container_root(root, path))
 }
 
 struct BusyboxImage {
@@ -168,7 +158,7 @@ impl Process for BusyboxScriptProcess {
     fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
         let (mut files, mut folders) = (BTreeMap::new(), self.scratch.clone());
         while let Some(folder) = folders.pop() {
-            let entries = fs::read_dir(path_under_container_root(self.root.path(), &folder));
+            let entries = path_under(self.root.path(), &folder).and_then(fs::read_dir);
             for entry in entries.into_iter().flatten().flatten() {
                 let path = format!("{folder}/{}", entry.file_name().display());
                 match entry.file_type() {

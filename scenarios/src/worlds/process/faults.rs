@@ -62,7 +62,7 @@ impl ProcessFaultInjector {
     /// # Errors
     /// When the directory cannot be emptied.
     pub fn wipe_volume(&self, volume: &str) -> io::Result<()> {
-        let folder = self.pods.lock().volume_dir(volume);
+        let folder = self.pods.lock().volume_dir(volume)?;
         DirectoryVolume::new(folder, &self.pods).wipe()
     }
 

@@ -11,6 +11,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::bind::path_under;
+
 const CURRENT_DATA_SYMLINK: &str = "..data";
 
 /// Atomically replaces the contents of `folder` with `files`.
@@ -23,7 +25,7 @@ pub(super) fn replace_volume_files(
     let new = next_versioned_dir_name(old.as_deref());
     fs::create_dir(folder.join(&new))?;
     for (name, content) in files {
-        fs::write(folder.join(&new).join(name), content)?;
+        fs::write(path_under(&folder.join(&new), name)?, content)?;
     }
     let prepared = folder.join("..data_tmp");
     symlink(&new, &prepared)?;
@@ -39,7 +41,7 @@ fn next_versioned_dir_name(old: Option<&Path>) -> PathBuf {
 
 fn sync_file_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     for name in files.keys() {
-        let link = folder.join(name);
+        let link = path_under(folder, name)?;
         if fs::symlink_metadata(&link).is_err() {
             symlink(Path::new(CURRENT_DATA_SYMLINK).join(name), link)?;
         }

@@ -14,7 +14,7 @@ use simulator::{
 };
 
 use super::{
-    bind::{BindMount, path_under_container_root},
+    bind::{BindMount, path_under},
     etcd_binary::EtcdBinary,
     libraries,
 };
@@ -123,7 +123,7 @@ impl Image {
         }
         let executables = self.0.iter().map(|(_, place)| *place);
         for place in executables.chain(HOST_DEVICES).chain([TERMINATION_LOG_PATH]) {
-            let place = path_under_container_root(root, place);
+            let place = path_under(root, place)?;
             fs::create_dir_all(place.parent().unwrap_or(root))?;
             fs::write(place, "")?;
         }
@@ -135,7 +135,7 @@ impl Image {
         let bind = |(source, target): (PathBuf, &str)| BindMount {
             source,
             target: target.to_owned(),
-            read_only: false,
+            read_only: !HOST_DEVICES.contains(&target),
         };
         Ok(all.map(bind).collect())
     }

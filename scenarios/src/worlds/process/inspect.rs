@@ -14,7 +14,7 @@ use super::{
 
 impl Containers for ProcessFaultInjector {
     fn volume(&self, name: &str) -> Option<Arc<dyn Volume>> {
-        let folder = Some(self.pods.lock().volume_dir(name)).filter(|it| it.is_dir())?;
+        let folder = self.pods.lock().volume_dir(name).ok().filter(|it| it.is_dir())?;
         Some(Arc::new(DirectoryVolume::new(folder, &self.pods)))
     }
 

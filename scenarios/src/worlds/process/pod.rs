@@ -18,7 +18,7 @@ use operator::agent::STORE_MOUNT;
 use simulator::kubernetes::runtime::{Container, ContainerId, Sandbox, Volume};
 
 use super::{
-    bind::{BindMount, path_under_container_root},
+    bind::{BindMount, path_under},
     container::{ContainerSpec, Process},
     files,
     image::{self, Image},
@@ -50,7 +50,7 @@ pub(super) struct ContainerMounts {
 
 impl ContainerMounts {
     pub(super) fn termination_message(&self) -> String {
-        let file = path_under_container_root(&self.root, image::TERMINATION_LOG_PATH);
+        let file = self.root.join(image::TERMINATION_LOG_PATH.trim_start_matches('/'));
         String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
     }
 
@@ -63,7 +63,7 @@ impl ContainerMounts {
     /// The mount point is renamed, which Linux allows from outside the container's mount namespace. A symbolic link to
     /// itself takes its place.
     pub(super) fn set_store_volume_down(&self, is_down: bool) {
-        let place = path_under_container_root(&self.root, STORE_MOUNT);
+        let place = self.root.join(STORE_MOUNT.trim_start_matches('/'));
         if !self.has_store_volume() || place.is_symlink() == is_down {
             return;
         }
@@ -126,7 +126,7 @@ impl Pod {
         image: &Image,
         volumes_dir: &Path,
     ) -> io::Result<(ContainerSpec, ContainerMounts)> {
-        let folder = self.folder.join(format!("{}-{}", container.name, id.0));
+        let folder = path_under(&self.folder, &format!("{}-{}", container.name, id.0))?;
         let root = folder.join("root");
         let mut binds = image.write_root_filesystem(&root)?;
         for file in ["resolv.conf", "hosts", "hostname"] {
@@ -137,14 +137,15 @@ impl Pod {
             let name = target.trim_matches('/').replace('/', "~");
             let source = match volume {
                 Volume::Files(content) => {
-                    let source = folder.join("files").join(name);
+                    let source = path_under(&folder.join("files"), &name)?;
                     files::replace_volume_files(&source, content)?;
                     files.entry(target.clone()).or_insert(source).clone()
                 }
-                Volume::Persistent { volume } => {
-                    persistent.entry(target.clone()).or_insert(volumes_dir.join(volume)).clone()
-                }
-                Volume::Scratch => self.folder.join("scratch").join(name),
+                Volume::Persistent { volume } => persistent
+                    .entry(target.clone())
+                    .or_insert(path_under(volumes_dir, volume)?)
+                    .clone(),
+                Volume::Scratch => path_under(&self.folder.join("scratch"), &name)?,
             };
             fs::create_dir_all(&source)?;
             let read_only = matches!(volume, Volume::Files(_));

@@ -17,6 +17,7 @@ use simulator::kubernetes::runtime::{Container, ContainerId, Sandbox};
 
 use super::{
     address::PodIpAllocator,
+    bind::path_under,
     container::Process,
     event_queue::ContainerEventQueue,
     image::Image,
@@ -150,11 +151,11 @@ impl PodRegistry {
     }
 
     pub(super) fn remove_volume(&self, volume: &str) {
-        remove_dir_or_log(&self.volume_dir(volume));
+        self.volume_dir(volume).iter().for_each(|folder| remove_dir_or_log(folder));
     }
 
-    pub(super) fn volume_dir(&self, volume: &str) -> PathBuf {
-        self.disk.join("volumes").join(volume)
+    pub(super) fn volume_dir(&self, volume: &str) -> io::Result<PathBuf> {
+        path_under(&self.disk.join("volumes"), volume)
     }
 }
 
