@@ -27,6 +27,9 @@ pub(crate) const METRICS_PATH: &str = "/metrics";
 const MAX_CONNECTIONS: usize = 32;
 /// Time limit for a connection, which serves a single request.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Far below hyper's default, because an archiver pod requests little memory.
+const MAX_REQUEST_HEAD_BYTES: usize = 64 << 10;
 /// An accept usually fails for lack of file descriptors, which takes a while to clear.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -70,6 +73,7 @@ where
     });
     let connection = http1::Builder::new()
         .keep_alive(false)
+        .max_buf_size(MAX_REQUEST_HEAD_BYTES)
         .timer(TokioTimer::new())
         .serve_connection(TokioIo::new(stream), service);
     match timeout(CONNECTION_TIMEOUT, connection).await {
