@@ -25,7 +25,7 @@ pub struct Observation {
     pub others: Vec<ObservedPod>,
     /// Whether the etcd members were queried. If `false`, a pod without a member status may still be healthy.
     pub asked: bool,
-    /// Whether a fault keeps the operator from working, so that the status may be stale.
+    /// Whether the status cannot be judged: a fault keeps the operator from working, or etcd refuses the test's queries.
     pub hindered: bool,
     pub is_operator_suspended: bool,
     /// The forbidden operator behaviour detected so far.

@@ -1,7 +1,11 @@
 //! Queries each etcd member directly for its status and member list. A member that times out is reported as not
 //! responding.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    time::Duration,
+};
 
 use chaos::{
     inspect::PodWithAddress,
@@ -16,18 +20,34 @@ use super::{EtcdEndpointConnector, endpoint::DialFuture, external_names::EXTERNA
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// etcd's `ErrGRPCUserEmpty`.
+const NO_USER_MESSAGE: &str = "etcdserver: user name is empty";
+
 /// Cached etcd clients, keyed by pod UID.
 #[derive(Default)]
 pub(super) struct MemberClients {
     connections: Mutex<BTreeMap<String, Client>>,
+    is_locked_out: AtomicBool,
+}
+
+enum StatusError {
+    NoResponse,
+    /// The member responded, but wants credentials that the test does not have.
+    LoginRequired,
 }
 
 impl MemberClients {
+    /// Whether a member refused the latest query. That member is missing from the observation, although it is running.
+    pub(super) fn is_locked_out(&self) -> bool {
+        self.is_locked_out.load(Relaxed)
+    }
+
     pub(super) async fn query_members_of_pods(
         &self,
         endpoint: &EtcdEndpointConnector,
         pods: Vec<PodWithAddress>,
     ) -> Vec<ObservedPod> {
+        self.is_locked_out.store(false, Relaxed);
         let mut known = self.connections.lock().clone();
         known.retain(|uid, _| pods.iter().any(|(pod, _)| pod.uid == *uid));
         let responses = join_all(pods.into_iter().map(|(pod, address)| {
@@ -35,13 +55,17 @@ impl MemberClients {
             async move {
                 let Some(address) = address else { return (pod, None) };
                 match query_member_status(endpoint, &pod.name, &address, known).await {
-                    Some((client, member)) => {
+                    Ok((client, member)) => {
                         // A login may have failed or expired, and only a new connection repeats it.
                         let can_read = member.list.as_ref().is_some_and(|it| it.linearizable);
                         let client = (can_read || !endpoint.has_login()).then_some(client);
                         (ObservedPod { member: Some(member), ..pod }, client)
                     }
-                    None => (pod, None),
+                    Err(error) => {
+                        self.is_locked_out
+                            .fetch_or(matches!(error, StatusError::LoginRequired), Relaxed);
+                        (pod, None)
+                    }
                 }
             }
         }))
@@ -62,7 +86,7 @@ async fn query_member_status(
     pod: &str,
     address: &str,
     cached_client: Option<Client>,
-) -> Option<(Client, MemberStatus)> {
+) -> Result<(Client, MemberStatus), StatusError> {
     let connections: Vec<DialFuture> = match cached_client {
         Some(client) => vec![Box::pin(async { Ok(client) })],
         None if pod.starts_with(EXTERNAL_ETCD_NAME) => vec![endpoint.dial_external_member(address)],
@@ -73,8 +97,8 @@ async fn query_member_status(
         }
     };
     let attempts = connections.into_iter().map(|it| Box::pin(request_status(it)));
-    let (mut client, status) = select_ok(attempts).await.ok()?.0;
-    let header = status.header()?;
+    let (mut client, status) = select_ok(attempts).await?.0;
+    let header = status.header().ok_or(StatusError::NoResponse)?;
     let mut member = MemberStatus {
         cluster: header.cluster_id(),
         id: header.member_id(),
@@ -89,13 +113,19 @@ async fn query_member_status(
     if !member.learner {
         member.list = read_member_list(&mut client).await;
     }
-    Some((client, member))
+    Ok((client, member))
 }
 
-async fn request_status(connection: DialFuture) -> Result<(Client, StatusResponse), ()> {
-    let mut client = timeout(REQUEST_TIMEOUT, connection).await.map_err(drop)?.map_err(drop)?;
-    let status = timeout(REQUEST_TIMEOUT, client.status()).await.map_err(drop)?.map_err(drop)?;
-    Ok((client, status))
+async fn request_status(connection: DialFuture) -> Result<(Client, StatusResponse), StatusError> {
+    let client = timeout(REQUEST_TIMEOUT, connection).await.ok().and_then(Result::ok);
+    let mut client = client.ok_or(StatusError::NoResponse)?;
+    match timeout(REQUEST_TIMEOUT, client.status()).await {
+        Ok(Ok(status)) => Ok((client, status)),
+        Ok(Err(etcd_client::Error::GRpcStatus(it))) if it.message() == NO_USER_MESSAGE => {
+            Err(StatusError::LoginRequired)
+        }
+        _ => Err(StatusError::NoResponse),
+    }
 }
 
 /// Reads the member list from one member. etcd answers from the member's local state, which may be stale. So this first

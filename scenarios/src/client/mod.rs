@@ -195,7 +195,7 @@ impl User {
             pods,
             others: external,
             asked: true,
-            hindered: self.faults.is_operator_impaired(),
+            hindered: self.faults.is_operator_impaired() || self.members.is_locked_out(),
             is_operator_suspended: self.faults.is_operator_suspended(),
             forbidden_acts,
             backups: self.observe_backups(cluster).await?,
