@@ -198,11 +198,13 @@ fn ci_runs_the_regression_tests_and_honours_their_known_failures() {
     let root = folder.path();
     let fails =
         format!("{WAIT_ONLY_SCENARIO}  create the cluster\n  expect 1 member within 100ms\n");
-    write_file(root, "scenarios/regressions/slow-start.scenario", &fails);
+    write_file(root, "scenarios/regressions/startup/slow-start.scenario", &fails);
+    write_file(root, "scenarios/regressions/no-extension", &fails);
     let (told, code) = run_with_scenario_file(root, "ci a.scenario --for 1ms");
     let summary = read_file(root, "report/summary.md");
     assert!(code == Some(2) && summary.starts_with("### 1 of 2 scenario files"), "{told}{summary}");
     assert!(summary.contains("slow-start"), "{summary}");
+    assert!(told.contains("skipping scenarios/regressions/no-extension"), "{told}");
 
     write_file(root, "known/fuzz-7.scenario", &format!("known to fail: \"slow\"\n{fails}"));
     let (told, _) = run_with_scenario_file(root, "ci a.scenario --for 1ms --regressions known");
@@ -211,6 +213,9 @@ fn ci_runs_the_regression_tests_and_honours_their_known_failures() {
 
     let (told, code) = run_with_scenario_file(root, "ci a.scenario --regressions typo");
     assert!(code == Some(64) && told.contains("`typo`"), "{told}");
+    fs::create_dir(root.join("empty")).expect("a writable folder");
+    let (told, code) = run_with_scenario_file(root, "ci a.scenario --regressions empty");
+    assert!(code == Some(64) && told.contains("it has none"), "{told}");
 }
 
 #[test]

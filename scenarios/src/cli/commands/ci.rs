@@ -3,8 +3,9 @@
 //! Fuzzing runs even if a scenario fails. All output goes to one directory.
 
 use std::{
+    fmt::Display,
     fs::{self, OpenOptions},
-    io::{ErrorKind, Write},
+    io::{self, ErrorKind, Write},
     path::{Path, PathBuf},
 };
 
@@ -105,20 +106,46 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> CommandResult<(RunArgs, Fuz
     }
 }
 
-/// Returns the scenario files in `folder`, in the same order on every shard. Only the default folder may be missing.
+/// Returns the scenario files below `folder`, in the same order on every shard. Only the default folder may be missing
+/// or have none.
 fn regression_files(folder: Option<&Path>) -> CommandResult<Vec<PathBuf>> {
     let path = folder.unwrap_or(Path::new(DEFAULT_REGRESSIONS_FOLDER));
-    if let Err(error) = fs::read_dir(path)
-        && (folder.is_some() || path.is_dir())
-    {
-        return Err(bad_input_error(format!(
-            "failed to read the regression tests in `{}`: {error}. Set --regressions to a \
-             directory of .scenario files",
-            path.display()
-        )));
+    if folder.is_none() && !path.is_dir() {
+        return Ok(Vec::new());
     }
-    let mut files: Vec<PathBuf> = fuzz::scenario_files_in(path).collect();
+    let unusable = |why: &dyn Display| {
+        bad_input_error(format!(
+            "failed to read the regression tests in `{}`: {why}. Set --regressions to a directory \
+             of .scenario files",
+            path.display()
+        ))
+    };
+    let mut files = visible_files_below(path).map_err(|error| unusable(&error))?;
     files.sort();
+    files.retain(|file| match file.extension().and_then(|it| it.to_str()) {
+        Some("scenario") => true,
+        Some("md" | "html") => false,
+        _ => {
+            eprintln!("warning: skipping {}, whose name does not end in .scenario", file.display());
+            false
+        }
+    });
+    if files.is_empty() && folder.is_some() {
+        return Err(unusable(&"it has none"));
+    }
+    Ok(files)
+}
+
+fn visible_files_below(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            _ if entry.file_name().as_encoded_bytes().starts_with(b".") => {}
+            true => files.extend(visible_files_below(&entry.path())?),
+            false => files.push(entry.path()),
+        }
+    }
     Ok(files)
 }
 
