@@ -61,11 +61,15 @@ jobs:
 
   real-etcd:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 330
     needs: build
     strategy:
       matrix:
-        etcd: [3.5.21, 3.6.16, 3.7.5]
+        include:
+          - etcd: 3.5.21
+          - etcd: 3.6.16
+          - etcd: 3.7.5
+          - {etcd: 3.6.17, versions: '--etcd "$RUNNER_TEMP/etcd"'} # also upgrades and downgrades
       fail-fast: false
     steps:
       - uses: actions/checkout@v7
@@ -74,12 +78,20 @@ jobs:
       - uses: ./.github/actions/test-tools
         with: {etcd: "${{ matrix.etcd }}"}
       - run: cargo build --locked --release --workspace --bin scenarios --bin operator
+      - name: Download the etcd versions that the scenarios change between
+        if: matrix.versions
+        run: |
+          mkdir "$RUNNER_TEMP/etcd"
+          for version in 3.5.21 3.5.26 3.5.36 3.6.16 3.6.17 3.7.1; do
+            curl -fsSL "https://github.com/etcd-io/etcd/releases/download/v$version/etcd-v$version-linux-amd64.tar.gz" |
+              tar xz -C "$RUNNER_TEMP/etcd"
+          done
       - name: Run the catalogue
-        run: target/release/scenarios run --all --world process --jobs 6 --quiet --html report/catalogue.html
+        run: target/release/scenarios run --all --world process ${{ matrix.versions }} --jobs 4 --quiet --html report/catalogue.html
       - name: Fuzz
         if: ${{ !cancelled() }}
         env: {SEED: "${{ needs.build.outputs.seed }}"}
-        run: target/release/scenarios fuzz --world process --seed "$SEED" --for 45m --jobs 6 --keep-going --html --out report/found
+        run: target/release/scenarios fuzz --world process ${{ matrix.versions }} --seed "$SEED" --for 45m --jobs 4 --keep-going --html --out report/found
       - if: failure()
         uses: actions/upload-artifact@v7
         with: {name: "real-etcd-${{ matrix.etcd }}", path: report}
