@@ -326,7 +326,7 @@ impl ScenarioRun<'_> {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
-        Err(did_not_hold(expectation, &what))
+        Err(did_not_hold(expectation, &what).due_to_timing())
     }
 
     fn check_failed_requests(&self, expectation: &Expectation, max_failures: u32) -> StepResult {
@@ -334,7 +334,7 @@ impl ScenarioRun<'_> {
         if failed <= max_failures as usize {
             return Ok(());
         }
-        Err(did_not_hold(expectation, &format!("{failed} requests failed")))
+        Err(did_not_hold(expectation, &format!("{failed} requests failed")).due_to_timing())
     }
 
     async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
@@ -405,6 +405,7 @@ fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
 pub(super) fn expectation_timeout_failure(expectation: &Expectation, missing: &str) -> RunFailure {
     let reason = format!("`{expectation}` did not come true: {missing}");
     RunFailure { unmet: Some(missing.to_owned()), ..RunFailure::new(Verdict::Liveness, reason) }
+        .due_to_timing()
 }
 
 fn did_not_hold(expectation: &Expectation, reason: &str) -> RunFailure {

@@ -61,11 +61,17 @@ struct RunFailure {
     category: Option<ScoreCardFailureCategory>,
     /// If an expectation timed out, a description of what was still missing.
     unmet: Option<String>,
+    /// Whether a slow host could have caused the failure.
+    is_timing: bool,
 }
 
 impl RunFailure {
     fn new(verdict: Verdict, reason: String) -> Self {
-        Self { verdict, reason, category: None, unmet: None }
+        Self { verdict, reason, category: None, unmet: None, is_timing: false }
+    }
+
+    fn due_to_timing(self) -> Self {
+        Self { is_timing: true, ..self }
     }
 }
 
@@ -515,6 +521,8 @@ impl ScenarioRun<'_> {
         let run_result =
             run_result.and_then(|()| self.ended_histories.fail_if_any_check_undecided());
         let unmet = run_result.as_ref().err().and_then(|stopped| stopped.unmet.clone());
+        let is_timing_failure =
+            violations.is_empty() && run_result.as_ref().is_err_and(|it| it.is_timing);
         let (verdict, reason) = match (violations.first(), run_result) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),
             (None, Err(stopped)) => (stopped.verdict, Some(stopped.reason)),
@@ -524,6 +532,7 @@ impl ScenarioRun<'_> {
             verdict,
             reason,
             unmet,
+            is_timing_failure,
             interrupted: false,
             traffic: self.traffic_summary(),
             histories: self.ended_histories.kept.unwrap_or_default(),

@@ -9,7 +9,6 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
     Action, EnvironmentSetting, Expectation, Instruction, Oracle, Scenario, UserAction,
-    actions::generic::PATCH_SPEC,
     kubernetes_setup::{
         TAINTED_CONTROL_PLANE_SENTENCE, scenario_lines_for_add_ons, volume_topology_sentence,
     },
@@ -106,9 +105,6 @@ impl UserAction {
             Some("EtcdCluster") => needs.extend(spec_needs(&yaml["spec"])),
             Some("EtcdBackup") => needs.extend(backup_needs(&yaml["spec"])),
             Some(_) => {}
-        }
-        if self.matches_definition(&PATCH_SPEC) && !yaml["storage"]["size"].is_null() {
-            needs.push(Ability::ExpandVolumes);
         }
         needs
     }

@@ -155,6 +155,16 @@ impl WorldAbilities {
         if scenario.changes_etcd_version() { desired } else { self.nearest_etcd_version(desired) }
     }
 
+    /// Returns `scenario` with the etcd version that it starts with here, if it can run.
+    pub(crate) fn fit(
+        &self,
+        mut scenario: Scenario,
+        planted: Option<&PlantedBug>,
+    ) -> Result<Scenario, MissingAbilities> {
+        scenario.cluster.version = self.etcd_version_for(&scenario);
+        self.check_can_run(&scenario, planted).map(|()| scenario)
+    }
+
     /// Fails unless this world has everything that `scenario` and `planted` need.
     pub(crate) fn check_can_run(
         &self,
@@ -229,10 +239,11 @@ pub(crate) struct MissingAbilities {
 }
 
 impl MissingAbilities {
-    /// Returns one line that names the abilities.
+    /// Returns one line that names the abilities, and how to get the first.
     pub(crate) fn summary(&self) -> String {
         let abilities: Vec<String> = self.missing.iter().map(|(it, _)| it.to_string()).collect();
-        format!("`--world {}` cannot {}", self.kind.name(), abilities.join(", or "))
+        let remedy = self.missing.first().map(|(it, _)| self.remedy(*it)).unwrap_or_default();
+        format!("`--world {}` cannot {}. {remedy}", self.kind.name(), abilities.join(", or "))
     }
 
     /// Returns a scenario line that cannot run.
@@ -245,7 +256,7 @@ impl MissingAbilities {
             (WorldKind::Process, RunEtcd(_)) => "Pass --etcd with a folder that has this version",
             (WorldKind::Process, RunBackupPods) => {
                 "Put `etcdutl` beside each etcd binary, and `operator` beside this program \
-                 (`cargo build --bin operator`)"
+                 (`cargo build --bin operator`, or `cargo install` it too)"
             }
             (WorldKind::Process | WorldKind::Serve, RunOtherOperatorVersion) => {
                 "Pass --beside with the command that starts that version"

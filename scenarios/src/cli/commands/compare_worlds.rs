@@ -3,7 +3,7 @@
 //! Faults hit other members at other times in a real run, so one simulated run says little. The real outcome has to be
 //! among those of many seeds.
 //!
-//! Invariant: a rerun never replaces a safety violation or a crash.
+//! Invariant: a rerun replaces only a pass, an undecided run or a timing failure.
 
 use std::{
     collections::BTreeMap,
@@ -42,7 +42,7 @@ pub(super) fn run_and_compare(
     let simulated: Vec<_> = seeds.map(|seed| simulate(&scenario, seed, planned)).collect();
     let mut earlier = Vec::new();
     let mut ran = run_once(setup, planned, reporter)?;
-    while earlier.len() < MAX_RERUNS && needs_rerun(ran.report.verdict, &ran.behavior, &simulated) {
+    while earlier.len() < MAX_RERUNS && needs_rerun(&ran.behavior, &simulated) {
         earlier.push(ran.behavior);
         ran = run_once(setup, planned, reporter)?;
     }
@@ -69,8 +69,8 @@ fn simulate(scenario: &Scenario, seed: u64, planned: &PlannedRun<'_>) -> RunBeha
     behavior
 }
 
-fn needs_rerun(verdict: Verdict, real: &RunBehavior, simulated: &[RunBehavior]) -> bool {
-    !matches!(verdict, Verdict::Safety | Verdict::Crash) && !real.has_outcome_among(simulated)
+fn needs_rerun(real: &RunBehavior, simulated: &[RunBehavior]) -> bool {
+    !real.is_conclusive_failure && !real.has_outcome_among(simulated)
 }
 
 fn compare(
@@ -87,6 +87,7 @@ fn compare(
     let only_real = only_real.filter(|it| !simulated.iter().any(|run| run.sightings.contains(*it)));
     WorldComparison {
         real_outcomes: real().map(RunBehavior::describe_outcome).collect(),
+        replaced_failures: earlier.iter().filter_map(|it| it.reason.clone()).collect(),
         simulated_outcomes,
         only_in_real_runs: only_real.cloned().collect(),
         divergence: None,
@@ -117,24 +118,29 @@ mod tests {
     use super::*;
     use crate::{report::run::RunOutcome, scenario::library};
 
-    fn behavior(verdict: Verdict, etcd_errors: &[&str]) -> RunBehavior {
-        let crashed = RunOutcomeWithTrace::from_crash(String::new(), Duration::ZERO).outcome;
-        let etcd_errors = etcd_errors.iter().map(|it| (*it).to_owned()).collect();
+    fn behavior_of(change: impl FnOnce(&mut RunOutcome)) -> RunBehavior {
+        let mut outcome = RunOutcomeWithTrace::from_crash("why".to_owned(), Duration::ZERO).outcome;
+        change(&mut outcome);
         let scenario = library::find("power-cut").expect("a built-in scenario").scenario;
         let mut behavior = RunBehavior::default();
-        behavior.record_outcome(&scenario, &RunOutcome { verdict, etcd_errors, ..crashed });
+        behavior.record_outcome(&scenario, &outcome);
         behavior
+    }
+
+    fn behavior(verdict: Verdict, etcd_errors: &[&str]) -> RunBehavior {
+        let etcd_errors = etcd_errors.iter().map(|it| (*it).to_owned()).collect();
+        behavior_of(|it| (it.verdict, it.etcd_errors) = (verdict, etcd_errors))
     }
 
     #[test]
     fn only_an_unexplained_outcome_that_timing_can_cause_is_rerun() {
         let simulated = [behavior(Verdict::Pass, &[])];
         let rerun =
-            Verdict::ALL.into_iter().filter(|it| needs_rerun(*it, &behavior(*it, &[]), &simulated));
-        assert_eq!(
-            rerun.collect::<Vec<_>>(),
-            [Verdict::Liveness, Verdict::Nondeterminism, Verdict::Undecided]
-        );
+            Verdict::ALL.into_iter().filter(|it| needs_rerun(&behavior(*it, &[]), &simulated));
+        assert_eq!(rerun.collect::<Vec<_>>(), [Verdict::Undecided]);
+        let late = behavior_of(|it| (it.verdict, it.is_timing_failure) = (Verdict::Liveness, true));
+        assert!(needs_rerun(&late, &simulated));
+        assert!(needs_rerun(&simulated[0], &[late]));
     }
 
     #[test]
@@ -144,6 +150,7 @@ mod tests {
         let earlier = [behavior(Verdict::Liveness, &["both", "real"])];
         let comparison = compare(&behavior(Verdict::Pass, &[]), &earlier, &simulated);
         assert_eq!(comparison.real_outcomes, ["liveness", "pass"]);
+        assert_eq!(comparison.replaced_failures, ["why"]);
         assert_eq!(comparison.simulated_outcomes, [("pass".to_owned(), 2)].into());
         assert_eq!(comparison.only_in_real_runs, ["etcd error `real`".to_owned()].into());
     }

@@ -5,6 +5,7 @@ use serde_json::json;
 use super::{CommandError, CommandResult, load_scenarios, run_plan::resolve_planted_bug};
 use crate::{
     cli::{ListArgs, WorldKind, output::color::Colorizer},
+    report::reproduce,
     scenario::{library, library::NamedScenario},
     worlds::WorldAbilities,
 };
@@ -43,10 +44,11 @@ pub(super) fn list_scenarios(options: &ListArgs) -> CommandResult {
         println!("    {}", paint.dim(&scenario.cluster.to_string()));
         println!("    {}\n", paint.dim(&format!("steps: {}", steps.join(", "))));
     }
-    println!(
-        "to run a scenario: scenarios run {}",
-        entries.first().map_or("NAME", |entry| &entry.name)
-    );
+    let mut arguments = vec![entries.first().map_or("NAME", |entry| &entry.name).to_owned()];
+    arguments.extend(options.world.map(|it| format!("--world={}", it.name())));
+    arguments.extend(options.etcd.iter().map(|it| format!("--etcd={}", it.display())));
+    arguments.extend(options.kube.to_arguments());
+    println!("to run a scenario: scenarios run {}", reproduce::join(&arguments));
     Ok(())
 }
 
@@ -60,10 +62,8 @@ fn retain_runnable(
     let (abilities, warning) = detected.map_err(|it| CommandError::BadInput(it.to_string()))?;
     warning.inspect(|warning| eprintln!("warning: {warning}"));
     entries.retain(|entry| {
-        let mut scenario = entry.scenario.clone();
-        scenario.cluster.version = abilities.etcd_version_for(&scenario);
         let planted = resolve_planted_bug(None, entry).unwrap_or_default();
-        let can_run = abilities.check_can_run(&scenario, planted);
+        let can_run = abilities.fit(entry.scenario.clone(), planted);
         can_run.inspect_err(|it| eprintln!("not listed: {}: {}", entry.name, it.summary())).is_ok()
     });
     Ok(())

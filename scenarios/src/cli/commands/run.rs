@@ -107,7 +107,9 @@ pub(super) fn run_with_regressions(
 fn validate_options(options: &RunArgs) -> CommandResult {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
-    let text = if options.etcd.is_some() && !process {
+    let text = if options.worlds.is_some() && options.any.adapter.is_some() {
+        "--worlds cannot be used with --adapter, because `sim` runs only this project's operator"
+    } else if options.etcd.is_some() && !process {
         "--etcd (the etcd binary) requires `--world process`. With any other --world, use \
          --etcd-version"
     } else if options.world != WorldKind::Sim && options.timeout.is_some() {
@@ -116,8 +118,6 @@ fn validate_options(options: &RunArgs) -> CommandResult {
     } else if options.world != WorldKind::Sim && !process && options.jobs > 1 {
         "--jobs requires `--world sim` or `--world process`. With any other --world, runs execute \
          one at a time. Remove this option"
-    } else if options.worlds.is_some() && options.any.adapter.is_some() {
-        "--worlds cannot be used with --adapter, because `sim` runs only this project's operator"
     } else if options.page.is_some() && options.seeds > 1 {
         "--page writes a table with one result per scenario, so it requires a single seed. \
          Remove --seeds"
@@ -145,7 +145,10 @@ fn execute_run(
     };
     let report = ran.report;
     let report = if planned.is_strict { report.fail_if_anything_untested() } else { report };
-    let report = report.with_known_failure(ran.scenario.run_as.known.as_deref());
+    // `known to fail` describes the simulated failure, and not a different outcome on real etcd.
+    let has_diverged = report.comparison.as_ref().is_some_and(|it| it.divergence.is_some());
+    let known = ran.scenario.run_as.known.as_deref().filter(|_| !has_diverged);
+    let report = report.with_known_failure(known);
     reporter.end(&report);
     Ok(FinishedRun { report, ..ran })
 }

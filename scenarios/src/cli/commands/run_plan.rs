@@ -89,11 +89,16 @@ impl<'a> RunSetup<'a> {
         &self,
         mut runs: Vec<PlannedRun<'b>>,
     ) -> CommandResult<Vec<PlannedRun<'b>>> {
-        let mut unrunnable = Vec::new();
+        let (mut unrunnable, mut substitutes) = (Vec::new(), BTreeSet::new());
         for seeds in runs.chunk_by(|one, other| one.entry.name == other.entry.name) {
             let PlannedRun { entry, planted, .. } = seeds[0];
-            let can_run = self.abilities.check_can_run(&self.scenario_to_run(entry)?.0, planted);
-            unrunnable.extend(can_run.err().map(|missing| (&entry.name, missing)));
+            let scenario = self.scenario_to_run(entry)?.0;
+            let (desired, actual) = (entry.scenario.cluster.version, scenario.cluster.version);
+            match self.abilities.check_can_run(&scenario, planted) {
+                Err(missing) => unrunnable.push((&entry.name, missing)),
+                Ok(()) if self.options.etcd_version.is_some() => {}
+                Ok(()) => substitutes.extend((actual != desired).then_some((desired, actual))),
+            }
         }
         let names: BTreeSet<&String> = unrunnable.iter().map(|(name, _)| *name).collect();
         runs.retain(|run| !names.contains(&run.entry.name));
@@ -107,6 +112,9 @@ impl<'a> RunSetup<'a> {
         }
         for (name, missing) in unrunnable {
             eprintln!("skipped {name}: {}", missing.summary());
+        }
+        for (desired, actual) in substitutes {
+            eprintln!("warning: etcd {actual} runs instead of {desired}, which is not available");
         }
         Ok(runs)
     }

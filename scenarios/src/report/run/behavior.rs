@@ -13,6 +13,10 @@ pub(crate) struct RunBehavior {
     outcome: ComparableOutcome,
     /// The planner rules, waiting reasons and etcd errors that occurred.
     pub(crate) sightings: BTreeSet<String>,
+    /// Why the run did not pass.
+    pub(crate) reason: Option<String>,
+    /// Whether the run found a problem that other timing would not excuse.
+    pub(crate) is_conclusive_failure: bool,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -43,6 +47,9 @@ impl RunBehavior {
 
     pub(crate) fn record_outcome(&mut self, scenario: &Scenario, outcome: &RunOutcome) {
         self.sightings.extend(outcome.etcd_errors.iter().map(|it| format!("etcd error `{it}`")));
+        self.reason.clone_from(&outcome.reason);
+        self.is_conclusive_failure =
+            Verdict::FAILED.contains(&outcome.verdict) && !outcome.is_timing_failure;
         self.outcome.verdict = Some(outcome.verdict);
         self.outcome.violated_invariant = outcome.violations.first().map(|it| it.invariant);
         let ends_with_check =

@@ -20,6 +20,8 @@ pub struct RunOutcome {
     pub reason: Option<String>,
     /// Describes what the run was still waiting for when an expectation timed out. `None` if the run ended otherwise.
     pub unmet: Option<String>,
+    /// Whether the run failed only by missing a timeout, or a limit on write stalls or failed requests.
+    pub is_timing_failure: bool,
     /// Whether a signal interrupted the run. The verdict is then `Crash`, even if no check failed.
     pub interrupted: bool,
     pub traffic: Option<HistorySummary>,
@@ -64,6 +66,7 @@ impl RunOutcomeWithTrace {
             verdict: Verdict::Crash,
             reason: Some(reason),
             unmet: None,
+            is_timing_failure: false,
             interrupted: false,
             traffic: None,
             histories: Vec::new(),

@@ -32,7 +32,10 @@ const ZONAL_PROVISIONERS: [&str; 3] =
 
 const CONTROL_PLANE_TAINT: &str = "node-role.kubernetes.io/control-plane";
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
-const DEFAULT_STORAGE_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
+const DEFAULT_CLASS_ANNOTATIONS: [&str; 2] = [
+    "storageclass.kubernetes.io/is-default-class",
+    "storageclass.beta.kubernetes.io/is-default-class",
+];
 
 pub(in crate::worlds) fn of_options(
     options: &KubeOptions,
@@ -82,14 +85,20 @@ fn empty_if_denied<T>(
 
 fn of_topology(nodes: &[Node], classes: &[StorageClass]) -> Vec<Ability> {
     let is_default = |class: &&StorageClass| {
-        class.annotations().get(DEFAULT_STORAGE_CLASS_ANNOTATION).is_some_and(|it| it == "true")
+        let mut values =
+            DEFAULT_CLASS_ANNOTATIONS.iter().filter_map(|it| class.annotations().get(*it));
+        values.any(|it| it == "true")
     };
-    let class = classes.iter().find(is_default);
+    // Of several default classes, Kubernetes uses the newest.
+    let class = classes.iter().filter(is_default).max_by_key(|it| it.creation_timestamp());
+    // A scenario may name any class, also one that its user may not list.
+    let can_expand =
+        classes.is_empty() || classes.iter().any(|it| it.allow_volume_expansion == Some(true));
     let provisioner = class.map_or("", |class| class.provisioner.as_str());
     let zones: BTreeSet<&String> =
         nodes.iter().filter_map(|it| it.labels().get(ZONE_LABEL)).collect();
     let all = [
-        (Ability::ExpandVolumes, class.is_some_and(|it| it.allow_volume_expansion == Some(true))),
+        (Ability::ExpandVolumes, can_expand),
         (Ability::NodeLocalVolumes, LOCAL_PROVISIONERS.contains(&provisioner)),
         (Ability::ZonalVolumes, ZONAL_PROVISIONERS.contains(&provisioner) && zones.len() > 1),
         (Ability::TaintedControlPlane, nodes.iter().any(has_control_plane_taint)),
@@ -138,7 +147,7 @@ mod tests {
             serde_json::from_value::<Node>(node).expect("a node")
         };
         let class: StorageClass = serde_json::from_value(json!({
-            "metadata": {"name": "standard", "annotations": {DEFAULT_STORAGE_CLASS_ANNOTATION: "true"}},
+            "metadata": {"name": "standard", "annotations": {DEFAULT_CLASS_ANNOTATIONS[0]: "true"}},
             "provisioner": LOCAL_PROVISIONERS[0],
         }))
         .expect("a class");

@@ -56,26 +56,31 @@ impl EtcdBinary {
         Self::find_in(etcd_flag, etcd_bin_env.as_deref(), search_path.as_deref())
     }
 
-    /// Finds etcd like [`Self::find`], but `--etcd` may also name a folder of several versions. In it, each is a file
+    /// Finds etcd like [`Self::find`], but `--etcd` or `ETCD_BIN` may name a folder of several versions. In it, each is a file
     /// such as `etcd-3.6.16`, or the file `etcd` in a subfolder, as a release archive unpacks. Never returns an empty list.
     pub(crate) fn find_all(etcd_flag: Option<&Path>) -> Result<Vec<Self>, FindEtcdError> {
-        let Some(folder) = etcd_flag.filter(|it| it.is_dir()) else {
+        let variable = env::var_os(ETCD_BIN_ENV);
+        let of_variable = variable.as_deref().map(|it| (Path::new(it), ETCD_BIN_ENV));
+        let named = etcd_flag.map(|it| (it, "--etcd")).or(of_variable);
+        let Some((folder, named_by)) = named.filter(|(it, _)| it.is_dir()) else {
             return Ok(vec![Self::find(etcd_flag)?]);
         };
         let not_etcd =
-            |reason| FindEtcdError::NotEtcd { path: folder.to_owned(), named_by: "--etcd", reason };
+            |reason| FindEtcdError::NotEtcd { path: folder.to_owned(), named_by, reason };
         let entries = fs::read_dir(folder).map_err(|error| not_etcd(error.to_string()))?;
         let paths = entries.flatten().map(|it| it.path());
         let paths = paths.map(|path| if path.is_dir() { path.join("etcd") } else { path });
         let paths: BTreeSet<_> =
-            paths.filter(|it| name_suffix(it).is_some() && is_executable(it)).collect();
-        let found: Vec<_> =
-            paths.iter().filter_map(|it| Self::from_path(it, "--etcd").ok()).collect();
+            paths.filter(|it| name_suffix(it).is_some() && it.is_file()).collect();
+        // The folder may also hold the archives that the binaries came from.
+        let tried = paths.iter().map(|it| Self::from_path(it, named_by));
+        let (found, rejected): (Vec<_>, Vec<_>) = tried.partition(Result::is_ok);
         if found.is_empty() {
-            let why = "the folder has no etcd binary named `etcd`, `etcd-VERSION` or `FOLDER/etcd`";
-            return Err(not_etcd(why.to_owned()));
+            let why = "the folder has no file named `etcd`, `etcd-VERSION` or `SUBFOLDER/etcd`";
+            let first = rejected.into_iter().find_map(Result::err);
+            return Err(first.unwrap_or_else(|| not_etcd(why.to_owned())));
         }
-        Ok(found)
+        Ok(found.into_iter().flatten().collect())
     }
 
     /// Returns the `etcdutl` beside this binary, with the same suffix: `etcdutl-3.6` for `etcd-3.6`.

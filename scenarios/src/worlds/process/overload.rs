@@ -13,10 +13,10 @@ pub(super) fn time_waiting_for_cpu() -> Option<Duration> {
     counters.split(' ').nth(1)?.parse().ok().map(Duration::from_nanos)
 }
 
-/// Changes a missed timeout to `Undecided` if the run has `waited` too long for a CPU. Other failures stand.
+/// Changes a timing failure to `Undecided` if the run has `waited` too long for a CPU. Other failures stand.
 pub(super) fn discount_timing_failure(outcome: &mut RunOutcome, waited: Duration) {
     let share = waited.div_duration_f64(outcome.took);
-    if outcome.verdict == Verdict::Liveness && share > MAX_WAITING_SHARE {
+    if outcome.is_timing_failure && share > MAX_WAITING_SHARE {
         outcome.verdict = Verdict::Undecided;
         outcome.reason = Some(format!(
             "the host was overloaded: the harness waited for a CPU during {:.0}% of the run. Rerun \
@@ -32,19 +32,18 @@ mod tests {
     use super::*;
     use crate::report::run::RunOutcomeWithTrace;
 
-    fn verdict_after_waiting(verdict: Verdict, seconds: u64) -> Verdict {
+    fn verdict_after_waiting(is_timing_failure: bool, seconds: u64) -> Verdict {
         let run = RunOutcomeWithTrace::from_crash(String::new(), Duration::from_secs(100));
-        let mut outcome = RunOutcome { verdict, ..run.outcome };
+        let mut outcome =
+            RunOutcome { verdict: Verdict::Liveness, is_timing_failure, ..run.outcome };
         discount_timing_failure(&mut outcome, Duration::from_secs(seconds));
         outcome.verdict
     }
 
     #[test]
-    fn overload_changes_only_a_liveness_failure() {
-        assert_eq!(verdict_after_waiting(Verdict::Liveness, 2), Verdict::Liveness);
-        assert_eq!(verdict_after_waiting(Verdict::Liveness, 40), Verdict::Undecided);
-        for verdict in [Verdict::Pass, Verdict::Safety, Verdict::Crash] {
-            assert_eq!(verdict_after_waiting(verdict, 40), verdict);
-        }
+    fn overload_changes_only_a_timing_failure() {
+        assert_eq!(verdict_after_waiting(true, 2), Verdict::Liveness);
+        assert_eq!(verdict_after_waiting(true, 40), Verdict::Undecided);
+        assert_eq!(verdict_after_waiting(false, 40), Verdict::Liveness);
     }
 }

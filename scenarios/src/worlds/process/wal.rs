@@ -27,6 +27,7 @@ const SNAPSHOT_RECORD: u64 = 5;
 const CONF_CHANGE_ENTRY: u64 = 1;
 const ADD_NODE: u64 = 0;
 const REMOVE_NODE: u64 = 1;
+const UPDATE_NODE: u64 = 2;
 const ADD_LEARNER_NODE: u64 = 3;
 
 /// How much of a record is read. Only entries with client data are longer.
@@ -183,7 +184,8 @@ impl Membership {
                 self.is_learner.insert(id, kind == ADD_LEARNER_NODE);
                 self.peer_urls.insert(id, urls.clone());
             }
-            REMOVE_NODE => {
+            UPDATE_NODE => drop(self.peer_urls.entry(id).and_modify(|it| it.clone_from(urls))),
+            REMOVE_NODE if self.is_learner.contains_key(&id) => {
                 self.is_learner.remove(&id);
                 self.peer_urls.remove(&id);
                 self.removed.insert(id);

@@ -71,8 +71,8 @@ impl<'a> FuzzCampaign<'a> {
     pub(super) fn new(options: &'a FuzzArgs, role: FuzzCampaignMode) -> CommandResult<Self> {
         let (began, generator) = (real_monotonic_time(), SeededScenarioFactory::new(options)?);
         let targets = situations::fault_combinations_to_cover(&generator.kinds);
-        let can_run = |scenario: &Scenario| generator.check_can_run(scenario);
-        let saved_failures = SavedFailures::load(&options.out, &options.regressions, can_run);
+        let fit = |scenario| generator.fit_to_world(scenario);
+        let saved_failures = SavedFailures::load(&options.out, &options.regressions, fit);
         let campaign = Self {
             options,
             role,

@@ -57,17 +57,16 @@ impl SeededScenarioFactory {
         }
         let kinds = all_kinds.iter().copied().filter(|it| it.definition().is_drawn).collect();
         let factory = Self { kind, kinds, all_kinds, abilities, planted: options.planted };
-        let can_run = |it: Scenario| factory.check_can_run(&it).is_ok();
-        if !factory.draws(options.seed).take(MAX_DRAWS_OF_FIRST_SEED).any(can_run) {
-            let missing = factory.check_can_run(&factory.draw(options.seed));
-            missing
-                .map_err(|it| bad_input_error(format!("no generated scenario can run. {it}")))?;
+        if !factory.draws(options.seed).take(MAX_DRAWS_OF_FIRST_SEED).any(|it| it.is_ok()) {
+            let first = factory.fit_to_world(factory.draw(options.seed));
+            first.map_err(|it| bad_input_error(format!("no generated scenario can run. {it}")))?;
         }
         Ok(factory)
     }
 
-    pub(super) fn check_can_run(&self, scenario: &Scenario) -> Result<(), MissingAbilities> {
-        self.abilities.check_can_run(scenario, self.planted)
+    /// Returns `scenario` with an etcd version that the world has, if the world can run it.
+    pub(super) fn fit_to_world(&self, scenario: Scenario) -> Result<Scenario, MissingAbilities> {
+        self.abilities.fit(scenario, self.planted)
     }
 
     /// Returns the `scenarios fuzz` arguments that affect scenario generation, such as `--only=kill`.
@@ -83,13 +82,13 @@ impl SeededScenarioFactory {
 
     /// Returns the first scenario for `seed` that the world can run. In `sim`, that is the first one drawn.
     pub(super) fn generate_scenario(&self, seed: u64) -> Scenario {
-        let runnable = self.draws(seed).find(|it| self.check_can_run(it).is_ok());
+        let runnable = self.draws(seed).find_map(Result::ok);
         runnable.unwrap_or_else(|| unreachable!("the sequence of draws has no end"))
     }
 
-    fn draws(&self, seed: u64) -> impl Iterator<Item = Scenario> {
+    fn draws(&self, seed: u64) -> impl Iterator<Item = Result<Scenario, MissingAbilities>> {
         let seeds = iter::successors(Some(Seed(seed)), |it| Some(it.derive("redraw")));
-        seeds.map(|it| self.draw(it.0))
+        seeds.map(|it| self.fit_to_world(self.draw(it.0)))
     }
 
     fn draw(&self, seed: u64) -> Scenario {
@@ -100,11 +99,9 @@ impl SeededScenarioFactory {
             }
             kind => kind == ScenarioGeneratorKind::Unscripted,
         };
-        let mut scenario = match is_unscripted {
+        match is_unscripted {
             true => unscripted::generate_unscripted_scenario(seed, &self.all_kinds),
             false => generate::scenario(seed, &self.kinds),
-        };
-        scenario.cluster.version = self.abilities.etcd_version_for(&scenario);
-        scenario
+        }
     }
 }

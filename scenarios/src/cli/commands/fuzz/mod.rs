@@ -17,7 +17,7 @@ mod worker;
 pub(super) use campaign::FuzzCampaignMode;
 use chaos::faults::Fault;
 pub(super) use merge::merge_shards;
-pub(super) use saved_failures::{scenario_files_in, unloadable_scenario_files};
+pub(super) use saved_failures::unloadable_scenario_files;
 pub(super) use worker::{worker_args, worker_spawn_error};
 
 use self::{campaign::FuzzCampaign, generator::SeededScenarioFactory, reports::CampaignOutcome};

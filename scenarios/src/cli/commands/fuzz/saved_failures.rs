@@ -39,7 +39,7 @@ pub(in crate::cli::commands) fn unloadable_scenario_files(folder: &Path) -> BTre
     scenario_files_in(folder).filter(|path| !is_loaded(path)).collect()
 }
 
-pub(in crate::cli::commands) fn scenario_files_in(folder: &Path) -> impl Iterator<Item = PathBuf> {
+fn scenario_files_in(folder: &Path) -> impl Iterator<Item = PathBuf> {
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
     files.filter(|path| path.extension().is_some_and(|it| it == "scenario"))
 }
@@ -55,11 +55,11 @@ fn read_scenario(path: &Path) -> Option<Scenario> {
 
 impl SavedFailures {
     /// Loads the saved scenarios in `folder`. Warns about and skips a `fuzz-SEED.scenario` file that cannot be parsed,
-    /// and a scenario that fails `can_run`. The caller runs `regressions`, so only those marked `known to fail` are loaded.
+    /// and a scenario that fails `fit_to_world`. The caller runs `regressions`, so only those marked `known to fail` are loaded.
     pub(super) fn load(
         folder: &Path,
         regressions: &[PathBuf],
-        can_run: impl Fn(&Scenario) -> Result<(), MissingAbilities>,
+        fit_to_world: impl Fn(Scenario) -> Result<Scenario, MissingAbilities>,
     ) -> Self {
         let mut saved = Self::default();
         for path in scenario_files_in(folder).chain(regressions.to_vec()).collect::<BTreeSet<_>>() {
@@ -70,10 +70,9 @@ impl SavedFailures {
                 }
                 continue;
             };
-            if let Err(missing) = can_run(&scenario) {
-                eprintln!("skipped {}: {}", path.display(), missing.summary());
-                continue;
-            }
+            let warn =
+                |it: &MissingAbilities| eprintln!("skipped {}: {}", path.display(), it.summary());
+            let Ok(scenario) = fit_to_world(scenario).inspect_err(warn) else { continue };
             if let Some(note) = scenario.run_as.known.clone() {
                 let seed = named_seed.or(scenario.run_as.seed).unwrap_or(1);
                 let task = FuzzWorkerTask {
