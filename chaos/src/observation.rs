@@ -174,6 +174,8 @@ pub struct ObservedPod {
     pub ready: bool,
     pub deleting: bool,
     pub restarts: u32,
+    /// The time and cause of the container's latest exit, if that was a Go panic.
+    pub panic: Option<String>,
     /// The status of the etcd member in this pod, if it answered.
     pub member: Option<MemberStatus>,
 }

@@ -13,6 +13,7 @@ pub mod real_time;
 pub mod revision_continuity;
 pub mod value_origin;
 pub mod watch_delivery;
+pub(crate) mod watch_order;
 
 use std::time::Duration;
 

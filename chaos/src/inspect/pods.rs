@@ -3,7 +3,7 @@
 //! By default, pods are matched by name (`CLUSTER-ORDINAL`), because a third-party operator may not label them. An
 //! [`Adapter`], the test configuration for such an operator, can specify a selector instead.
 
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod};
 use kube::{Api, Client, api::ListParams};
 
 use super::kubernetes_error;
@@ -73,11 +73,24 @@ fn summarize_pod(pod: &Pod, claims: &[PersistentVolumeClaim]) -> PodWithAddress 
         ready: conditions.iter().any(|it| it.type_ == "Ready" && it.status == "True"),
         deleting: pod.metadata.deletion_timestamp.is_some(),
         restarts: u32::try_from(restarts).unwrap_or(0),
+        panic: containers.iter().find_map(describe_last_panic),
         member: None,
     };
     // The kubelet reports a started container up to a second late, so keep the address unless the pod has terminated.
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     (view, status.pod_ip.filter(|_| !ended))
+}
+
+/// The Go runtime exits with code 2 after a panic. So does etcd for a bad flag, but it prints no stack trace then.
+fn describe_last_panic(container: &ContainerStatus) -> Option<String> {
+    let mut states = container.state.iter().chain(&container.last_state);
+    let exit = states.find_map(|it| it.terminated.as_ref()).filter(|it| it.exit_code == 2)?;
+    let mut lines = exit.message.as_deref()?.lines();
+    // The kubelet keeps only the end of the log, which can lack the panic's message.
+    let frame = lines.clone().find(|it| it.starts_with('\t') && it.contains(".go:"))?;
+    let cause = lines.find(|it| it.starts_with("panic: ") || it.starts_with("fatal error: "));
+    let at = exit.finished_at.as_ref().map(|it| it.0).unwrap_or_default();
+    Some(format!("at {at}: {}", cause.unwrap_or(frame).trim()))
 }
 
 /// Whether the PVC that a pod mounts was deleted. `claim` is the PVC that currently exists under that name, if any. If
@@ -126,6 +139,24 @@ mod tests {
         assert!(!is_mounted_pvc_deleted(Some(&claim), false));
         claim.spec.get_or_insert_default().volume_name = Some("pv".to_owned());
         assert!(!is_mounted_pvc_deleted(Some(&claim), true));
+    }
+
+    #[test]
+    fn only_an_exit_with_a_stack_trace_is_a_panic() {
+        let panic = |code: i32, message: &str| {
+            let exit = serde_json::json!({
+                "exitCode": code, "message": message, "finishedAt": "2026-01-01T00:00:00Z",
+            });
+            let mut container = ContainerStatus::default();
+            container.last_state.get_or_insert_default().terminated =
+                serde_json::from_value(exit).ok();
+            describe_last_panic(&container)
+        };
+        let trace = "panic: boom\n\ngoroutine 1 [running]:\nmain.main()\n\tmain.go:31 +0x28\n";
+        assert_eq!(panic(2, trace).as_deref(), Some("at 2026-01-01T00:00:00Z: panic: boom"));
+        assert!(panic(2, &trace[13..]).is_some_and(|it| it.ends_with("main.go:31 +0x28")));
+        assert_eq!(panic(2, "flag provided but not defined: -a"), None);
+        assert_eq!(panic(137, trace), None);
     }
 
     #[test]

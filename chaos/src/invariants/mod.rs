@@ -24,6 +24,7 @@
 //! | [`backups_are_complete`] | no store has a manifest without its snapshot |
 //! | [`backups_match_metadata`] | a completed backup has the requested data, and keeps it |
 //! | [`drills_pass`] | every drill (restore test) succeeds |
+//! | `no_unexplained_panic` | etcd panics only on damaged data |
 
 pub mod available_is_accurate;
 pub mod backups_are_complete;
@@ -35,6 +36,7 @@ pub mod external_members_keep_majority;
 mod membership;
 pub mod neighbours_are_isolated;
 pub mod no_empty_successor;
+mod no_unexplained_panic;
 pub mod no_write_storm;
 pub mod one_membership_change;
 pub mod pause_is_respected;
@@ -166,6 +168,7 @@ impl Default for InvariantMonitor {
             Box::new(backups_are_complete::BackupsAreComplete),
             Box::new(backups_match_metadata::BackupsMatchMetadata::default()),
             Box::new(drills_pass::DrillsPass),
+            Box::new(no_unexplained_panic::NoUnexplainedPanic::default()),
         ];
         Self { invariants, violations: Vec::new() }
     }

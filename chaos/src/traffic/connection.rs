@@ -16,13 +16,15 @@ pub const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub struct Connection {
     owner: u32,
     client: Option<Client>,
+    /// The [`Connector::generation`] in which `client` was opened.
+    generation: u64,
 }
 
 impl Connection {
     /// Creates an unopened connection for client number `owner`.
     #[must_use]
     pub fn new(owner: u32) -> Self {
-        Self { owner, client: None }
+        Self { owner, client: None, generation: 0 }
     }
 
     /// Opens the connection if there is none.
@@ -30,6 +32,10 @@ impl Connection {
     /// # Errors
     /// When the cluster cannot be reached in time.
     pub async fn ensure_connected(&mut self, connector: &dyn Connector) -> Result<(), Error> {
+        let generation = connector.generation();
+        if std::mem::replace(&mut self.generation, generation) != generation {
+            self.client = None;
+        }
         if self.client.is_none() {
             let opened = timeout(REQUEST_TIMEOUT, connector.open(self.owner)).await;
             let opened =

@@ -8,6 +8,7 @@
 
 mod connection;
 mod contender;
+mod member_watcher;
 mod request_mix;
 mod rng;
 mod watcher;
@@ -29,6 +30,7 @@ use tokio::{
 };
 
 pub use connection::{Connection, REQUEST_TIMEOUT, RETRY_DELAY};
+pub use member_watcher::{MEMBER_WATCH_RULE, MemberWatchFindings, MemberWatcher};
 pub use request_mix::AllowedKeyRemovalMethods;
 pub(crate) use rng::SplitMix64;
 pub use watcher::{Watcher, WritesReceivedByWatcher};
@@ -41,6 +43,11 @@ use request_mix::RequestGenerator;
 pub trait Connector: Send + Sync {
     /// Opens a new connection. `client` identifies the caller, so that clients can be spread across members.
     fn open(&self, client: u32) -> BoxFuture<Result<Client, String>>;
+
+    /// Returns a number that changes whenever the clients must reconnect, because they were assigned to other members.
+    fn generation(&self) -> u64 {
+        0
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

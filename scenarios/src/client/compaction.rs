@@ -1,15 +1,17 @@
 //! Deletes the keys that clients have finished using and compacts etcd, as applications do.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use chaos::{
-    traffic::{Connector as _, key_prefix},
+    traffic::{Connection, Connector, key_prefix},
     world::{WorldOperationError, WorldResult},
 };
 use etcd_client::{Client, DeleteOptions, Error};
+use tokio::{sync::oneshot, time::sleep};
 
 use super::User;
 
+const KEY_READ_FOR_REVISION: &str = "scenarios/compact";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl User {
@@ -22,7 +24,7 @@ impl User {
 
     pub(crate) async fn compact_etcd(&self) -> WorldResult {
         self.send_etcd_request_with_timeout(async |mut client: Client| {
-            let now = client.get("scenarios/compact", None).await?;
+            let now = client.get(KEY_READ_FOR_REVISION, None).await?;
             let revision = now.header().map_or(0, |header| header.revision());
             match client.compact(revision, None).await {
                 Err(Error::GRpcStatus(status)) if status.message().contains("compacted") => Ok(()),
@@ -30,6 +32,20 @@ impl User {
             }
         })
         .await
+    }
+
+    /// Starts a client that compacts etcd until the run ends. It replaces an earlier one.
+    pub(crate) fn start_compacting_client(&self, interval: Duration) {
+        let (stop, stopped) = oneshot::channel();
+        *self.compacting_client.lock() = Some(stop);
+        let endpoint = self.endpoint.clone();
+        self.world.spawn(Box::pin(async move {
+            tokio::select! {
+                biased;
+                _ = stopped => {}
+                () = compact_periodically(endpoint, interval) => {}
+            }
+        }));
     }
 
     async fn send_etcd_request_with_timeout(
@@ -41,5 +57,22 @@ impl User {
         let result = tokio::time::timeout(REQUEST_TIMEOUT, request(client)).await;
         let result = result.map_err(|_| failed("the request timed out".to_owned()))?;
         result.map_err(|error| failed(error.to_string()))
+    }
+}
+
+/// Keeps one `interval` of history, as kube-apiserver does.
+async fn compact_periodically(endpoint: Arc<dyn Connector>, interval: Duration) {
+    let (mut connection, mut previous) = (Connection::new(0), None);
+    loop {
+        let compact = async move |client: &mut Client| {
+            if let Some(revision) = previous {
+                // This fails if nothing was written since the last compaction, or after a restore.
+                let _ = client.compact(revision, None).await;
+            }
+            client.get(KEY_READ_FOR_REVISION, None).await
+        };
+        let now = connection.send_request(&*endpoint, compact).await;
+        previous = now.ok().and_then(|it| Some(it.header()?.revision()));
+        sleep(interval).await;
     }
 }

@@ -28,6 +28,8 @@ impl User {
         if self.try_inflate_simulated_database(cluster, bytes).await? {
             return Ok(());
         }
+        // Each watcher would receive all of the data.
+        self.member_connections.suspend_watchers();
         let mut client =
             self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request_failed)?;
         for number in 0..mebibytes {

@@ -26,6 +26,7 @@ mod issuer;
 mod ledger;
 mod manifests;
 mod manual_edits;
+mod member_connections;
 mod members;
 mod neighbours;
 pub mod objects;
@@ -55,8 +56,11 @@ pub use objects::UserOwnedObject;
 use observe::ParsedClusterCache;
 use parking_lot::Mutex;
 pub use runner_support::LeftoverObjects;
+use tokio::sync::oneshot;
 
-use self::{endpoint::EtcdEndpointConnector, members::MemberClients};
+use self::{
+    endpoint::EtcdEndpointConnector, member_connections::MemberConnections, members::MemberClients,
+};
 use crate::oracles::advice::RecommendedCommandScheduler;
 
 /// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
@@ -77,6 +81,9 @@ pub struct User {
     external_cache: Mutex<ParsedClusterCache>,
     external_security: Mutex<external_security::ExternalEtcdSecuritySettings>,
     endpoint: Arc<EtcdEndpointConnector>,
+    pub(crate) member_connections: Arc<MemberConnections>,
+    /// Dropping this stops the client that compacts etcd.
+    compacting_client: Mutex<Option<oneshot::Sender<()>>>,
     pub(crate) faults: Arc<FaultInjector>,
     last_observed: Mutex<Option<String>>,
     saved_approval: Mutex<Option<ApprovalAnnotation>>,
@@ -108,7 +115,12 @@ impl User {
     /// Fails if the objects cannot be listed.
     pub async fn new(world: Arc<dyn World>, namespace: &str) -> Result<Self, WorldOperationError> {
         let found = inventory::list_objects(&*world, namespace).await?;
+        let endpoint = Arc::new(EtcdEndpointConnector::new(world.clone(), namespace));
+        // The watchers test etcd and not the operator, so a simulation pays for them only on request.
+        let is_etcd_real = world.pods().is_none();
         Ok(Self {
+            member_connections: Arc::new(MemberConnections::new(endpoint.clone(), is_etcd_real)),
+            compacting_client: Mutex::default(),
             namespace: namespace.to_owned(),
             image: None,
             before: found.into_iter().map(|object| object.identity).collect(),
@@ -132,7 +144,7 @@ impl User {
             has_hanging_endpoint: Mutex::default(),
             placeholders: Mutex::default(),
             advice: Mutex::default(),
-            endpoint: Arc::new(EtcdEndpointConnector::new(world.clone(), namespace)),
+            endpoint,
             world,
         })
     }
@@ -183,6 +195,9 @@ impl User {
         let addresses: Vec<_> = pods.iter().map(|(_, address)| address.clone()).collect();
         let mut pods = self.query_members(pods).await;
         let external = pods.split_off(own);
+        if is_main_cluster {
+            self.member_connections.update(&*self.world, &pods, &addresses);
+        }
         let mut forbidden_acts =
             self.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
         // Scanning the store is slow, and incomplete backups can only appear while one is running.

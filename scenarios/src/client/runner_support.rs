@@ -103,7 +103,7 @@ impl User {
     }
 
     pub(crate) fn start_traffic(&self, rates: TrafficRates) -> Traffic {
-        let connector: Arc<dyn Connector> = self.endpoint.clone();
+        let connector: Arc<dyn Connector> = self.member_connections.clone();
         Traffic::start(rates, &connector, self.world.clock(), |task| self.world.spawn(task))
     }
 

@@ -5,7 +5,7 @@ use chaos::{
         History, HistoryCheckFindings, HistorySummary, InconclusiveHistoryCheck,
         linearizable::SearchBudget, watch_delivery,
     },
-    traffic::AllowedKeyRemovalMethods,
+    traffic::{AllowedKeyRemovalMethods, MEMBER_WATCH_RULE},
 };
 
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult};
@@ -91,6 +91,13 @@ impl ScenarioRun<'_> {
         while is_behind() && self.user.elapsed() < until + watch_delivery::WATCH_DELIVERY_TIMEOUT {
             self.user.sleep_for(OBSERVE_INTERVAL).await;
         }
+    }
+
+    /// Names the check of the members' watches if there were writes, but no watcher received one.
+    pub(super) fn inactive_client_checks(&self) -> Vec<String> {
+        let is_inactive =
+            self.summary.acknowledged > 0 && self.user.member_connections.has_watched_nothing();
+        is_inactive.then(|| MEMBER_WATCH_RULE.to_owned()).into_iter().collect()
     }
 
     /// Returns the client statistics for the whole run, or `None` if the run has no client traffic. If no write was

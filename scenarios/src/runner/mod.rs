@@ -401,6 +401,8 @@ impl ScenarioRun<'_> {
         self.last_call_counts = calls.unwrap_or_default();
         (self.emit)(RunEvent::Looked(Box::new(snapshot)));
         let mut violations = self.monitor.check_observation(&observed);
+        let watched = self.user.member_connections.watch_violation();
+        violations.extend(watched.filter(|it| self.monitor.record_violation_if_new(it)));
         if self.scenario.unscripted {
             let found = self.check_oracles(&observed).await?;
             violations
@@ -482,6 +484,8 @@ impl ScenarioRun<'_> {
 
     fn violations(&self) -> Vec<Violation> {
         let mut all = self.monitor.violations().to_vec();
+        let watched = self.user.member_connections.watch_violation();
+        all.extend(watched.filter(|it| !self.monitor.violations().contains(it)));
         all.extend(self.user.world.noticed());
         all.extend(self.history_violations.iter().cloned());
         all.extend(self.check_history(&self.clone_history()).violations);
@@ -535,6 +539,7 @@ impl ScenarioRun<'_> {
             is_timing_failure,
             interrupted: false,
             traffic: self.traffic_summary(),
+            inactive_checks: self.inactive_client_checks(),
             histories: self.ended_histories.kept.unwrap_or_default(),
             violations,
             said,
@@ -542,7 +547,6 @@ impl ScenarioRun<'_> {
             situations: self.situations,
             object_counts: self.user.object_create_delete_counts(),
             untested,
-            inactive_checks: Vec::new(),
             ignored_lines: Vec::new(),
             etcd_errors: BTreeSet::new(),
             took: self.user.elapsed(),

@@ -233,7 +233,7 @@ impl PreparedWorld {
         let can_run = abilities.check_can_run(scenario, request.planted);
         can_run.map_err(|missing| WorldSetupError(missing.to_string()))?;
         let mut ran = self.run_unchecked(request, events)?;
-        ran.outcome.inactive_checks = abilities.inactive_checks(scenario);
+        ran.outcome.inactive_checks.extend(abilities.inactive_checks(scenario));
         ran.outcome.ignored_lines = abilities.ignored_lines(scenario);
         Ok(ran)
     }

@@ -29,7 +29,10 @@ use crate::{
     inputs::{INPUT_TABLE, ScenarioOpeningLines},
     scenario::{
         Action, Cluster, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioOptions,
-        Span, Step, Traffic, parse::parse_instruction, state::ScenarioState,
+        Span, Step, Traffic,
+        actions::clients::{COMPACT_PERIODICALLY, PIN_CLIENTS, WATCH_EVERY_MEMBER},
+        parse::parse_instruction,
+        state::ScenarioState,
     },
 };
 
@@ -41,6 +44,9 @@ const SKIP_FINAL_CHECKS_PROBABILITY: f64 = 0.25;
 /// Some cluster states arise only when two particular operations run back to back. The fewer kinds there are, the less
 /// likely it is that a third operation comes in between.
 const FEW_OPERATION_KINDS_PROBABILITY: f64 = 0.5;
+
+/// The probability of each action that adds or pins clients.
+const CLIENT_ACTION_PROBABILITY: f64 = 0.15;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
@@ -55,6 +61,7 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
         generator.build_step("overlapping operations", UnscriptedGenerator::push_random_operations),
         generator.build_step("heal and recover", UnscriptedGenerator::push_recovery_phase),
     ];
+    steps[0].instructions.extend(random_client_actions(&mut seed.stream("clients")));
     if !generator.is_safety_only {
         steps.push(generator.build_step("converge", UnscriptedGenerator::append_convergence_steps));
     }
@@ -73,6 +80,16 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
         finally: vec![Expectation::NoViolation],
     };
     maybe_add_other_tenant_clusters(scenario, seed)
+}
+
+fn random_client_actions(random: &mut SmallRng) -> Vec<Instruction> {
+    let interval = span_from_secs(*[1, 5, 60].choose(random).unwrap_or(&1));
+    let actions = [
+        WATCH_EVERY_MEMBER.to_instruction(),
+        PIN_CLIENTS.to_instruction(),
+        COMPACT_PERIODICALLY.with_duration(interval),
+    ];
+    actions.into_iter().filter(|_| random.random_bool(CLIENT_ACTION_PROBABILITY)).collect()
 }
 
 struct UnscriptedGenerator {

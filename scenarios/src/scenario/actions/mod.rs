@@ -4,6 +4,7 @@
 //! text and the scenario generator are derived from these definitions.
 //!
 //! - [`cluster`]: creating, editing and deleting the cluster.
+//! - `clients`: watchers, pinned clients and compaction.
 //! - [`data`]: backups, restores, database size and quorum recovery.
 //! - [`external`]: the user's own objects, EtcdUsers, cert-manager and other clusters.
 //! - [`maintenance`]: pausing, maintenance approval and restarts.
@@ -12,6 +13,7 @@
 //! - `neighbours`: faulty EtcdClusters in another namespace.
 //! - `secure_join`: external etcd clusters with TLS or authentication.
 
+pub(crate) mod clients;
 pub mod cluster;
 pub mod data;
 pub mod external;
@@ -92,6 +94,7 @@ const ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
 pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
     let all = [
         cluster::ACTIONS,
+        clients::ACTIONS,
         data::ACTIONS,
         external::ACTIONS,
         maintenance::ACTIONS,

@@ -148,6 +148,8 @@ impl WatchSession {
                 self.send_response(response).await
             }
             Some(PbWatchRequestUnion::ProgressRequest(_)) => {
+                // The notification promises that all earlier events were sent.
+                self.send_events_to_all_watchers().await?;
                 self.send_response(empty_watch_response(-1)).await
             }
             None => Ok(()),
@@ -193,6 +195,7 @@ impl WatchSession {
     }
 
     async fn send_progress_notifications(&mut self) -> Result<(), StreamClosed> {
+        self.send_events_to_all_watchers().await?;
         let mut due = Vec::new();
         for (id, watcher) in &mut self.watchers {
             if let Some(is_idle) = &mut watcher.progress
