@@ -2,23 +2,42 @@
 # faults that the Kubernetes API cannot. Each value is an sh command line; the keys and variables are documented
 # in docs/harness/real-clusters.md. Kind nodes are containers, so the host needs only docker.
 
-kill: docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGKILL "$CONTAINER_ID"
-pause: docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGSTOP "$CONTAINER_ID"
-resume: docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGCONT "$CONTAINER_ID"
+# Faults overlap, so it is no error if the container has exited or a node is off.
+kill: >-
+  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGKILL "$CONTAINER_ID" || { docker inspect "$NODE" &&
+  ! docker exec "$NODE" ctr --namespace k8s.io tasks list | grep -q "^$CONTAINER_ID .*RUNNING"; }
+pause: >-
+  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGSTOP "$CONTAINER_ID" || { docker inspect "$NODE" &&
+  ! docker exec "$NODE" ctr --namespace k8s.io tasks list | grep -q "^$CONTAINER_ID .*RUNNING"; }
+resume: >-
+  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGCONT "$CONTAINER_ID" || { docker inspect "$NODE" &&
+  ! docker exec "$NODE" ctr --namespace k8s.io tasks list | grep -q "^$CONTAINER_ID .*RUNNING"; }
 
 cut: >-
-  for node in $NODES; do
-  docker exec "$node" iptables -I FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment cut -j DROP;
+  running=$(docker ps --format '{{.Names}}') && for node in $NODES; do
+  ! echo "$running" | grep -qx "$node" ||
+  docker exec "$node" iptables -w -I FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment cut -j DROP || exit;
   done
 heal: >-
-  for node in $NODES; do
-  docker exec "$node" sh -c 'iptables-save | grep -v -- "--comment cut" | iptables-restore';
+  running=$(docker ps --format '{{.Names}}') && for node in $NODES; do
+  ! echo "$running" | grep -qx "$node" ||
+  docker exec "$node" sh -c 'iptables -w -S FORWARD | sed -n "/--comment cut/s/^-A/-D/p" | xargs -r -L1 iptables -w' || exit;
   done
+
+# A second container reaches the node's disk even while the node is off. Byte 40 of a log is in its metadata record.
+wipe: >-
+  docker run --rm --network none --volumes-from "$NODE" --entrypoint find "$(docker inspect -f '{{.Image}}' "$NODE")"
+  "${VOLUME_PATH:?}" -mindepth 1 -delete
+corrupt: >-
+  docker run --rm --network none --volumes-from "$NODE" --entrypoint find "$(docker inspect -f '{{.Image}}' "$NODE")"
+  "${VOLUME_PATH:?}" -name '*.wal' -exec dd if=/dev/zero of={} bs=1 seek=40 count=4 conv=notrunc ';'
 
 node-off: docker stop --time 0 "$NODE"
 node-on: docker start "$NODE"
-kubelet-down: docker exec "$NODE" systemctl stop kubelet
-kubelet-up: docker exec "$NODE" systemctl start kubelet
+kubelet-down: >-
+  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] || docker exec "$NODE" systemctl stop kubelet
+kubelet-up: >-
+  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] || docker exec "$NODE" systemctl start kubelet
 
 api-freeze: docker exec "$CONTROL_PLANE" pkill -STOP kube-apiserver
 api-thaw: docker exec "$CONTROL_PLANE" pkill -CONT kube-apiserver

@@ -33,7 +33,7 @@ mod pruning;
 mod repeat;
 mod storage;
 
-use std::{fmt, io};
+use std::fmt;
 
 use futures::future::BoxFuture;
 use simulator::determinism::Seed;
@@ -44,7 +44,7 @@ use crate::{
     targeting::{
         FaultDamageKind, FaultTarget, FaultTrigger, FaultVictim, NthOperatorCall, OperatorCall,
     },
-    world::{Ability, ActiveFault, World, WorldOperationError, WorldResult},
+    world::{Ability, ActiveFault, World, WorldResult},
 };
 
 /// Defines one kind of fault: its syntax, its properties, and how to inject it.
@@ -119,10 +119,6 @@ pub fn all_fault_definitions() -> impl Iterator<Item = &'static FaultDefinition>
 
 fn ready_future(result: WorldResult) -> BoxFuture<'static, WorldResult> {
     Box::pin(std::future::ready(result))
-}
-
-fn volume_error(error: io::Error) -> WorldOperationError {
-    WorldOperationError::Host { doing: "a fault on a volume".to_owned(), why: error.to_string() }
 }
 
 impl FaultDefinition {

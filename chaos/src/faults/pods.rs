@@ -2,8 +2,6 @@
 //!
 //! Pods are deleted with a UID precondition, and a pod that is already gone is not an error.
 
-use std::io;
-
 use futures::TryFutureExt as _;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
@@ -12,11 +10,11 @@ use kube::{
 };
 use serde_json::json;
 
-use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, bit_flip, ready_future, volume_error};
+use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, bit_flip, ready_future};
 use crate::{
     inspect::{claims, ignore_not_found_or_conflict, kubernetes_error},
     targeting::FaultDamageKind,
-    world::{Ability, ActiveFault, Volume, WorldOperationError, WorldResult},
+    world::{Ability, ActiveFault, VolumeDamage, WorldOperationError, WorldResult},
 };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
@@ -79,7 +77,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 after a restart",
         needs: &[Ability::DamageVolumes, Ability::KillMember],
         destroys_data: true,
-        begin: |it| Box::pin(damage_volumes_and_kill(it, |volume| volume.wipe())),
+        begin: |it| Box::pin(damage_volumes_and_kill(it, VolumeDamage::Wipe)),
         ..DEFAULT_FAULT_DEFINITION
     },
     // The write-ahead log fails its checksum.
@@ -89,7 +87,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 write, or a disk that acknowledges writes without persisting them",
         needs: &[Ability::DamageVolumes, Ability::KillMember],
         destroys_data: true,
-        begin: |it| Box::pin(damage_volumes_and_kill(it, |volume| volume.corrupt_logs())),
+        begin: |it| Box::pin(damage_volumes_and_kill(it, VolumeDamage::CorruptLogs)),
         ..DEFAULT_FAULT_DEFINITION
     },
     // Corrupts data that no client reads, while the process keeps running. By default, etcd's corruption check runs
@@ -98,7 +96,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "flip a bit in the database of <member>",
         cause: "silently corrupts the member's database while etcd keeps running, as faulty \
                 memory or a faulty disk would",
-        needs: &[Ability::DamageVolumes],
+        needs: &[Ability::InspectVolumes, Ability::DamageVolumes],
         odds: 0.0,
         destroys_data: true,
         damage: Some(FaultDamageKind::Database),
@@ -157,12 +155,7 @@ pub(super) async fn evict_pod(kube: Client, namespace: &str, pod: &str) -> World
     }
 }
 
-async fn damage_volumes_and_kill(
-    fault: &ActiveFault,
-    damage: fn(&dyn Volume) -> io::Result<()>,
-) -> WorldResult {
-    for volume in fault.pod_access()?.volumes_of_pod(&fault.victim.pod) {
-        damage(&*volume).map_err(volume_error)?;
-    }
+async fn damage_volumes_and_kill(fault: &ActiveFault, damage: VolumeDamage) -> WorldResult {
+    fault.world.damage_volumes(fault, damage).await?;
     fault.world.kill(fault).await
 }

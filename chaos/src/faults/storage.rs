@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future, volume_error};
+use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future};
 use crate::{
     Observation,
     targeting::{FaultDamageKind, FaultTarget, FaultVictim},
-    world::{Ability, ActiveFault, BackupStoreFile, PodAccess, World, WorldResult},
+    world::{Ability, ActiveFault, BackupStoreFile, PodAccess, World, WorldResult, volume_error},
 };
 
 const DEFAULTS_FOR_BACKUP_FILE_FAULTS: FaultDefinition = FaultDefinition {

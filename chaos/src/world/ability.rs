@@ -27,8 +27,11 @@ pub enum Ability {
     RunOtherOperatorVersion,
     /// The run has a simulated Kubernetes to itself, through [`World::kubernetes`](super::World::kubernetes).
     ControlKubernetes,
+    /// The run has its namespace to itself, and leaves nothing behind in it.
+    OwnNamespace,
     /// The members' volumes and the backup store can be read, through [`World::pod_access`](super::World::pod_access).
     InspectVolumes,
+    /// A volume can be wiped, and its write-ahead logs corrupted.
     DamageVolumes,
     /// Disks can be made slow or full.
     ImpairDisks,
@@ -64,6 +67,7 @@ impl fmt::Display for Ability {
             Self::OwnOperator => "rely on this project's operator",
             Self::RunOtherOperatorVersion => "run another version of the operator",
             Self::ControlKubernetes => "control the whole Kubernetes cluster",
+            Self::OwnNamespace => "create any object in a namespace of its own",
             Self::InspectVolumes => "read volumes",
             Self::DamageVolumes => "damage volumes",
             Self::ImpairDisks => "make a disk slow or full",

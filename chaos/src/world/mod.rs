@@ -19,7 +19,7 @@ mod under_test;
 mod volume;
 mod volume_snapshots;
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 pub use active_fault::ActiveFault;
 use async_trait::async_trait;
@@ -30,15 +30,16 @@ pub use interceptor::{
 use operator::tls::TlsClient;
 use simulator::{
     clock::Clock, determinism::Seed, etcd::StatusSnapshot, kubernetes::kubelet::NodePowerState,
-    net::BoxFuture, world::World as Kubernetes,
+    net::BoxFuture, s3::S3, world::World as Kubernetes,
 };
 
+pub(crate) use self::volume::volume_error;
 pub use self::{
     ability::Ability,
     calls::ApiAndEtcdCallCounts,
     containers::{Containers, RunningMember},
     neighbours::{NEIGHBOUR_NAME_PREFIX, NEIGHBOUR_NAMESPACE},
-    pod_access::{PodAccess, S3_HOST},
+    pod_access::{BACKUP_BUCKET_NAME, PodAccess, S3_HOST, S3_PORT},
     pods::SimPods,
     store::BackupStoreFaults,
     store_objects::{BackupStoreFile, read_all_files_in_memory_store},
@@ -59,6 +60,14 @@ pub enum NetworkFault {
     Lost { to: bool, from: bool },
     /// Packets are delayed. This also models partial packet loss, because a retransmitted packet arrives late.
     Late,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum VolumeDamage {
+    Wipe,
+    /// Every write-ahead log fails its checksum.
+    CorruptLogs,
 }
 
 /// The environment that a scenario runs in: Kubernetes, etcd, the operator and the user's machine.
@@ -119,6 +128,16 @@ pub trait World: Send + Sync {
     /// Returns the pods' containers and volumes, simulated or real, if the harness runs them itself.
     fn pod_access(&self) -> Option<&PodAccess> {
         self.pods().map(|pods| &pods.access)
+    }
+
+    /// Whether the world has [`Ability::OwnNamespace`].
+    fn has_own_namespace(&self) -> bool {
+        self.kubernetes().is_some()
+    }
+
+    /// Returns the simulated S3 server and its address, if pods reach it there and not at [`S3_HOST`].
+    fn relocated_s3(&self) -> Option<(&S3, SocketAddr)> {
+        None
     }
 
     /// Reads the etcd status of each given pod directly from the simulator, bypassing the network.
@@ -183,6 +202,16 @@ pub trait World: Send + Sync {
     /// Sends SIGKILL to the member's process.
     async fn kill(&self, _: &ActiveFault) -> WorldResult {
         Err(unsupported_error(""))
+    }
+
+    /// Damages the volumes that the member's pod mounts.
+    async fn damage_volumes(&self, fault: &ActiveFault, damage: VolumeDamage) -> WorldResult {
+        let volumes = fault.pod_access()?.volumes_of_pod(&fault.victim.pod);
+        let damaged = volumes.iter().try_for_each(|volume| match damage {
+            VolumeDamage::Wipe => volume.wipe(),
+            VolumeDamage::CorruptLogs => volume.corrupt_logs(),
+        });
+        damaged.map_err(volume_error)
     }
 
     /// Freezes the member's process: the kernel accepts connections, but etcd does not respond.

@@ -13,8 +13,8 @@ use super::{
 
 /// Backup pods reach the simulated S3 at `http://s3.test:9000`, with any credentials.
 pub const S3_HOST: &str = "s3.test";
-const S3_PORT: u16 = 9000;
-const BACKUP_BUCKET_NAME: &str = "backups";
+pub const S3_PORT: u16 = 9000;
+pub const BACKUP_BUCKET_NAME: &str = "backups";
 
 #[derive(Clone)]
 #[non_exhaustive]

@@ -8,8 +8,14 @@ use jiff::Timestamp;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode, path::Path};
 use simulator::etcd::{DataDirSummary, Disk, LogEntryId};
 
+use super::WorldOperationError;
+
 /// Rolls a volume back to the time at which [`Volume::take_snapshot`] returned this function.
 pub type VolumeRollback = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
+
+pub(crate) fn volume_error(error: io::Error) -> WorldOperationError {
+    WorldOperationError::Host { doing: "a fault on a volume".to_owned(), why: error.to_string() }
+}
 
 /// A short-lived handle to a volume. It may cache what it has read, so get a new one for each inspection.
 pub trait Volume: Send + Sync {

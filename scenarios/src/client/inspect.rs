@@ -80,6 +80,9 @@ impl User {
     /// Returns the files in the simulated S3 bucket and on the backup volume, by path.
     pub(crate) fn read_backup_store(&self) -> Vec<(String, Bytes)> {
         let mut objects = self.world.pod_access().map(|it| it.bucket_objects()).unwrap_or_default();
+        if let Some((s3, _)) = self.world.relocated_s3() {
+            objects.extend(s3.bucket().objects().map(|(key, it)| (key.to_owned(), it.clone())));
+        }
         if let Some(volume) = self.backup_volume() {
             let files = volume.list_files().into_iter();
             objects

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chaos::{
     Observation,
-    world::{WorldOperationError, WorldResult},
+    world::{S3_HOST, S3_PORT, WorldOperationError, WorldResult},
 };
 use kube::{
     Api,
@@ -61,19 +61,20 @@ impl User {
         self.patch_cluster(cluster, json!({"spec": patch.value()})).await
     }
 
-    /// Applies an arbitrary manifest. Needs simulated Kubernetes: on a real cluster it could overwrite or leave behind
-    /// objects that the run does not own.
+    /// Applies an arbitrary manifest. On a real cluster, it must belong to the run's own namespace, so that it neither
+    /// overwrites nor leaves behind an object.
     pub(crate) async fn apply_manifest(
         &self,
         cluster: &str,
         manifest: &YamlFlowMapping,
     ) -> WorldResult {
-        self.require_simulated_kubernetes("apply a manifest")?;
+        self.require_own_namespace("apply a manifest")?;
         self.server_side_apply(cluster, manifest).await
     }
 
-    pub(crate) fn require_simulated_kubernetes(&self, operation: &str) -> WorldResult {
-        self.world.kubernetes().map(drop).ok_or_else(|| self.unsupported_in_world_error(operation))
+    pub(crate) fn require_own_namespace(&self, operation: &str) -> WorldResult {
+        let is_own = self.world.has_own_namespace();
+        is_own.then_some(()).ok_or_else(|| self.unsupported_in_world_error(operation))
     }
 
     pub(super) fn unsupported_in_world_error(&self, operation: &str) -> WorldOperationError {
@@ -107,6 +108,11 @@ impl User {
         let (resource, capabilities) =
             discovery::pinned_kind(&kube, &kind).await.context(error_context)?;
         let namespace = namespace.unwrap_or(&self.namespace);
+        let is_outside = capabilities.scope == Scope::Cluster || namespace != self.namespace;
+        if is_outside && self.world.kubernetes().is_none() {
+            let operation = format!("{error_context} outside the run's namespace");
+            return Err(self.unsupported_in_world_error(&operation));
+        }
         let api: Api<DynamicObject> = match capabilities.scope {
             Scope::Cluster => Api::all_with(kube, &resource),
             Scope::Namespaced => Api::namespaced_with(kube, namespace, &resource),
@@ -133,7 +139,18 @@ impl User {
             return Ok(stored.cluster);
         }
         let found = self.clusters_api().get_opt(name).await.context("read the EtcdCluster")?;
-        Ok(found.map(|it| Arc::new(json!(it))))
+        let mut text = json!(found).to_string();
+        if let Some((in_scenario, in_cluster)) = self.s3_endpoints() {
+            text = text.replace(&in_cluster, &in_scenario);
+        }
+        let cluster: Option<Value> = serde_json::from_str(&text).context("read the EtcdCluster")?;
+        Ok(cluster.map(Arc::new))
+    }
+
+    /// Returns the URL of the simulated S3 as scenarios write it and as pods must use it, if those differ.
+    fn s3_endpoints(&self) -> Option<(String, String)> {
+        let (_, address) = self.world.relocated_s3()?;
+        Some((format!("http://{S3_HOST}:{S3_PORT}"), format!("http://{address}")))
     }
 
     /// Returns the completed EtcdBackups of a cluster, with the highest revision last.
@@ -165,7 +182,10 @@ impl User {
         cluster: &str,
         yaml: &YamlFlowMapping,
     ) -> UserResult<YamlFlowMapping> {
-        let text = self.expand_placeholders(cluster, &yaml.to_string()).await?;
+        let mut text = self.expand_placeholders(cluster, &yaml.to_string()).await?;
+        if let Some((in_scenario, in_cluster)) = self.s3_endpoints() {
+            text = text.replace(&in_scenario, &in_cluster);
+        }
         text.parse().context("parse the scenario's YAML after filling in its placeholders")
     }
 

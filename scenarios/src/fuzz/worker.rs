@@ -1,17 +1,21 @@
 //! A child process that runs scenarios. Tasks and results are exchanged as JSON lines on its stdin and stdout.
 //!
-//! Invariants: the caller gets either a result or the reason why there is none. Dropping a [`Worker`] kills its
+//! Invariants: the caller gets either a result or the reason why there is none. Dropping a [`Worker`] ends its
 //! process.
 
 use std::{
     io::{self, BufRead, BufReader, Write},
     os::unix::process::{CommandExt, ExitStatusExt},
-    process::{Child, ChildStdin, Command, Stdio},
+    process::{Child, Command, Stdio},
     sync::mpsc::{self, RecvTimeoutError},
     thread,
     time::Duration,
 };
 
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use serde::{Deserialize, Serialize};
 use simulator::determinism::real_monotonic_time;
 
@@ -66,9 +70,11 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long to wait for a cancellation after SIGINT or SIGTERM has killed a worker.
 const CANCELLATION_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long a worker may take after SIGTERM. On a real cluster, it must undo its faults and delete its namespace.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(200);
+
 pub struct Worker {
     child: Child,
-    tasks: ChildStdin,
     lines: mpsc::Receiver<String>,
 }
 
@@ -86,16 +92,13 @@ impl Worker {
             // Ctrl-C signals the whole process group, and a run that it killed would look like a crash.
             .process_group(0)
             .spawn()?;
-        let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
-        let (Some(tasks), Some(answers)) = (stdin, stdout) else {
-            return Err(io::ErrorKind::BrokenPipe.into());
-        };
+        let answers = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let (sender, lines) = mpsc::channel();
         thread::spawn(move || {
             let lines = BufReader::new(answers).lines().map_while(Result::ok);
             lines.map(|line| sender.send(line)).all(|sent| sent.is_ok())
         });
-        Ok(Self { child, tasks, lines })
+        Ok(Self { child, lines })
     }
 
     /// Sends `task` to the worker and waits for the result. Gives up after `timeout`, or when `is_cancelled` is true.
@@ -111,7 +114,8 @@ impl Worker {
     ) -> Result<WorkerTaskResult, WorkerError> {
         use RecvTimeoutError::{Disconnected, Timeout};
         let line = serde_json::to_string(task).map_err(|_| WorkerError::Dead)?;
-        writeln!(self.tasks, "{line}").map_err(|_| self.classify_exit(&is_cancelled))?;
+        let tasks = self.child.stdin.as_mut().ok_or(WorkerError::Dead)?;
+        writeln!(tasks, "{line}").map_err(|_| self.classify_exit(&is_cancelled))?;
         let began = real_monotonic_time();
         loop {
             match self.lines.recv_timeout(POLL_INTERVAL) {
@@ -153,6 +157,12 @@ impl Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
+        drop(self.child.stdin.take());
+        if let (Ok(None), Ok(pid)) = (self.child.try_wait(), self.child.id().try_into()) {
+            let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
+            // The channel disconnects when the process exits.
+            while self.lines.recv_timeout(CLEANUP_TIMEOUT).is_ok() {}
+        }
         // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -2,28 +2,74 @@
 
 use std::collections::BTreeMap;
 
-use chaos::world::{Ability, S3_HOST};
+use chaos::{
+    json_path,
+    world::{Ability, S3_HOST},
+};
 use operator::api::version::DEFAULT_VERSION;
 use serde_json::Value;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
-    Action, EnvironmentSetting, Expectation, Instruction, Oracle, Scenario, UserAction,
+    Action, EnvironmentSetting, Expectation, Instruction, Oracle, Scenario, Step, UserAction,
+    actions::generic::{APPLY_MANIFEST, PATCH_SPEC},
     kubernetes_setup::{
         TAINTED_CONTROL_PLANE_SENTENCE, scenario_lines_for_add_ons, volume_topology_sentence,
     },
     parse_version,
 };
 
-/// Generated manifests must not reach a shared cluster, and the oracles read the volumes and the backup store.
-const UNSCRIPTED_NEEDS: [Ability; 2] = [Ability::ControlKubernetes, Ability::InspectVolumes];
+/// The oracles create objects, and generated manifests must not reach a shared namespace.
+const UNSCRIPTED_NEED: Ability = Ability::OwnNamespace;
+
+/// The kinds that a run may apply on a real cluster, because deleting its namespace removes them.
+const NAMESPACED_KINDS: [&str; 18] = [
+    "Certificate",
+    "ConfigMap",
+    "Deployment",
+    "EtcdBackup",
+    "EtcdCluster",
+    "EtcdUser",
+    "Issuer",
+    "Job",
+    "LimitRange",
+    "NetworkPolicy",
+    "PersistentVolumeClaim",
+    "Pod",
+    "PodDisruptionBudget",
+    "ResourceQuota",
+    "Secret",
+    "Service",
+    "ServiceAccount",
+    "StatefulSet",
+];
+
+/// The spec fields whose generated values assume the simulator's namespace, registry, nodes, storage or lack of cloud
+/// accounts.
+const FIELDS_THAT_ASSUME_THE_SIMULATOR: [&str; 13] = [
+    "backup.store.azure",
+    "backup.store.gcs",
+    "backup.store.s3.serviceAccountName",
+    "backup.store.volume",
+    "bootstrap.join",
+    "bootstrap.restore.cluster",
+    "image",
+    "podTemplate.nodeSelector",
+    "podTemplate.securityContext",
+    "podTemplate.spec.nodeSelector",
+    "resources.limits.cpu",
+    "storage.storageClassName",
+    "tls.secretRef",
+];
 
 impl Scenario {
     /// Returns each ability that the scenario needs, with the first line that needs it.
     pub(crate) fn needs(&self) -> BTreeMap<Ability, String> {
         let cluster = (vec![Ability::RunEtcd(self.cluster.version)], self.cluster.to_string());
         let header = self.header_needs().into_iter().map(|(it, line)| (vec![it], line));
-        let steps = self.instructions().map(|it| (it.needs(), it.to_string()));
+        let of_line =
+            if self.unscripted { Instruction::needs_if_unscripted } else { Instruction::needs };
+        let steps = self.instructions().map(|it| (of_line(it), it.to_string()));
         let finally = self.finally.iter().map(|it| (it.needs(), it.to_string()));
         let mut needs = BTreeMap::new();
         for (abilities, line) in [cluster].into_iter().chain(header).chain(steps).chain(finally) {
@@ -43,7 +89,7 @@ impl Scenario {
         let setup = &self.surroundings;
         let mut lines: Vec<(Ability, &str)> = Vec::new();
         if self.unscripted {
-            lines.extend(UNSCRIPTED_NEEDS.map(|it| (it, "unscripted")));
+            lines.push((UNSCRIPTED_NEED, "unscripted"));
         }
         let volumes = match setup.places.volumes {
             VolumeTopology::Everywhere => None,
@@ -84,7 +130,34 @@ impl EnvironmentSetting {
     }
 }
 
+impl Step {
+    pub(crate) fn needs_if_unscripted(&self) -> Vec<Ability> {
+        let of_lines = self.instructions.iter().flat_map(Instruction::needs_if_unscripted);
+        of_lines.chain([UNSCRIPTED_NEED]).collect()
+    }
+}
+
 impl Instruction {
+    /// A scripted line has values that its author chose for their cluster. An unscripted one has generated values.
+    fn needs_if_unscripted(&self) -> Vec<Ability> {
+        let mut needs = self.needs();
+        let (spec, is_edit) = match self {
+            Self::Do(Action::User(it)) => {
+                (it.yaml_argument().value(), it.matches_definition(&PATCH_SPEC))
+            }
+            Self::Expect(Expectation::Oracle { oracle: Oracle::EditHasEffect(it), .. }) => {
+                (it.value(), true)
+            }
+            _ => return needs,
+        };
+        let sets = |path: &str| json_path::get(spec, path).is_some_and(|it| !it.is_null());
+        if FIELDS_THAT_ASSUME_THE_SIMULATOR.into_iter().any(sets) {
+            needs.push(Ability::ControlKubernetes);
+        }
+        needs.extend((is_edit && sets("storage.size")).then_some(Ability::ExpandVolumes));
+        needs
+    }
+
     fn needs(&self) -> Vec<Ability> {
         match self {
             Self::Do(Action::User(action)) => action.needs(),
@@ -100,7 +173,13 @@ impl UserAction {
         let mut needs = self.row.needs.to_vec();
         needs.extend(self.version_arg().map(Ability::RunEtcd));
         let yaml = self.yaml_argument().value();
+        let is_in_namespace = NAMESPACED_KINDS.iter().any(|it| yaml["kind"] == *it)
+            && yaml["metadata"]["namespace"].is_null();
+        if self.matches_definition(&APPLY_MANIFEST) && !is_in_namespace {
+            needs.push(Ability::ControlKubernetes);
+        }
         match yaml["kind"].as_str() {
+            Some("Certificate" | "Issuer") => needs.push(Ability::RunCertManager),
             None => needs.extend(spec_needs(yaml)),
             Some("EtcdCluster") => needs.extend(spec_needs(&yaml["spec"])),
             Some("EtcdBackup") => needs.extend(backup_needs(&yaml["spec"])),
@@ -111,7 +190,7 @@ impl UserAction {
 }
 
 impl Expectation {
-    /// What every oracle needs is in [`UNSCRIPTED_NEEDS`], because only an unscripted scenario has oracles.
+    /// What every oracle needs is [`UNSCRIPTED_NEED`], because only an unscripted scenario has oracles.
     fn needs(&self) -> Vec<Ability> {
         match self {
             Self::Oracle { oracle: Oracle::EditHasEffect(patch), .. } => spec_needs(patch.value()),
@@ -166,6 +245,25 @@ mod tests {
             needs_of("there are 5 worker nodes", ""),
             ["control the whole Kubernetes cluster"]
         );
+    }
+
+    #[test]
+    fn only_a_manifest_outside_the_namespace_needs_the_whole_cluster() {
+        let needs_cluster = |rest: &str| {
+            let needs = needs_of("", &format!("apply {{apiVersion: v1, {rest}}}"));
+            assert_eq!(needs.last(), Some(&Ability::OwnNamespace.to_string()));
+            needs.contains(&Ability::ControlKubernetes.to_string())
+        };
+        assert!(!needs_cluster("kind: Secret, metadata: {name: a}"));
+        assert!(needs_cluster("kind: Secret, metadata: {name: a, namespace: default}"));
+        assert!(needs_cluster("kind: Namespace, metadata: {name: a}"));
+    }
+
+    #[test]
+    fn only_a_generated_value_assumes_the_simulator() {
+        let line = "patch the spec with {image: registry.example.org/etcd}";
+        assert!(needs_of("", line).is_empty());
+        assert!(needs_of("unscripted", line).contains(&Ability::ControlKubernetes.to_string()));
     }
 
     #[test]

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// What a simulated Kubernetes can do, whether its pods are simulated or real.
-const OF_SIMULATED_KUBERNETES: [Ability; 20] = [
+const OF_SIMULATED_KUBERNETES: [Ability; 21] = [
     KillMember,
     OomKill,
     PauseMember,
@@ -32,6 +32,7 @@ const OF_SIMULATED_KUBERNETES: [Ability; 20] = [
     PauseOperator,
     InterceptOperator,
     ControlKubernetes,
+    OwnNamespace,
     InspectVolumes,
     DamageVolumes,
     StopImageRegistry,
@@ -47,6 +48,9 @@ const OF_OWN_OPERATOR: [Ability; 2] = [OwnOperator, RunOtherOperatorVersion];
 
 /// The check of `expect N members for DURATION` that counts the operator's requests.
 const IDLE_CHECK: &str = "the operator is idle while the cluster is stable";
+
+/// Without the volumes, `expect the cluster recovers` assumes that a member that does not answer has no data.
+const RECOVERY_CHECK: &str = "the cluster recovers if a copy of its data is left (in part)";
 
 /// The longest part of a scenario line that a message quotes. A line with YAML can have thousands of characters.
 const MAX_QUOTED_CHARS: usize = 80;
@@ -193,6 +197,9 @@ impl WorldAbilities {
         let stays = |it: &Instruction| matches!(it, Instruction::Expect(Expectation::Stays { .. }));
         if !self.has(&InterceptOperator) && scenario.instructions().any(stays) {
             checks.push(IDLE_CHECK.to_owned());
+        }
+        if scenario.unscripted && !self.has(&InspectVolumes) {
+            checks.push(RECOVERY_CHECK.to_owned());
         }
         checks
     }

@@ -8,6 +8,7 @@ mod abilities;
 mod environment;
 mod in_process_operator;
 pub mod kube;
+mod overload;
 mod planted_bug;
 #[cfg(target_os = "linux")]
 pub mod process;

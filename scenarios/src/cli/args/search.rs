@@ -9,6 +9,7 @@ use crate::{
     fuzz::{Shard, failure},
     report::{reproduce, run::WorldKind},
     scenario::Span,
+    worlds::kube::KubeOptions,
 };
 
 /// Options of `scenarios fuzz`.
@@ -18,7 +19,7 @@ pub struct FuzzArgs {
     #[command(flatten)]
     /// Whether to write the result for `scenarios merge`.
     pub wants_result: ShouldWriteShardResult,
-    /// Where to run the scenarios: `sim` or `process`. Only scenarios that can run there are generated, and only those
+    /// Where to run the scenarios: `sim`, `process` or `kube`. Only scenarios that can run there are generated, and only those
     /// that fail in `sim` are shrunk.
     #[arg(long, value_enum, default_value_t = WorldKind::Sim, hide_possible_values = true)]
     pub world: WorldKind,
@@ -86,9 +87,9 @@ pub struct FuzzArgs {
     /// Also write a JUnit report to this file.
     #[arg(long, value_name = "FILE", value_parser = crate::cli::parse_report_path)]
     pub junit: Option<PathBuf>,
-    /// The wall-clock seconds after which a run is considered hung. With `--world process`, the default is 7200.
+    /// The wall-clock seconds after which a run is considered hung. In real time, the default is 7200.
     #[arg(long, default_value_t = 300, value_name = "SECONDS")]
-    #[arg(default_value_if("world", "process", "7200"))]
+    #[arg(default_value_ifs([("world", "process", "7200"), ("world", "kube", "7200")]))]
     pub limit_s: u64,
     /// Seconds between progress lines when standard error is not a terminal.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
@@ -106,6 +107,9 @@ pub struct FuzzArgs {
     /// The regression tests of `scenarios ci`, whose `known to fail` lines apply to this campaign.
     #[arg(skip)]
     pub regressions: Vec<PathBuf>,
+    /// Options for running on a real Kubernetes cluster.
+    #[command(flatten)]
+    pub kube: KubeOptions,
 }
 
 impl FuzzArgs {
@@ -120,7 +124,7 @@ impl FuzzArgs {
         let world =
             (self.world != WorldKind::Sim).then(|| format!("--world={}", self.world.name()));
         let etcd = self.etcd.as_ref().map(|path| format!("--etcd={}", path.display()));
-        world.into_iter().chain(etcd).collect()
+        world.into_iter().chain(etcd).chain(self.kube.to_arguments()).collect()
     }
 
     /// Returns the command that runs the saved scenario `file` as this campaign did.

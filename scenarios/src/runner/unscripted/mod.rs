@@ -42,8 +42,8 @@ impl ScenarioRun<'_> {
         &mut self,
         action: &UserAction,
     ) -> StepResult {
-        // Generated manifests must not reach a real cluster.
-        self.user.require_simulated_kubernetes("run an `unscripted` scenario")?;
+        // Generated manifests must not reach a shared namespace.
+        self.user.require_own_namespace("run an `unscripted` scenario")?;
         if action.matches_definition(&ANNOTATE_CLUSTER) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
             let key = action.annotation_key();

@@ -108,7 +108,7 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     meaning: "the user applies this manifest, as with `kubectl apply --server-side \
         --force-conflicts`. The object can be of any kind",
     tell: track_manifest,
-    needs: &[Ability::ControlKubernetes],
+    needs: &[Ability::OwnNamespace],
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };

@@ -10,12 +10,12 @@ use super::{
     KubeOptions, OperatorChoice,
     connection::KubeConnection,
     host_commands::{ConfiguredHostShellCommands, HostFaultCommand, HostFaultCommand::*},
-    kube_setup_error,
+    kube_setup_error, s3,
 };
 use crate::worlds::world_setup_error;
 
 /// The commands of the `--commands` file that give each ability.
-const COMMANDS: [(Ability, &[HostFaultCommand]); 7] = [
+const COMMANDS: [(Ability, &[HostFaultCommand]); 8] = [
     (Ability::KillMember, &[Kill]),
     (Ability::PauseMember, &[Pause, Resume]),
     (Ability::DropPackets, &[Cut, Heal]),
@@ -23,6 +23,7 @@ const COMMANDS: [(Ability, &[HostFaultCommand]); 7] = [
     (Ability::StopKubelet, &[KubeletDown, KubeletUp]),
     (Ability::StopApiServer, &[ApiKill, ApiStart]),
     (Ability::FreezeApiServer, &[ApiFreeze, ApiThaw]),
+    (Ability::DamageVolumes, &[Wipe, Corrupt]),
 ];
 
 const LOCAL_PROVISIONERS: [&str; 3] =
@@ -48,7 +49,9 @@ pub(in crate::worlds) fn of_options(
         OperatorChoice::InProcess => Some(Ability::InterceptOperator),
         OperatorChoice::Program(_) => Some(Ability::PauseOperator),
     };
-    of_commands.map(|(it, _)| *it).chain(of_operator).chain([Ability::RunBackupPods]).collect()
+    let of_namespace = options.namespace.is_none().then_some(Ability::OwnNamespace);
+    let others = [of_operator, of_namespace, Some(Ability::RunBackupPods)].into_iter().flatten();
+    of_commands.map(|(it, _)| *it).chain(others).collect()
 }
 
 /// Returns the abilities that depend on the cluster's Nodes, default StorageClass and add-ons.
@@ -59,8 +62,7 @@ pub(in crate::worlds) fn of_cluster(
     let runtime = runtime.map_err(|error| world_setup_error("start the async runtime", error))?;
     runtime.block_on(async {
         let (kube, all) = (KubeConnection::open(options).await?.kube, ListParams::default());
-        let nodes = Api::<Node>::all(kube.clone()).list(&all).await.map(|it| it.items);
-        let nodes = empty_if_denied(nodes, "list the nodes")?;
+        let nodes = list_nodes(&kube).await?;
         let classes = Api::<StorageClass>::all(kube.clone()).list(&all).await.map(|it| it.items);
         let classes = empty_if_denied(classes, "list the storage classes")?;
         let groups = kube.list_api_groups().await.map(|it| it.groups);
@@ -68,8 +70,14 @@ pub(in crate::worlds) fn of_cluster(
         let has_cert_manager = groups.iter().any(|it| it.name == "cert-manager.io");
         let mut abilities = of_topology(&nodes, &classes);
         abilities.extend(has_cert_manager.then_some(Ability::RunCertManager));
+        abilities.extend(s3::address_in_kind_network(&nodes).map(|_| Ability::ServeS3));
         Ok(abilities)
     })
+}
+
+pub(super) async fn list_nodes(kube: &kube::Client) -> Result<Vec<Node>, WorldSetupError> {
+    let nodes = Api::<Node>::all(kube.clone()).list(&ListParams::default()).await;
+    empty_if_denied(nodes.map(|it| it.items), "list the nodes")
 }
 
 /// A user who may use only one namespace can still run the scenarios that need nothing of the cluster.
@@ -118,6 +126,8 @@ pub(in crate::worlds) fn remedy(ability: Ability) -> String {
     let remedy = match ability {
         Ability::InterceptOperator => "Pass `--operator in-process`, or use `--world sim`",
         Ability::PauseOperator => "Pass --operator with the path of the operator binary",
+        Ability::OwnNamespace => "Remove --namespace",
+        Ability::ServeS3 => "Use Kind with Docker on this machine, or `--world sim`",
         Ability::RunCertManager => "Install cert-manager",
         Ability::ExpandVolumes | Ability::NodeLocalVolumes | Ability::ZonalVolumes => {
             "Use a cluster whose default StorageClass can, or `--world sim`"

@@ -2,7 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
+use kube::{Api, ResourceExt};
 
 use super::host_commands::CommandEnv;
 
@@ -19,6 +20,31 @@ pub(crate) fn pod_command_env(pod: &Pod) -> CommandEnv {
         ("CONTAINER_ID", container.map(|id| id.rsplit('/').next().unwrap_or_default().to_owned())),
     ];
     values.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}
+
+/// Returns the `VOLUME` and `VOLUME_PATH` variables for each PersistentVolume that a pod mounts.
+pub(super) async fn volume_command_envs(
+    kube: &kube::Client,
+    pod: &Pod,
+) -> kube::Result<Vec<CommandEnv>> {
+    let claims: Api<PersistentVolumeClaim> =
+        Api::namespaced(kube.clone(), &pod.namespace().unwrap_or_default());
+    let mounted = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    let names: Vec<&str> =
+        mounted.filter_map(|it| Some(&*it.persistent_volume_claim.as_ref()?.claim_name)).collect();
+    let mut envs = Vec::new();
+    for claim in names {
+        let Some(name) = claims.get_opt(claim).await?.and_then(|it| it.spec?.volume_name) else {
+            continue;
+        };
+        let Some(volume) = Api::<PersistentVolume>::all(kube.clone()).get_opt(&name).await? else {
+            continue;
+        };
+        let spec = volume.spec.unwrap_or_default();
+        let path = spec.host_path.map(|it| it.path).or(spec.local.map(|it| it.path));
+        envs.push(vec![("VOLUME", name), ("VOLUME_PATH", path.unwrap_or_default())]);
+    }
+    Ok(envs)
 }
 
 /// Returns the source address that this machine uses to reach `pod_ip`. No packet is sent.

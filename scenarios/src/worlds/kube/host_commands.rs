@@ -51,6 +51,10 @@ pub enum HostFaultCommand {
     /// Kills the API server process, so that connections are refused.
     ApiKill,
     ApiStart,
+    /// Deletes all files of the PersistentVolume `$VOLUME`, which a local volume has in `$VOLUME_PATH` on `$NODE`.
+    Wipe,
+    /// Overwrites a record in each write-ahead log on that volume.
+    Corrupt,
 }
 
 impl HostFaultCommand {
@@ -71,6 +75,8 @@ impl HostFaultCommand {
             Self::ApiThaw => "api-thaw",
             Self::ApiKill => "api-kill",
             Self::ApiStart => "api-start",
+            Self::Wipe => "wipe",
+            Self::Corrupt => "corrupt",
         }
     }
 }

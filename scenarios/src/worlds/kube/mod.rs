@@ -23,7 +23,8 @@ mod options;
 pub(crate) mod pod_dialer;
 mod port_forward;
 pub(super) mod run;
-pub(crate) mod sampler;
+pub(crate) mod s3;
+mod sampler;
 mod world;
 
 pub use crate::compat::worlds_kube::*;

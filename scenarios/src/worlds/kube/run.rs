@@ -14,7 +14,7 @@ use std::{
 
 use chaos::{
     invariants::ready_count_is_accurate::READY_COUNT_GRACE_PERIOD,
-    world::{OperatorInterceptor, WorldSetupError},
+    world::{Ability, OperatorInterceptor, WorldSetupError},
 };
 use futures::FutureExt;
 use jiff::Timestamp;
@@ -23,16 +23,19 @@ use simulator::clock::Clock;
 use tokio::{
     runtime::Builder,
     signal::unix::{Signal, SignalKind, signal},
+    task::JoinSet,
     time::sleep,
 };
 
 use super::{
     KubeOptions,
+    abilities::list_nodes,
     connection::KubeConnection,
     host_commands::ConfiguredHostShellCommands,
     namespace::ScenarioNamespace,
     operator::RunningOperator,
     pod_dialer::{PodAccessMode, PodDialer},
+    s3,
     sampler::ClusterStatusSampler,
     world::KubeWorld,
 };
@@ -44,7 +47,7 @@ use crate::{
     },
     runner,
     stop_signal::{StopSignal, record_stop_signal},
-    worlds::world_setup_error,
+    worlds::{overload, world_setup_error},
 };
 
 /// How long a run may continue after SIGINT or SIGTERM. Without a limit, a frozen API server could block it forever.
@@ -145,7 +148,16 @@ async fn set_up_world(
     let cluster = &scenario.cluster.name;
     let sampler =
         ClusterStatusSampler::start(kube.clone(), namespace, cluster, clock, adapter.clone());
+    let (mut tasks, mut relocated_s3) = (JoinSet::new(), None);
+    if scenario.needs().contains_key(&Ability::ServeS3)
+        && let Some(address) = s3::address_in_kind_network(&list_nodes(&kube).await?)
+    {
+        let served = s3::serve(address, clock, &mut tasks).await;
+        relocated_s3 = Some(served.map_err(|it| world_setup_error("serve the S3 bucket", it))?);
+    }
     let world = Arc::new(KubeWorld {
+        relocated_s3,
+        has_own_namespace: options.namespace.is_none(),
         sampler,
         adapter: adapter.clone(),
         kube,
@@ -155,7 +167,7 @@ async fn set_up_world(
         operator: Arc::new(operator),
         interceptor,
         clock,
-        tasks: Mutex::default(),
+        tasks: Mutex::new(tasks),
         interrupted: Arc::default(),
     });
     let user = User::new(world.clone(), namespace).await;
@@ -176,7 +188,10 @@ async fn run_scenario(
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
     log(events, format!("using namespace {} on {server} to test {operator}", namespace.name));
-    let outcome = runner::run_requested_scenario(user, request, events).await;
+    let waited_before = overload::time_waiting_for_cpu();
+    let mut outcome = runner::run_requested_scenario(user, request, events).await;
+    let waited = overload::time_waiting_for_cpu().saturating_sub(waited_before);
+    overload::discount_timing_failure(&mut outcome, waited);
     log(events, describe_status_polling(world));
     log(events, describe_pod_access(world));
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace: Vec::new(), effort: None })

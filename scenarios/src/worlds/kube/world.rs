@@ -5,7 +5,7 @@
 //! if the operator runs in this process.
 
 use std::{
-    net::IpAddr,
+    net::{IpAddr, SocketAddr},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -19,7 +19,7 @@ use chaos::{
     adapter::Adapter,
     inspect::{format_error_chain, kubernetes_error},
     world::{
-        ActiveFault, ApiAndEtcdCallCounts, NetworkFault, OperatorInterceptor, World,
+        ActiveFault, ApiAndEtcdCallCounts, NetworkFault, OperatorInterceptor, VolumeDamage, World,
         WorldOperationError, WorldResult, unsupported_error,
     },
 };
@@ -28,11 +28,11 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::{Api, api::DeleteParams};
 use operator::tls::TlsClient;
 use parking_lot::Mutex;
-use simulator::{clock::Clock, kubernetes::kubelet::NodePowerState, net::BoxFuture};
+use simulator::{clock::Clock, kubernetes::kubelet::NodePowerState, net::BoxFuture, s3::S3};
 use tokio::task::JoinSet;
 
 use super::{
-    command_variables::{local_source_address, pod_command_env},
+    command_variables::{local_source_address, pod_command_env, volume_command_envs},
     host_commands::{CommandEnv, ConfiguredHostShellCommands, HostFaultCommand},
     operator::RunningOperator,
     pod_dialer::PodDialer,
@@ -46,6 +46,8 @@ const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) struct KubeWorld {
     pub(crate) kube: kube::Client,
     pub(crate) namespace: String,
+    pub(crate) has_own_namespace: bool,
+    pub(crate) relocated_s3: Option<(S3, SocketAddr)>,
     pub(crate) commands: ConfiguredHostShellCommands,
     pub(crate) dialer: Arc<PodDialer>,
     pub(crate) operator: Arc<RunningOperator>,
@@ -89,13 +91,13 @@ impl KubeWorld {
 
     /// Returns the environment variables for a fault's shell command, including `POD` and `NODE` of the target pod.
     async fn target_env(&self, fault: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
+        Ok([self.shared_env(), pod_command_env(&self.read_target_pod(fault).await?)].concat())
+    }
+
+    async fn read_target_pod(&self, fault: &ActiveFault) -> WorldResult<Pod> {
         let pods: Api<Pod> = Api::namespaced(self.kube.clone(), &self.namespace);
         let pod = pods.get(&fault.victim.pod).await;
-        let pod = pod
-            .map_err(|error| kubernetes_error(&format!("read pod {}", fault.victim.pod), error))?;
-        let mut env = self.shared_env();
-        env.extend(pod_command_env(&pod));
-        Ok(env)
+        pod.map_err(|error| kubernetes_error(&format!("read pod {}", fault.victim.pod), error))
     }
 
     fn shared_env(&self) -> CommandEnv {
@@ -158,6 +160,14 @@ impl World for KubeWorld {
 
     fn patience(&self) -> Duration {
         API_RETRY_TIMEOUT
+    }
+
+    fn has_own_namespace(&self) -> bool {
+        self.has_own_namespace
+    }
+
+    fn relocated_s3(&self) -> Option<(&S3, SocketAddr)> {
+        self.relocated_s3.as_ref().map(|(s3, address)| (s3, *address))
     }
 
     fn calls(&self) -> Option<ApiAndEtcdCallCounts> {
@@ -229,6 +239,22 @@ impl World for KubeWorld {
     async fn kill(&self, fault: &ActiveFault) -> WorldResult {
         self.commands.check_command_is_defined(HostFaultCommand::Kill)?;
         self.commands.run(HostFaultCommand::Kill, &self.target_env(fault).await?).await
+    }
+
+    async fn damage_volumes(&self, fault: &ActiveFault, damage: VolumeDamage) -> WorldResult {
+        let command = match damage {
+            VolumeDamage::Wipe => HostFaultCommand::Wipe,
+            VolumeDamage::CorruptLogs => HostFaultCommand::Corrupt,
+            _ => return Err(unsupported_error("")),
+        };
+        self.commands.check_command_is_defined(command)?;
+        let pod = self.read_target_pod(fault).await?;
+        let volumes = volume_command_envs(&self.kube, &pod).await;
+        for volume in volumes.map_err(|error| kubernetes_error("read the pod's volumes", error))? {
+            let env = [self.shared_env(), pod_command_env(&pod), volume].concat();
+            self.commands.run(command, &env).await?;
+        }
+        Ok(())
     }
 
     async fn freeze(&self, fault: &ActiveFault) -> WorldResult {

@@ -26,7 +26,6 @@ mod libraries;
 mod network;
 mod operator_pod;
 mod operator_program;
-mod overload;
 mod permission;
 mod pod;
 mod pod_registry;

@@ -17,13 +17,13 @@ use simulator::{
 
 use super::{
     EtcdBinary, NamespaceSandbox, ProcessFaultInjector, ProcessRuntime, dns::EndpointResolver,
-    ips_for_in_process_hosts, overload,
+    ips_for_in_process_hosts,
 };
 use crate::{
     report::run::{EventSink, RunOutcomeWithTrace, RunRequest},
     worlds::{
-        environment::world_options, in_process_operator, simulated, simulated_pods::PodBackend,
-        third_party::ThirdPartyOperator, world_setup_error,
+        environment::world_options, in_process_operator, overload, simulated,
+        simulated_pods::PodBackend, third_party::ThirdPartyOperator, world_setup_error,
     },
 };
 
@@ -54,7 +54,7 @@ pub fn run(
             };
             let pods = PodBackend::Processes(faults, access);
             let mut ran = simulated::run(&world, pods, start, request, events).await?;
-            let waited = overload::time_waiting_for_cpu().unwrap_or_default();
+            let waited = overload::time_waiting_for_cpu();
             overload::discount_timing_failure(&mut ran.outcome, waited);
             Ok(ran)
         })

@@ -15,7 +15,7 @@ use crate::{
     },
     fuzz::{generate, unscripted},
     scenario::Scenario,
-    worlds::{MissingAbilities, WorldAbilities, kube::KubeOptions},
+    worlds::{MissingAbilities, WorldAbilities},
 };
 
 /// With `--generator mixed`, the fraction of seeds that generate random user actions instead of predefined steps.
@@ -45,7 +45,7 @@ impl SeededScenarioFactory {
         let mut known = Fault::one_of_each_kind();
         known.retain(|it| it.definition().is_drawn || kind != ScenarioGeneratorKind::Scripted);
         let abilities =
-            WorldAbilities::detect(options.world, options.etcd.as_deref(), &KubeOptions::default());
+            WorldAbilities::detect(options.world, options.etcd.as_deref(), &options.kube);
         let abilities = abilities.map_err(|it| CommandError::BadInput(it.to_string()))?.0;
         let mut all_kinds = filter_fault_kinds(known, &options.only, &options.without)?;
         all_kinds.retain(|it| abilities.has_all(it.definition().needs));

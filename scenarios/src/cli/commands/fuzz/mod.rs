@@ -31,14 +31,7 @@ use crate::{
 };
 
 pub(super) fn run_fuzz(options: &FuzzArgs) -> CommandResult<Verdict> {
-    if !matches!(options.world, WorldKind::Sim | WorldKind::Process) {
-        return Err(bad_input_error(
-            "`scenarios fuzz` supports `--world sim` and `--world process`",
-        ));
-    }
-    if options.etcd.is_some() && options.world != WorldKind::Process {
-        return Err(bad_input_error("--etcd (the etcd binary) requires `--world process`"));
-    }
+    validate_world_options(options)?;
     let generator = SeededScenarioFactory::new(options)?;
     if options.worker {
         return worker::run_worker(options, &generator);
@@ -54,6 +47,23 @@ pub(super) fn run_fuzz(options: &FuzzArgs) -> CommandResult<Verdict> {
     }
     run_campaign(options, FuzzCampaignMode::Shard { folder: options.out.clone(), suite: None })?
         .to_command_result()
+}
+
+fn validate_world_options(options: &FuzzArgs) -> CommandResult {
+    let is_kube = options.world == WorldKind::Kube;
+    let text = if options.world == WorldKind::Serve {
+        "`scenarios fuzz` supports `--world sim`, `--world process` and `--world kube`"
+    } else if options.etcd.is_some() && options.world != WorldKind::Process {
+        "--etcd (the etcd binary) requires `--world process`"
+    } else if is_kube && options.jobs > 1 {
+        "`--world kube` runs one scenario at a time, because their faults share the nodes. Remove \
+         --jobs"
+    } else if let Some(option) = options.kube.to_arguments().first().filter(|_| !is_kube) {
+        return Err(bad_input_error(format!("{option} requires `--world kube`")));
+    } else {
+        return Ok(());
+    };
+    Err(bad_input_error(text))
 }
 
 pub(super) fn run_campaign(

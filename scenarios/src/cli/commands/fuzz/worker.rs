@@ -27,7 +27,7 @@ use crate::{
     },
     report::{RunParameters, Verdict},
     scenario::parse,
-    worlds::{PreparedWorld, kube::KubeOptions, prepare_world},
+    worlds::{PreparedWorld, prepare_world},
 };
 
 /// Returns the command-line arguments that start this program as a worker.
@@ -54,7 +54,7 @@ pub(super) fn run_worker(
     options: &FuzzArgs,
     generator: &SeededScenarioFactory,
 ) -> CommandResult<Verdict> {
-    let world = prepare_world(options.world, options.etcd.as_deref(), &KubeOptions::default());
+    let world = prepare_world(options.world, options.etcd.as_deref(), &options.kube);
     let world = into_prepared_world(world)?;
     let lines = std::io::stdin().lines().map_while(Result::ok);
     for task in lines.map_while(|line| serde_json::from_str::<FuzzWorkerTask>(&line).ok()) {

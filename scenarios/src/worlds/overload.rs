@@ -7,10 +7,10 @@ use crate::report::{Verdict, run::RunOutcome};
 /// The share of a run that its thread may spend waiting for a CPU.
 const MAX_WAITING_SHARE: f64 = 0.15;
 
-/// Returns how long the calling thread has waited for a CPU, or `None` if the kernel does not count that.
-pub(super) fn time_waiting_for_cpu() -> Option<Duration> {
-    let counters = fs::read_to_string("/proc/thread-self/schedstat").ok()?;
-    counters.split(' ').nth(1)?.parse().ok().map(Duration::from_nanos)
+/// Returns how long the calling thread has waited for a CPU, or zero if the kernel does not count that.
+pub(super) fn time_waiting_for_cpu() -> Duration {
+    let counters = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    Duration::from_nanos(counters.split(' ').nth(1).and_then(|it| it.parse().ok()).unwrap_or(0))
 }
 
 /// Changes a timing failure to `Undecided` if the run has `waited` too long for a CPU. Other failures stand.
@@ -20,7 +20,7 @@ pub(super) fn discount_timing_failure(outcome: &mut RunOutcome, waited: Duration
         outcome.verdict = Verdict::Undecided;
         outcome.reason = Some(format!(
             "the host was overloaded: the harness waited for a CPU during {:.0}% of the run. Rerun \
-             it with fewer --jobs. The failure was: {}",
+             it with fewer --jobs, or on an idle host. The failure was: {}",
             share * 100.0,
             outcome.reason.as_deref().unwrap_or_default()
         ));
