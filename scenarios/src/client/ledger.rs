@@ -6,7 +6,10 @@ use std::{
     time::Duration,
 };
 
-use chaos::traffic::{Connection, Connector};
+use chaos::{
+    traffic::{Connection, Connector},
+    world::WorldResult,
+};
 use etcd_client::{Client, Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use parking_lot::Mutex;
 use simulator::clock::Clock;
@@ -23,6 +26,14 @@ impl User {
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());
         self.world.spawn(Box::pin(detect_lost_writes(Arc::downgrade(&ledger), endpoint, clock)));
         ledger
+    }
+
+    /// Deletes the key of an earlier detector, whose value a new one would mistake for its own.
+    pub(crate) async fn forget_lost_write_detector(&self) -> WorldResult {
+        self.retry_etcd_request(async |client| {
+            client.delete(WRITE_LEDGER_KEY, None).await.map(drop)
+        })
+        .await
     }
 
     /// Whether a new client, using the current client Secret, can read from etcd.

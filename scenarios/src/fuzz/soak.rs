@@ -7,13 +7,14 @@ use chaos::faults::Fault;
 use rand::Rng;
 use simulator::determinism::Seed;
 
-use super::{generator::ScenarioGenerator, swarm::FaultGenerator};
+use super::{generator::ScenarioGenerator, swarm::FaultGenerator, unscripted};
 pub use crate::compat::fuzz_soak::*;
 use crate::{
     report::run::SoakStepGenerator,
     scenario::{
         Cluster, EtcdVersion, Expectation, Instruction, Step, actions::data::DELETE_FILLER_DATA,
     },
+    worlds::WorldAbilities,
 };
 
 /// Generates an endless sequence of random scenario steps (episodes) for a soak test.
@@ -64,6 +65,33 @@ impl SoakStepGenerator for SoakEpisodeGenerator {
             generator.pick_new_subset_of_fault_kinds(&kinds);
             step
         }))
+    }
+}
+
+/// Replaces some of the scripted episodes with unscripted ones.
+#[derive(Debug)]
+pub(crate) struct MixedSoakEpisodes {
+    pub(crate) scripted: SoakEpisodeGenerator,
+    pub(crate) unscripted_probability: f64,
+    pub(crate) abilities: WorldAbilities,
+}
+
+/// Few episodes need something that a world lacks, so this limit is reached only if it can run none.
+const MAX_DRAWS_PER_EPISODE: usize = 20;
+
+impl SoakStepGenerator for MixedSoakEpisodes {
+    fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send> {
+        self.scripted.of(cluster)
+    }
+
+    fn unscripted_episode(&self, number: u32, cluster: &Cluster) -> Option<Step> {
+        let seed = Seed(self.scripted.seed).derive(&format!("unscripted episode {number}"));
+        let first = seed.stream("kind").random_bool(self.unscripted_probability).then_some(seed);
+        let seeds = std::iter::successors(first, |it| Some(it.derive("redraw")));
+        let mut steps = seeds
+            .take(MAX_DRAWS_PER_EPISODE)
+            .map(|it| unscripted::generate_episode(it, &self.scripted.kinds, cluster));
+        steps.find(|step| self.abilities.has_all(&step.needs_if_unscripted()))
     }
 }
 

@@ -111,6 +111,8 @@ pub(crate) struct ActionOnNonClusterObject {
     pub(crate) odds: f64,
     /// Spec paths that must be set for the action to be possible.
     pub(crate) needs: Vec<String>,
+    /// Whether the action changes etcd's data for good, so that a soak run must leave it out.
+    pub(crate) irreversible: bool,
 }
 
 /// Fixed opening lines of a generated scenario, which put the cluster in a rare state before random operations start.

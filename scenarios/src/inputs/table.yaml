@@ -269,14 +269,14 @@ actions:
     odds: 0.8
   - {lines: [delete the Secrets by hand, delete the Secret of the certificate authority], needs: [tls], odds: 0.4}
   - {lines: [give the issuer another authority], needs: [tls.issuerRef], odds: 0.5}
-  - {lines: [create an EtcdUser, delete the EtcdUser], needs: [tls], odds: 0.2}
+  - {lines: [create an EtcdUser, delete the EtcdUser], needs: [tls], odds: 0.2, irreversible: true}
   - {lines: [delete the ConfigMap by hand, empty the ConfigMap by hand], odds: 0.08}
   - {lines: [delete the StatefulSet by hand, set the StatefulSet to 1 replicas by hand, set the StatefulSet to 7 replicas by hand], odds: 0.08}
   - {lines: [delete the Services by hand, delete the disruption budget by hand], odds: 0.08}
   - {lines: [allow no more pods than the cluster has members, allow more pods again], odds: 0.08}
-  - {lines: [fill the database with 60 MiB, delete what fills the database], odds: 0.05}
+  - {lines: [fill the database with 60 MiB, delete what fills the database], odds: 0.05, irreversible: true}
   - {lines: [delete the external members], needs: [bootstrap.join], odds: 0.7}
-  - {lines: [delete all volume claims], odds: 0.05}
+  - {lines: [delete all volume claims], odds: 0.05, irreversible: true}
 
 # Scenario prefixes that reach the planner rules and actions that random operations hit less than once in 500 seeds. One seed
 # in ten starts with a prefix. A test runs each and checks that it reaches its targets.

@@ -35,7 +35,7 @@ impl ScenarioRun<'_> {
         if scheduled.trigger == FaultTrigger::Now {
             // Choose targets from a fresh observation.
             self.observe_and_check_invariants().await?;
-            return self.start_fault(scheduled.fault, !self.scenario.unscripted).await;
+            return self.start_fault(scheduled.fault, !self.is_unscripted).await;
         }
         self.faults.schedule(scheduled, self.user.elapsed());
         Ok(())
@@ -179,7 +179,7 @@ impl ScenarioRun<'_> {
                 self.add_fault_note(format!("could not inject the fault `{fault}`: {failed}"));
                 return Ok(());
             }
-            Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.scenario.unscripted => {
+            Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.is_unscripted => {
                 self.add_fault_note(format!("fault: skipped, {failed}"));
                 self.record_fault_without_target(&fault);
                 return Ok(());
@@ -238,7 +238,7 @@ impl ScenarioRun<'_> {
 
     /// Tells the checks which damage `fault` is about to cause, so that they do not blame the operator for it.
     fn record_expected_fault_damage(&mut self, fault: &Fault) {
-        if self.scenario.unscripted {
+        if self.is_unscripted {
             self.notify_oracles_of_fault(fault);
         }
         if fault.definition().destroys_data {

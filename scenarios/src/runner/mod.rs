@@ -131,6 +131,7 @@ pub async fn run_requested_scenario(
         history_number: 0,
         drills: 0,
         largest_database: 0,
+        longest_stall_ms: 0,
         has_converged: false,
         highest_revision: 0,
         findings: adapter_notes::ThirdPartyOperatorFindings::default(),
@@ -140,6 +141,7 @@ pub async fn run_requested_scenario(
         traffic_rate_period: soak.map_or(Duration::from_secs(1), |soak| soak.per),
         skips_unsupported: soak.is_some(),
         ends_when_broken: request.ends_when_broken,
+        is_unscripted: scenario.unscripted,
         oracles: unscripted::UnscriptedOracleState::default(),
     };
     let longest =
@@ -209,6 +211,8 @@ struct ScenarioRun<'a> {
     drills: u64,
     /// Largest database file of any member since the last soak report, in bytes.
     largest_database: i64,
+    /// Longest gap between acknowledged writes since the last soak report.
+    longest_stall_ms: u64,
     has_converged: bool,
     /// The highest etcd revision that the test clients had seen when they last stopped. Reset to 0 when revisions may
     /// be reused, as in a new cluster.
@@ -224,6 +228,8 @@ struct ScenarioRun<'a> {
     /// Whether to skip faults that the test environment cannot inject. True for the generated faults of a soak run.
     skips_unsupported: bool,
     ends_when_broken: bool,
+    /// Whether the current step is part of an unscripted scenario, or an unscripted episode of a soak run.
+    is_unscripted: bool,
     /// State of the checks for unscripted (randomly generated) scenarios.
     oracles: unscripted::UnscriptedOracleState,
 }
@@ -300,7 +306,7 @@ impl ScenarioRun<'_> {
         if action.matches_definition(&DELETE_PVCS) {
             self.retained_volumes.record_pvc_deletion_by_user();
         }
-        if self.scenario.unscripted {
+        if self.is_unscripted {
             return self.perform_user_action_if_allowed(action).await;
         }
         match action.row.data {
@@ -403,7 +409,7 @@ impl ScenarioRun<'_> {
         let mut violations = self.monitor.check_observation(&observed);
         let watched = self.user.member_connections.watch_violation();
         violations.extend(watched.filter(|it| self.monitor.record_violation_if_new(it)));
-        if self.scenario.unscripted {
+        if self.is_unscripted {
             let found = self.check_oracles(&observed).await?;
             violations
                 .extend(found.into_iter().filter(|it| self.monitor.record_violation_if_new(it)));
@@ -474,7 +480,9 @@ impl ScenarioRun<'_> {
         let history = traffic.history();
         self.check_finished_history(&history);
         self.highest_revision = history.highest_revision();
-        self.summary = self.summary.merge(history.summary(self.user.elapsed()));
+        let summary = history.summary(self.user.elapsed());
+        self.longest_stall_ms = self.longest_stall_ms.max(summary.longest_stall_ms);
+        self.summary = self.summary.merge(summary);
     }
 
     /// Returns a copy of the clients' request log, so that they can keep running while the copy is checked.

@@ -36,11 +36,15 @@ impl ScenarioRun<'_> {
             if began >= soak.lasting {
                 break;
             }
-            let Some(step) = episodes.next() else { break };
             let cluster = self.desired_cluster();
+            let unscripted = soak.episodes.unscripted_episode(number, &cluster);
+            let Some(step) = unscripted.or_else(|| episodes.next()) else { break };
             let episode = Episode { number, cluster, step: step.clone() };
             (self.emit)(RunEvent::Episode(Box::new(episode)));
-            self.run_step(number as usize, &step).await?;
+            match step.is_unscripted() {
+                true => self.run_unscripted_episode(number as usize, &step).await?,
+                false => self.run_step(number as usize, &step).await?,
+            }
             played = number;
             let end = (began + soak.episode).min(soak.lasting);
             loop {
@@ -99,6 +103,7 @@ impl ScenarioRun<'_> {
             faults: self.situations.values().sum(),
             drills: self.drills,
             database: std::mem::take(&mut self.largest_database),
+            longest_stall_ms: std::mem::take(&mut self.longest_stall_ms),
             clients: self.summary,
         };
         (self.emit)(RunEvent::Turned(progress));

@@ -113,6 +113,15 @@ pub struct Step {
     pub instructions: Vec<Instruction>,
 }
 
+impl Step {
+    /// Whether the step ends in the checks of an unscripted scenario, and so must run like one.
+    pub(crate) fn is_unscripted(&self) -> bool {
+        let is_oracle =
+            |it: &Instruction| matches!(it, Instruction::Expect(Expectation::Oracle { .. }));
+        self.instructions.iter().any(is_oracle)
+    }
+}
+
 /// One line of a scenario step: an action to perform, or an expectation to check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Instruction {

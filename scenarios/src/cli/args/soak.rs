@@ -6,6 +6,7 @@ use chaos::mutants::PlantedBug;
 use clap::Args;
 
 use crate::{
+    cli::{ScenarioGeneratorKind, parse_report_path},
     report::run::WorldKind,
     scenario::{EtcdVersion, Span, parse_version},
     worlds::kube::KubeOptions,
@@ -29,6 +30,10 @@ pub struct SoakArgs {
     /// The minimum time between the starts of two episodes. An episode changes the cluster while faults are injected.
     #[arg(long, default_value = "1h", value_name = "DURATION")]
     pub episode: Span,
+    /// The generator of the episodes. `mixed` makes a quarter of them `unscripted`, and the rest `scripted`. It is the
+    /// default, except with --planted or --longest-stall, because an unscripted episode can cause a long outage.
+    #[arg(long, value_enum, hide_possible_values = true)]
+    pub generator: Option<ScenarioGeneratorKind>,
     /// The interval between progress reports: simulated time with `--world sim`, and real time otherwise.
     #[arg(long, default_value = "24h", value_name = "DURATION")]
     pub report_every: Span,
@@ -60,12 +65,17 @@ pub struct SoakArgs {
     /// Limit upgrades to this etcd version; may be repeated. Use this if the images of other versions are unavailable.
     #[arg(long, value_name = "VERSION", value_parser = parse_version)]
     pub upgrade_to: Vec<EtcdVersion>,
-    /// The etcd binary for `--world process`. Defaults to ETCD_BIN, then to a search of PATH.
+    /// For `--world process`: the etcd binary, or a folder with several versions. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
-    /// The directory for the log of periodic reports and, if the run fails, for the steps that led to the failure.
+    /// The directory for the log of periodic reports, the HTML report and, if the run fails, the steps that led to the
+    /// failure.
     #[arg(long, value_name = "FOLDER")]
     pub out: Option<PathBuf>,
+    /// Write the HTML report, which plots memory, database size and write stalls, to this file. Defaults to soak.html
+    /// in --out.
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
+    pub html: Option<PathBuf>,
     /// Continue the interrupted soak run saved in --out, if any: start a new cluster with the next seed and run it for
     /// the remaining time. If the saved run has already failed or finished, only print its result.
     #[arg(long, requires = "out")]

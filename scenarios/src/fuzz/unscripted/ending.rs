@@ -53,9 +53,13 @@ impl UnscriptedGenerator {
         }
     }
 
-    pub(super) fn append_convergence_steps(&mut self) {
+    pub(super) fn push_convergence_expectation(&mut self) {
         self.push_if_valid(FOLLOW_ALL_STATUS_ADVICE.with_duration(Span::SECOND));
         self.push_oracle_expectation(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
+    }
+
+    pub(super) fn append_convergence_steps(&mut self) {
+        self.push_convergence_expectation();
         if INPUT_TABLE.has_simulated_backup_store(self.spec.valid_spec()) {
             // A cluster runs one backup at a time, and all requested backups may still be queued.
             let queue_secs = self.requested_backups * self.snapshot_transfer_secs;

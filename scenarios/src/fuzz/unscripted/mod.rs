@@ -5,6 +5,7 @@
 //! generic checks ([oracles](crate::oracles)) judge the run.
 
 mod ending;
+mod episode;
 mod fairness;
 mod operations;
 mod prefix;
@@ -18,8 +19,8 @@ use chaos::{faults::Fault, targeting::FaultDamageKind};
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
-pub(super) use self::fairness::check_scenario_is_feasible;
 use self::spec::SpecGenerator;
+pub(super) use self::{episode::generate_episode, fairness::check_scenario_is_feasible};
 use super::{
     generate,
     neighbours::maybe_add_other_tenant_clusters,
@@ -99,6 +100,8 @@ struct UnscriptedGenerator {
     kinds: Vec<Fault>,
     is_safety_only: bool,
     is_narrow: bool,
+    /// Whether every operation must be reversible, because a soak run continues afterwards.
+    is_episode: bool,
     /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
     snapshot_transfer_secs: u64,
@@ -121,12 +124,22 @@ struct UnscriptedGenerator {
 
 impl UnscriptedGenerator {
     fn new(seed: Seed, kinds: &[Fault], surroundings: &KubernetesSetup) -> Self {
-        let mut random = seed.stream("operations");
         let is_tainted = surroundings.environment.tainted;
         let mut spec =
             SpecGenerator::with_random_initial_spec(&mut seed.stream("spec"), is_tainted);
         let prefix =
             prefix::maybe_choose_scenario_prefix(&mut seed.stream("prefix"), kinds, &mut spec);
+        Self::with_spec(seed, kinds, surroundings, spec, prefix)
+    }
+
+    fn with_spec(
+        seed: Seed,
+        kinds: &[Fault],
+        surroundings: &KubernetesSetup,
+        mut spec: SpecGenerator,
+        prefix: Option<&'static ScenarioOpeningLines>,
+    ) -> Self {
+        let mut random = seed.stream("operations");
         let is_narrow = random.random_bool(FEW_OPERATION_KINDS_PROBABILITY);
         if is_narrow {
             spec.restrict_edits_to_one_or_two_fields(&mut random);
@@ -138,6 +151,7 @@ impl UnscriptedGenerator {
         Self {
             is_safety_only: random.random_bool(SKIP_FINAL_CHECKS_PROBABILITY),
             is_narrow,
+            is_episode: false,
             short_waits_left: match !is_narrow && random.random_bool(0.4) {
                 true => random.random_range(1..=6),
                 false => 0,

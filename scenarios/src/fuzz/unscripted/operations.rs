@@ -87,9 +87,14 @@ impl UnscriptedGenerator {
         let annotations =
             INPUT_TABLE.annotations.iter().filter(|(_, it)| it.when == WhenInputCanBeSet::Always);
         let annotations = annotations.map(|(key, it)| (Annotate(key, it), it.odds, weight));
-        let actions = INPUT_TABLE.actions.iter();
+        let is_episode = self.is_episode;
+        let actions = INPUT_TABLE.actions.iter().filter(|it| !(is_episode && it.irreversible));
         let actions = actions.map(|it| (Other(&it.lines, &it.needs), it.odds, weight));
-        let all = BUILT_IN_OPERATIONS.into_iter().chain(annotations).chain(actions);
+        let is_destructive =
+            |it| matches!(it, Operation::LoseData | Operation::Damage | Operation::Recreate);
+        let built_in =
+            BUILT_IN_OPERATIONS.into_iter().filter(|(it, ..)| !(is_episode && is_destructive(*it)));
+        let all = built_in.chain(annotations).chain(actions);
         if self.is_narrow {
             return self.choose_small_operation_set(all.collect());
         }
@@ -297,7 +302,7 @@ impl UnscriptedGenerator {
         true
     }
 
-    fn try_push_reaction_to_status_advice(&mut self) -> bool {
+    pub(super) fn try_push_reaction_to_status_advice(&mut self) -> bool {
         let seconds = *[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1);
         let delay = [SlotValue::Span(span_from_secs(seconds))];
         let line = match self.random.random_range(0..10) {

@@ -42,25 +42,40 @@ pub(super) struct SpecGenerator {
     previous: Value,
     /// The spec fields that this scenario's random edits may change.
     rows: Vec<FieldRow>,
+    /// Whether the field at a path may be changed at all, also to an invalid value.
+    is_editable: fn(&str) -> bool,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
     needs_toleration: bool,
     was_recreated: bool,
 }
 
 impl SpecGenerator {
-    /// Randomly chooses the spec fields that this scenario may edit, and generates the initial spec.
-    pub(super) fn with_random_initial_spec(random: &mut SmallRng, needs_toleration: bool) -> Self {
-        let fields = INPUT_TABLE.fields.iter();
-        let rows = fields.filter(|(_, it)| random.random_bool(it.probability_of_use())).collect();
-        let valid = json!({"storage": {"size": "1Gi"}});
-        let mut spec = Self {
+    /// Randomly chooses the spec fields that this scenario may edit.
+    fn new(valid: Value, random: &mut SmallRng, is_editable: fn(&str) -> bool) -> Self {
+        let fields = INPUT_TABLE.fields.iter().filter(|(path, _)| is_editable(path));
+        Self {
             valid,
             mistake: None,
             previous: Value::Null,
-            rows,
+            rows: fields.filter(|(_, it)| random.random_bool(it.probability_of_use())).collect(),
+            is_editable,
             needs_toleration: false,
             was_recreated: false,
-        };
+        }
+    }
+
+    /// Starts from stand-ins for the required fields. A patch has only the fields that change, so the stand-ins of the
+    /// fields that are not editable never reach the cluster.
+    pub(super) fn for_existing_cluster(
+        random: &mut SmallRng,
+        is_editable: fn(&str) -> bool,
+    ) -> Self {
+        let storage = json!({"size": "1Gi", "retentionPolicy": "Delete"});
+        Self::new(json!({"size": 3, "version": "3.6.16", "storage": storage}), random, is_editable)
+    }
+
+    pub(super) fn with_random_initial_spec(random: &mut SmallRng, needs_toleration: bool) -> Self {
+        let mut spec = Self::new(json!({"storage": {"size": "1Gi"}}), random, |_| true);
         for path in ["size", "version", "storage.retentionPolicy"] {
             let field = INPUT_TABLE.fields_under(path).take(1).collect();
             spec.try_set_random_values(field, FirstCreation, random);
@@ -88,11 +103,15 @@ impl SpecGenerator {
     /// Restricts random edits to one or two spec fields, preferring commonly used ones. Never picks a field whose
     /// effect is delayed, such as a backup schedule.
     pub(super) fn restrict_edits_to_one_or_two_fields(&mut self, random: &mut SmallRng) {
-        let fields = INPUT_TABLE.fields.iter();
-        let rows = fields.filter(|(_, it)| !it.latent && it.when == Always);
+        let rows = self.editable_fields().filter(|(_, it)| !it.latent && it.when == Always);
         let count = random.random_range(1..=2);
         let weight = |(_, field): &FieldRow| field.probability_of_use().powi(2);
         self.rows = choose_weighted_subset(random, rows.collect(), count, weight);
+    }
+
+    fn editable_fields(&self) -> impl Iterator<Item = FieldRow> + use<> {
+        let is_editable = self.is_editable;
+        INPUT_TABLE.fields.iter().filter(move |(path, _)| is_editable(path))
     }
 
     pub(super) fn valid_spec(&self) -> &Value {
@@ -193,7 +212,7 @@ impl SpecGenerator {
         random: &mut SmallRng,
     ) -> Option<YamlFlowMapping> {
         let rows: Vec<FieldRow> =
-            INPUT_TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
+            self.editable_fields().filter(|(_, it)| !it.invalid.is_empty()).collect();
         let (path, field) = *rows.choose(random)?;
         let value = field.invalid.choose(random)?.clone();
         self.edit_as_patch(|spec| spec.mistake = Some((path, value)))

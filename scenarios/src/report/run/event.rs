@@ -79,5 +79,7 @@ pub struct SoakProgress {
     pub drills: u64,
     /// Largest database file of any member since the previous report, in bytes.
     pub database: i64,
+    /// Longest gap between acknowledged writes since the previous report.
+    pub longest_stall_ms: u64,
     pub clients: HistorySummary,
 }

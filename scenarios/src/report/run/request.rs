@@ -88,4 +88,10 @@ pub struct SoakConfig {
 pub trait SoakStepGenerator: fmt::Debug + Send + Sync {
     /// Returns an endless sequence of generated scenario steps (episodes) for a soak run on `cluster`.
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send>;
+
+    /// Returns an unscripted step to run as episode `number`, instead of the next one of [`Self::of`]. The step must
+    /// leave `cluster` as it found it.
+    fn unscripted_episode(&self, _number: u32, _cluster: &Cluster) -> Option<Step> {
+        None
+    }
 }

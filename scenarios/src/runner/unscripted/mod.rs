@@ -24,9 +24,9 @@ use crate::{
         advice::RecommendedKubectlCommand::{self, Annotate, Delete},
         durability::DataRecoveryRequestKind::Restore,
     },
-    report::{TimelineEntrySource, run::DiagramMarkerKind},
+    report::{TimelineEntrySource, Verdict, run::DiagramMarkerKind},
     scenario::{
-        UserAction,
+        Step, UserAction,
         actions::{
             EffectOnClusterData::{Begins, BeginsAgain, Ends, GoesBack, Moves, Returns},
             external::DELETE_EXTERNAL_MEMBERS,
@@ -37,6 +37,21 @@ use crate::{
 };
 
 impl ScenarioRun<'_> {
+    /// Runs one step of a soak run as an unscripted scenario would, with oracles that start from scratch.
+    pub(super) async fn run_unscripted_episode(&mut self, index: usize, step: &Step) -> StepResult {
+        self.user.forget_lost_write_detector().await?;
+        self.oracles.ledger = Some(self.user.start_lost_write_detector());
+        self.is_unscripted = true;
+        self.run_step(index, step).await?;
+        self.is_unscripted = false;
+        if std::mem::take(&mut self.oracles).is_at_dead_end {
+            let why = "the soak run cannot continue, because an episode has left the cluster in a \
+                       state that the operator cannot repair. See the `skipped` lines";
+            return Err(RunFailure::new(Verdict::Undecided, why.to_owned()));
+        }
+        Ok(())
+    }
+
     /// Performs a user action, or skips it if the cluster's state does not allow it.
     pub(super) async fn perform_user_action_if_allowed(
         &mut self,

@@ -7,7 +7,10 @@ use std::time::Duration;
 use chaos::history::HistorySummary;
 use serde::{Deserialize, Serialize};
 
-use crate::report::{Verdict, run::SoakProgress};
+use crate::{
+    cli::output::page::soak::SoakSamples,
+    report::{Verdict, run::SoakProgress},
+};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct SoakCheckpoint {
@@ -19,19 +22,23 @@ pub(super) struct SoakCheckpoint {
     pub(super) clients: HistorySummary,
     /// The verdict and reason of the worst failure so far.
     pub(super) failed: Option<(Verdict, String)>,
+    #[serde(default)]
+    pub(super) samples: SoakSamples,
 }
 
 impl SoakCheckpoint {
-    /// Returns a copy of this checkpoint with `progress` and `wall_time` added to its totals.
-    pub(super) fn with_progress_added(&self, progress: &SoakProgress, wall_time: Duration) -> Self {
-        Self {
-            world: self.world + progress.at,
-            wall: self.wall + wall_time,
-            episodes: self.episodes + progress.episodes,
-            faults: self.faults + progress.faults,
-            drills: self.drills + progress.drills,
-            clients: self.clients.merge(progress.clients),
-            failed: self.failed.clone(),
-        }
+    /// Sets the totals to those `before` the run was resumed, plus its `progress` and `wall_time` since then.
+    pub(super) fn update_totals(
+        &mut self,
+        before: &Self,
+        progress: &SoakProgress,
+        wall_time: Duration,
+    ) {
+        self.world = before.world + progress.at;
+        self.wall = before.wall + wall_time;
+        self.episodes = before.episodes + progress.episodes;
+        self.faults = before.faults + progress.faults;
+        self.drills = before.drills + progress.drills;
+        self.clients = before.clients.merge(progress.clients);
     }
 }

@@ -64,6 +64,7 @@ impl CurrentEpisode {
                 format!("Episode {number} of `scenarios soak`, seed {seed}."),
                 format!("{}: {}", report.verdict, reason.replace('\n', " ").trim()),
             ];
+            scenario.unscripted = step.is_unscripted();
             scenario.steps = vec![cluster_creation_step(cluster.size), step];
             scenario.cluster = cluster;
         }

@@ -81,11 +81,14 @@ impl SoakJournal {
 
     pub(super) fn save_file(&self, name: &str, text: &str) -> CommandResult<PathBuf> {
         let path = self.folder.join(name);
-        // On the simulation's thread, the random temporary file name would consume seeded randomness.
-        let written = thread::scope(|scope| scope.spawn(|| save_report(&path, text)).join());
-        written.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-        Ok(path)
+        save_during_run(&path, text).map(|()| path)
     }
+}
+
+pub(super) fn save_during_run(path: &Path, text: &str) -> CommandResult {
+    // On the simulation's thread, the random temporary file name would consume seeded randomness.
+    let written = thread::scope(|scope| scope.spawn(|| save_report(path, text)).join());
+    written.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// Reads the soak log in `folder`, skipping truncated lines.

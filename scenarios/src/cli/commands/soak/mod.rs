@@ -24,8 +24,11 @@ use super::{
     fuzz::selected_fault_kinds,
 };
 use crate::{
-    cli,
-    fuzz::{generator::UPGRADE_TARGET_VERSIONS, soak::SoakEpisodeGenerator},
+    cli::{self, ScenarioGeneratorKind},
+    fuzz::{
+        generator::UPGRADE_TARGET_VERSIONS,
+        soak::{MixedSoakEpisodes, SoakEpisodeGenerator},
+    },
     report::{
         RunParameters, Verdict, reproduce,
         run::{RunRequest, SoakConfig, WorldKind},
@@ -34,10 +37,13 @@ use crate::{
         Cluster, EtcdVersion, KubernetesSetup, Scenario, ScenarioOptions, Traffic, VolumeRetention,
         actions::data::SCHEDULE_BACKUPS, cron_schedule,
     },
-    stop_signal, worlds,
+    stop_signal,
+    worlds::{self, WorldAbilities},
 };
 
 const DEFAULT_ETCD_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
+
+const UNSCRIPTED_EPISODE_FRACTION: f64 = 0.25;
 
 pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     validate_options(options)?;
@@ -48,7 +54,10 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     let version =
         options.etcd_version.unwrap_or(abilities.nearest_etcd_version(DEFAULT_ETCD_VERSION));
     let scenario = initial_scenario(options, version);
-    abilities.check_can_run(&scenario, options.planted).map_err(bad_input_error)?;
+    // An unscripted episode needs what an unscripted scenario needs.
+    let unscripted = options.generator == Some(ScenarioGeneratorKind::Unscripted);
+    let most_demanding = Scenario { unscripted, ..scenario.clone() };
+    abilities.check_can_run(&most_demanding, options.planted).map_err(bad_input_error)?;
     kinds.retain(|kind| abilities.has_all(kind.definition().needs));
     let mut upgrades = versions_to_upgrade_to(&options.upgrade_to);
     upgrades.retain(|it| abilities.has(&Ability::RunEtcd(*it)));
@@ -58,7 +67,7 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     let resumed = resumable.map_or(Ok(None), SoakJournal::load_checkpoint)?;
     let seed = next.filter(|_| resumed.is_some()).or(options.seed).or(next).unwrap_or(1);
     let before = resumed.unwrap_or_default();
-    let mut soak = soak_config(options, seed, kinds, upgrades);
+    let mut soak = soak_config(options, seed, kinds, upgrades, abilities);
     soak.lasting = soak.lasting.saturating_sub(before.world);
     if soak.lasting.is_zero() || before.failed.is_some() {
         return Ok(report_soak_already_finished(options, before));
@@ -160,23 +169,31 @@ fn soak_config(
     seed: u64,
     fault_kinds: Vec<Fault>,
     upgrades: Vec<EtcdVersion>,
+    abilities: WorldAbilities,
 ) -> SoakConfig {
+    let scripted = SoakEpisodeGenerator {
+        seed,
+        kinds: fault_kinds,
+        // Most real StorageClasses do not allow volume expansion.
+        volumes_grow: options.world != WorldKind::Kube,
+        // Filling the database would write gigabytes of real database files.
+        fills_up: options.world == WorldKind::Sim && !options.moments,
+        goes_back: options.moments,
+        upgrades,
+    };
+    let unscripted_probability = match options.generator {
+        Some(ScenarioGeneratorKind::Unscripted) => 1.0,
+        Some(ScenarioGeneratorKind::Scripted) => 0.0,
+        None if options.planted.is_some() || options.longest_stall.is_some() => 0.0,
+        Some(ScenarioGeneratorKind::Mixed) | None => UNSCRIPTED_EPISODE_FRACTION,
+    };
     let hours = options.days * 24.0 + options.hours;
     SoakConfig {
         lasting: Duration::from_secs_f64(hours.max(0.01) * 3600.0),
         episode: options.episode.duration(),
         per: options.per.duration(),
         report_every: options.report_every.duration(),
-        episodes: Arc::new(SoakEpisodeGenerator {
-            seed,
-            kinds: fault_kinds,
-            // Most real StorageClasses do not allow volume expansion.
-            volumes_grow: options.world != WorldKind::Kube,
-            // Filling the database would write gigabytes of real database files.
-            fills_up: options.world == WorldKind::Sim && !options.moments,
-            goes_back: options.moments,
-            upgrades,
-        }),
+        episodes: Arc::new(MixedSoakEpisodes { scripted, unscripted_probability, abilities }),
     }
 }
 

@@ -12,14 +12,21 @@ use serde_json::{Value, json};
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    checkpoint::SoakCheckpoint, episode::CurrentEpisode, journal::SoakJournal, metrics::SoakMetrics,
+    checkpoint::SoakCheckpoint,
+    episode::CurrentEpisode,
+    journal::{SoakJournal, save_during_run},
+    metrics::SoakMetrics,
 };
 use crate::{
     cli::{
         self,
         commands::CommandResult,
         memory_usage::memory_kib,
-        output::{format_seconds, progress::ProgressSpinner},
+        output::{
+            format_seconds,
+            page::soak::{SoakSample, render_soak_html},
+            progress::ProgressSpinner,
+        },
     },
     report::{
         RunParameters, Verdict, describe_environment_limits, format_count,
@@ -103,9 +110,17 @@ impl<'a> SoakReporter<'a> {
         match event {
             RunEvent::Turned(reached) => {
                 self.database = self.database.max(reached.database);
-                let sum =
-                    self.before.with_progress_added(&reached, real_monotonic_time() - self.began);
-                self.reached = SoakCheckpoint { failed: self.reached.failed.take(), ..sum };
+                self.reached.update_totals(
+                    &self.before,
+                    &reached,
+                    real_monotonic_time() - self.began,
+                );
+                self.reached.samples.push(SoakSample {
+                    at: self.reached.world,
+                    resident_kib: memory_kib("self", "VmRSS:"),
+                    database_bytes: reached.database,
+                    stall: self.stall_in_gap(reached.longest_stall_ms),
+                });
                 self.last = Some(reached.clone());
                 self.save_checkpoint();
                 if reached.at >= self.next {
@@ -131,7 +146,11 @@ impl<'a> SoakReporter<'a> {
         {
             self.write_final_report();
             let line = json!({"what": "stopped", "by": signal.to_string()});
-            self.log_and_print_record(&line, &format!("STOPPED  by {signal}"));
+            let reason = self.reached.failed.iter().map(|(_, why)| format!("why: {why}"));
+            let mut text: Vec<String> = reason.collect();
+            text.extend(self.save_html_report("STOPPED", self.reached.failed.is_none(), &text));
+            text.push(format!("STOPPED  by {signal}"));
+            self.log_and_print_record(&line, &text.join("\n"));
             let found = self.reached.failed.as_ref().map(|(verdict, _)| verdict.exit_code());
             std::process::exit(found.unwrap_or(signal.exit_code()).into());
         }
@@ -182,6 +201,30 @@ impl<'a> SoakReporter<'a> {
         }
     }
 
+    /// The normal interval between writes does not count as a stall.
+    fn stall_in_gap(&self, gap_ms: u64) -> Duration {
+        Duration::from_millis(gap_ms)
+            .saturating_sub(self.options.per.duration() / self.options.puts)
+    }
+
+    /// Writes the HTML report if one was requested, and returns a line that says where it is.
+    fn save_html_report(&self, label: &str, is_pass: bool, lines: &[String]) -> Option<String> {
+        let in_folder = || Some(self.options.out.as_ref()?.join("soak.html"));
+        let path = self.options.html.clone().or_else(in_folder)?;
+        let SoakCheckpoint { world, episodes, faults, clients, samples, .. } = &self.reached;
+        let totals = format!(
+            "{} scenario time: {}, {}, {} acknowledged",
+            format_duration(*world),
+            format_count(*episodes, "episode"),
+            format_count(*faults, "fault"),
+            format_count(clients.acknowledged, "write"),
+        );
+        let lines = [&[totals], lines].concat();
+        let page = render_soak_html(&self.subject, label, is_pass, &lines, samples);
+        let saved = save_during_run(&path, &page).inspect_err(|error| eprintln!("{error}"));
+        saved.ok().map(|()| format!("report: {}", path.display()))
+    }
+
     fn write_final_report(&mut self) {
         if let Some(last) = self.last.take() {
             self.write_report(&last, "end");
@@ -193,9 +236,7 @@ impl<'a> SoakReporter<'a> {
         let database = std::mem::take(&mut self.database).max(progress.database);
         let reached = self.reached.clone();
         let clients = &reached.clients;
-        // The normal interval between writes does not count as a stall.
-        let pause = self.options.per.duration() / self.options.puts;
-        let stall = Duration::from_millis(clients.longest_stall_ms).saturating_sub(pause);
+        let stall = self.stall_in_gap(clients.longest_stall_ms);
         let mut line = json!({
             "what": record_type,
             "world_s": reached.world.as_secs(),
@@ -283,6 +324,7 @@ impl<'a> SoakReporter<'a> {
             self.record_failure(verdict, &why);
         }
         let (label, took) = (verdict.to_string().to_uppercase(), format_duration(took));
+        text.extend(self.save_html_report(&label, verdict == Verdict::Pass, &text));
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
         text.push(format!("{label}  {took} scenario time, seed {seed}, etcd {version}"));
         text.push(format!("reproduce: {}", self.subject.reproduce));

@@ -7,6 +7,7 @@ use super::escape_markup;
 /// The width in pixels that is reserved for the lane names, left of the chart.
 pub(super) const LEFT_MARGIN: f64 = 200.0;
 const RIGHT_MARGIN: f64 = 24.0;
+const SCREEN_WIDTH: f64 = 1100.0;
 
 /// The minimum zoom factor in a narrow window. Smaller text would be unreadable.
 const MIN_ZOOM: f64 = 0.8;
@@ -31,7 +32,14 @@ impl Canvas {
     pub(super) fn new(from: Duration, to: Duration) -> Self {
         let seconds = to.saturating_sub(from).as_secs_f64().max(1.0);
         // Short runs fill one screen; long runs scroll, up to a few screens.
-        let drawn = (seconds * 9.0).clamp(1100.0, 6000.0);
+        Self::with_width(from, seconds, (seconds * 9.0).clamp(SCREEN_WIDTH, 6000.0))
+    }
+
+    pub(super) fn fitting_one_screen(to: Duration) -> Self {
+        Self::with_width(Duration::ZERO, to.as_secs_f64().max(1.0), SCREEN_WIDTH)
+    }
+
+    fn with_width(from: Duration, seconds: f64, drawn: f64) -> Self {
         Self {
             shapes: String::new(),
             names: Vec::new(),

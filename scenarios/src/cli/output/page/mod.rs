@@ -3,12 +3,13 @@
 //! Invariants: the page needs no scripts or other files; all text is escaped.
 //!
 //! [`run_log`] collects the data during the run, `chart` lays it out, `canvas` writes the SVG, `events` lists the
-//! events, and `writes` names the planner rule behind each write.
+//! events, and `writes` names the planner rule behind each write. `soak` renders the report of a soak run.
 
 mod canvas;
 mod chart;
 mod events;
 pub mod run_log;
+pub(crate) mod soak;
 mod writes;
 
 use std::time::Duration;
