@@ -16,12 +16,13 @@ resume: >-
 cut: >-
   running=$(docker ps --format '{{.Names}}') && for node in $NODES; do
   ! echo "$running" | grep -qx "$node" ||
-  docker exec "$node" iptables -w -I FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment cut -j DROP || exit;
+  docker exec "$node" iptables -w -I FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment "cut-$NAMESPACE" -j DROP || exit;
   done
 heal: >-
   running=$(docker ps --format '{{.Names}}') && for node in $NODES; do
   ! echo "$running" | grep -qx "$node" ||
-  docker exec "$node" sh -c 'iptables -w -S FORWARD | sed -n "/--comment cut/s/^-A/-D/p" | xargs -r -L1 iptables -w' || exit;
+  docker exec -e NAMESPACE "$node" sh -c
+  'iptables -w -S FORWARD | sed -n "/\bcut-$NAMESPACE\b/s/^-A/-D/p" | xargs -r -L1 iptables -w' || exit;
   done
 
 # A second container reaches the node's disk even while the node is off. Byte 40 of a log is in its metadata record.

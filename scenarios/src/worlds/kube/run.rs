@@ -172,6 +172,7 @@ async fn set_up_world(
     });
     let user = User::new(world.clone(), namespace).await;
     let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
+    world.sampler.allow_for_faults(&user.faults);
     Ok((world, user.with_image(options.image.clone())))
 }
 

@@ -3,11 +3,15 @@
 //!
 //! The check times how long the count stays wrong. A failed read resets that timer, so API outages do not count.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
 
 use chaos::{
     Observation, Violation,
     adapter::Adapter,
+    faults::FaultInjector,
     inspect,
     invariants::{Invariant, ready_count_is_accurate::ReadyCountIsAccurate},
     world::WorldOperationError,
@@ -26,6 +30,8 @@ const STATUS_AND_PODS_READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// Polls and checks the status of one cluster until it is dropped.
 pub(crate) struct ClusterStatusSampler {
     results: Arc<Mutex<StatusSamplingResults>>,
+    /// Tells when a fault keeps the operator from updating the status.
+    faults: Arc<OnceLock<Weak<FaultInjector>>>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -53,10 +59,15 @@ impl ClusterStatusSampler {
         clock: Clock,
         adapter: Option<Arc<Adapter>>,
     ) -> Self {
-        let results = Arc::default();
+        let (results, faults) = (Arc::default(), Arc::default());
         let target = (kube, namespace.to_owned(), cluster.to_owned());
-        let sampling = run_sampling_loop(target, clock, adapter, Arc::clone(&results));
-        Self { results, task: tokio::spawn(sampling) }
+        let sampling =
+            run_sampling_loop(target, clock, adapter, Arc::clone(&results), Arc::clone(&faults));
+        Self { results, faults, task: tokio::spawn(sampling) }
+    }
+
+    pub(crate) fn allow_for_faults(&self, faults: &Arc<FaultInjector>) {
+        self.faults.get_or_init(|| Arc::downgrade(faults));
     }
 
     pub(crate) fn results(&self) -> StatusSamplingResults {
@@ -69,6 +80,7 @@ async fn run_sampling_loop(
     clock: Clock,
     adapter: Option<Arc<Adapter>>,
     results: Arc<Mutex<StatusSamplingResults>>,
+    faults: Arc<OnceLock<Weak<FaultInjector>>>,
 ) {
     let mut checker = ReadyCountChecker::default();
     let mut ticks = interval(SAMPLE_INTERVAL);
@@ -77,7 +89,9 @@ async fn run_sampling_loop(
         ticks.tick().await;
         let read = read_sample(&kube, &namespace, &cluster, adapter.as_deref());
         let sample = timeout(STATUS_AND_PODS_READ_TIMEOUT, read).await.ok().and_then(Result::ok);
-        let sample = sample.map(|sample| Observation { at: clock.elapsed(), ..sample });
+        let hindered =
+            faults.get().and_then(Weak::upgrade).is_some_and(|it| it.is_operator_impaired());
+        let sample = sample.map(|sample| Observation { at: clock.elapsed(), hindered, ..sample });
         checker.check_sample(sample.as_ref(), &mut results.lock());
     }
 }

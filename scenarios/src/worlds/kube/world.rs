@@ -182,7 +182,7 @@ impl World for KubeWorld {
     }
 
     fn lacks_its_operator(&self) -> bool {
-        self.operator.is_in_process_and_stopped()
+        self.operator.is_down()
     }
 
     fn noticed(&self) -> Vec<Violation> {
@@ -292,7 +292,10 @@ impl World for KubeWorld {
 
     async fn power(&self, fault: &ActiveFault, power: NodePowerState) -> WorldResult {
         let commands = match power {
-            NodePowerState::Off => (HostFaultCommand::NodeOff, HostFaultCommand::NodeOn),
+            NodePowerState::Off => {
+                self.operator.record_node_power_off(&fault.victim.node);
+                (HostFaultCommand::NodeOff, HostFaultCommand::NodeOn)
+            }
             NodePowerState::KubeletDown => {
                 (HostFaultCommand::KubeletDown, HostFaultCommand::KubeletUp)
             }

@@ -1,8 +1,9 @@
 //! An operator that is already deployed in the cluster. Its pods are found by label.
 //!
-//! Invariant: any container restart during the run, including an OOM kill, is reported as a crash.
+//! Invariant: any container restart during the run, including an OOM kill, is reported as a crash, unless the
+//! pod's node was powered off.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use chaos::{
     adapter::Adapter,
@@ -10,7 +11,10 @@ use chaos::{
     world::{WorldResult, WorldSetupError},
 };
 use futures::StreamExt;
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
+use k8s_openapi::api::{
+    apps::v1::Deployment,
+    core::v1::{ContainerStatus, Pod},
+};
 use kube::{
     Api, Client,
     api::{DeleteParams, ListParams, Patch, PatchParams},
@@ -19,11 +23,15 @@ use kube::{
 };
 use parking_lot::Mutex;
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::worlds::kube::kube_setup_error;
 
 /// The label selector for the operator's pods, as deployed by the scripts in `kind-config/`.
 const OPERATOR_POD_LABEL: &str = "app.kubernetes.io/name=etcd-operator";
+
+/// The longest time that a restarted replica waits for the Lease of its predecessor.
+const LEASE_TAKEOVER_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct DeployedOperator {
     pods: Store<Pod>,
@@ -34,6 +42,9 @@ pub(crate) struct DeployedOperator {
     original_replicas: Mutex<BTreeMap<String, i32>>,
     /// Container restart counts at the start of the run, by pod UID. Pods created later count from 0.
     restarts: Mutex<BTreeMap<String, i32>>,
+    /// The restart counts of pods when a fault powered off their node, by pod UID. Their status stays the same for a while.
+    powered_off: Mutex<BTreeMap<String, i32>>,
+    last_seen_powered_off: Mutex<Option<Instant>>,
 }
 
 /// Returns a namespaced API client and a label selector for listing the operator's pods. Both are derived from the
@@ -94,6 +105,8 @@ impl DeployedOperator {
             pods: store,
             initial_pods: found.items.iter().map(namespaced_name).collect(),
             restarts: Mutex::new(restarts),
+            powered_off: Mutex::default(),
+            last_seen_powered_off: Mutex::default(),
         })
     }
 
@@ -155,11 +168,33 @@ impl DeployedOperator {
         pods.iter().filter_map(|pod| address(pod)).collect()
     }
 
+    pub(super) fn record_node_power_off(&self, node: &str) {
+        let is_on_node =
+            |pod: &Pod| pod.spec.as_ref().is_some_and(|it| it.node_name.as_deref() == Some(node));
+        let pods = self.pods.state();
+        let on_node = pods.iter().filter(|pod| is_on_node(pod));
+        self.powered_off.lock().extend(on_node.map(|pod| (uid(pod), restart_count(pod))));
+    }
+
+    /// Whether node faults have left no replica running, or did so too recently for one to hold the Lease.
+    pub(super) fn is_powered_off(&self) -> bool {
+        let powered_off = self.powered_off.lock();
+        let is_running = |pod: &Pod| {
+            container_statuses(pod).any(|it| it.ready)
+                && powered_off.get(&uid(pod)).is_none_or(|before| restart_count(pod) > *before)
+        };
+        let mut last_seen = self.last_seen_powered_off.lock();
+        if !powered_off.is_empty() && !self.pods.state().iter().any(|pod| is_running(pod)) {
+            *last_seen = Some(Instant::now());
+        }
+        last_seen.is_some_and(|at| at.elapsed() < LEASE_TAKEOVER_TIMEOUT)
+    }
+
     pub(super) fn crash_reason(&self) -> Option<String> {
         let mut known = self.restarts.lock();
         self.pods.state().iter().find_map(|pod| {
             let before = *known.entry(uid(pod)).or_default();
-            (restart_count(pod) > before).then(|| {
+            (restart_count(pod) > before && !was_stopped_with_its_node(pod)).then(|| {
                 let (name, why) = (namespaced_name(pod), describe_last_termination(pod));
                 format!("the operator's pod {name} was restarted{why}")
             })
@@ -196,8 +231,18 @@ fn uid(pod: &Pod) -> String {
 }
 
 fn restart_count(pod: &Pod) -> i32 {
-    let status = pod.status.iter().flat_map(|it| &it.container_statuses);
-    status.flatten().map(|container| container.restart_count).sum()
+    container_statuses(pod).map(|container| container.restart_count).sum()
+}
+
+fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    pod.status.iter().flat_map(|it| &it.container_statuses).flatten()
+}
+
+/// After a reboot, containerd reports the containers that were running as terminated with the reason `Unknown`.
+fn was_stopped_with_its_node(pod: &Pod) -> bool {
+    let mut exits =
+        container_statuses(pod).filter_map(|it| it.last_state.as_ref()?.terminated.as_ref());
+    exits.any(|it| it.reason.as_deref() == Some("Unknown"))
 }
 
 fn describe_last_termination(pod: &Pod) -> String {
@@ -213,6 +258,20 @@ fn describe_last_termination(pod: &Pod) -> String {
 mod tests {
 
     use super::*;
+
+    #[test]
+    fn only_a_reboot_explains_a_restart() {
+        let is_explained = |reason: &str| {
+            let status = json!({"containerStatuses": [{
+                "name": "operator", "image": "i", "imageID": "i", "ready": true, "restartCount": 1,
+                "lastState": {"terminated": {"exitCode": 255, "reason": reason}},
+            }]});
+            was_stopped_with_its_node(
+                &serde_json::from_value(json!({"status": status})).expect("a pod"),
+            )
+        };
+        assert_eq!(["Unknown", "Error", "OOMKilled"].map(is_explained), [true, false, false]);
+    }
 
     #[test]
     fn scaling_down_twice_keeps_the_count_to_restore() {

@@ -143,8 +143,18 @@ impl RunningOperator {
         }
     }
 
-    pub(crate) fn is_in_process_and_stopped(&self) -> bool {
-        matches!(self, Self::InProcess(operator) if operator.is_stopped())
+    pub(crate) fn is_down(&self) -> bool {
+        match self {
+            Self::Deployed(operator) => operator.is_powered_off(),
+            Self::InProcess(operator) => operator.is_stopped(),
+            Self::Program(_) => false,
+        }
+    }
+
+    pub(crate) fn record_node_power_off(&self, node: &str) {
+        if let Self::Deployed(operator) = self {
+            operator.record_node_power_off(node);
+        }
     }
 
     /// Returns the IPs of the operator's pods; empty if it runs on this machine.
