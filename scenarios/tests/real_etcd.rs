@@ -9,13 +9,17 @@ use serde_json::Value;
 
 const COPIES_ARE_KEPT: &str = "no needed copy of the data is removed";
 
-/// Returns the report of a scenario that creates three members and then runs `lines`, or `None` if there is no etcd.
-fn run_in_both_worlds(lines: &str, more: &[&str]) -> Option<Value> {
+fn find_etcd() -> Option<String> {
     let variables = ["ETCD_BIN_3_6", "ETCD_BIN_3_7", "ETCD_BIN"];
-    let Some(etcd) = variables.into_iter().filter_map(env::var_os).find(|it| !it.is_empty()) else {
+    let etcd = variables.into_iter().filter_map(|it| env::var(it).ok()).find(|it| !it.is_empty());
+    if etcd.is_none() {
         println!("skipped: ETCD_BIN is not set");
-        return None;
-    };
+    }
+    etcd
+}
+
+/// Returns the report of a scenario that creates three members and then runs `lines`.
+fn run(lines: &str, arguments: &[&str]) -> Value {
     let folder = tempfile::tempdir().expect("a folder");
     let scenario = format!(
         "cluster demo: size 3, version 3.6.16, volumes deleted with it
@@ -28,32 +32,30 @@ fn run_in_both_worlds(lines: &str, more: &[&str]) -> Option<Value> {
          finally
            expect no invariant was violated"
     );
-    fs::write(folder.path().join("a.scenario"), scenario).expect("written");
+    let file = folder.path().join("a.scenario");
+    fs::write(&file, scenario).expect("written");
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
-    command.args(["run", "a.scenario", "--worlds", "sim,process", "--json", "--etcd"]).arg(etcd);
-    let ran = command.args(more).current_dir(folder.path()).output().expect("it starts");
+    let ran = command.arg("run").arg(file).arg("--json").args(arguments).output();
+    let ran = ran.expect("it starts");
     let report: Value = serde_json::from_slice(&ran.stdout)
         .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&ran.stderr)));
-    let run = report["runs"][0].clone();
-    assert_eq!(
-        run["comparison"]["divergence"],
-        Value::Null,
-        "{}: {}",
-        run["reason"],
-        run["comparison"]
-    );
-    Some(run)
+    report["runs"][0].clone()
 }
 
 fn assert_passes(lines: &str) {
-    if let Some(run) = run_in_both_worlds(lines, &["--strict"]) {
-        assert_eq!(run["verdict"], "pass", "{}", run["reason"]);
-    }
+    let Some(etcd) = find_etcd() else { return };
+    let divergences = tempfile::tempdir().expect("a folder");
+    let divergences = format!("--divergences={}", divergences.path().display());
+    let run = run(lines, &["--strict", "--worlds", "sim,process", "--etcd", &etcd, &divergences]);
+    assert_eq!(run["verdict"], "pass", "{}: {}", run["reason"], run["comparison"]);
+    assert!(run["inactive_checks"].as_array().is_none_or(Vec::is_empty), "{run}");
 }
 
 fn assert_violates(bug: &str, invariant: &str, lines: &str) {
-    if let Some(run) = run_in_both_worlds(lines, &["--planted", bug]) {
-        assert_eq!(run["violations"][0]["invariant"], invariant, "{}", run["reason"]);
+    let Some(etcd) = find_etcd() else { return };
+    for world in [&["--world", "sim"][..], &["--world", "process", "--etcd", &etcd]] {
+        let run = run(lines, &[world, &["--planted", bug]].concat());
+        assert_eq!(run["violations"][0]["invariant"], invariant, "{world:?}: {}", run["reason"]);
     }
 }
 
@@ -73,7 +75,10 @@ fn members_with_damaged_data_directories_are_replaced() {
 #[test]
 fn the_cluster_survives_an_oom_kill_and_a_one_way_partition() {
     assert_passes(
-        "OOM-kill the leader
+        "watch every member
+         pin the clients to members
+         compact etcd every 2s
+         OOM-kill the leader
          expect 3 members within 2m
          drop traffic to a follower for 10s
          expect degraded within 30s
@@ -106,12 +111,8 @@ fn detects_removal_before_the_replacement_is_added() {
 }
 
 #[test]
-fn detects_restart_of_a_member_whose_pvc_is_terminating() {
-    assert_violates(
-        "restart-into-nothing",
-        COPIES_ARE_KEPT,
-        "delete the PVC of member 1\nwait 20s",
-    );
+fn detects_removal_of_a_member_to_grow_its_volume() {
+    assert_violates("remove-to-grow", COPIES_ARE_KEPT, "grow volumes to 2 GiB\nwait 20s");
 }
 
 #[test]
@@ -123,7 +124,7 @@ fn detects_removal_of_a_member_that_is_only_unready() {
 fn detects_cluster_recreated_without_its_data() {
     assert_violates(
         "made-anew",
-        "no volume with unique data is deleted",
+        "no empty cluster takes the place of one with data",
         "limit memory to 512 MiB\nwait 20s",
     );
 }
