@@ -10,6 +10,7 @@
 
 use std::time::Duration;
 
+use jiff::{SignedDuration, Timestamp};
 use tokio::time::timeout;
 
 use super::{ActionDeferralReason, Executor};
@@ -21,6 +22,9 @@ use crate::{
 
 /// How long to wait for the leader's metrics. A longer wait would cost more than the retry saves.
 const LEADER_METRICS_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// etcd's `HealthInterval`.
+const REQUIRED_CONNECTION_AGE: SignedDuration = SignedDuration::from_secs(5);
 
 impl Executor<'_> {
     /// Sends `action` to the newest voter if it adds a learner and `first_result` is etcd's "unhealthy cluster".
@@ -36,7 +40,9 @@ impl Executor<'_> {
                 first_result,
                 Err(ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster))
             );
-        let Some(pod) = was_rejected.then(|| voter_to_retry_on(observed)).flatten() else {
+        let pod = was_rejected.then(|| voter_to_retry_on(observed)).flatten();
+        let Some(pod) = pod.filter(|it| can_have_old_connections(it, self.backend.clock.now()))
+        else {
             return first_result;
         };
         let dial = self.backend.etcd.as_ref();
@@ -49,6 +55,11 @@ impl Executor<'_> {
             Err(_) => first_result,
         }
     }
+}
+
+/// A connection is no older than its process. Clock skew can only delay the addition until the leader accepts it.
+fn can_have_old_connections(pod: &PodView, now: Timestamp) -> bool {
+    pod.started.is_none_or(|started| now.duration_since(started) >= REQUIRED_CONNECTION_AGE)
 }
 
 /// Returns the pod of the newest voter, unless it is the leader, which was asked first. Returns `None` if any voter
@@ -66,8 +77,6 @@ fn voter_to_retry_on(observed: &Observed) -> Option<&PodView> {
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
     use super::*;
     use crate::etcd::{Member, MemberStatusResponse};
 
@@ -111,6 +120,13 @@ mod tests {
             observed.reports.insert(3, Ok(report));
             assert_eq!(chosen(&observed), None, "member {member_id} of cluster {cluster_id}");
         }
+    }
+
+    #[test]
+    fn a_voter_is_asked_only_once_it_can_accept() {
+        let pod = PodView { started: Some(Timestamp::UNIX_EPOCH), ..PodView::default() };
+        let can_accept = |age| can_have_old_connections(&pod, Timestamp::constant(age, 0));
+        assert_eq!([4, 5].map(can_accept), [false, true]);
     }
 
     #[test]
