@@ -10,10 +10,13 @@ use serde_json::Value;
 const COPIES_ARE_KEPT: &str = "no needed copy of the data is removed";
 
 fn find_etcd() -> Option<String> {
-    let variables = ["ETCD_BIN_3_6", "ETCD_BIN_3_7", "ETCD_BIN"];
-    let etcd = variables.into_iter().filter_map(|it| env::var(it).ok()).find(|it| !it.is_empty());
+    find_etcd_in(&["ETCD_BIN", "ETCD_BIN_3_6", "ETCD_BIN_3_7"])
+}
+
+fn find_etcd_in(variables: &[&str]) -> Option<String> {
+    let etcd = variables.iter().filter_map(|it| env::var(it).ok()).find(|it| !it.is_empty());
     if etcd.is_none() {
-        println!("skipped: ETCD_BIN is not set");
+        println!("skipped: {} is not set", variables[0]);
     }
     etcd
 }
@@ -127,4 +130,16 @@ fn detects_cluster_recreated_without_its_data() {
         "no empty cluster takes the place of one with data",
         "limit memory to 512 MiB\nwait 20s",
     );
+}
+
+/// Each file names an etcd bug that it reproduces on older releases, also on some of 3.5.
+#[test]
+fn the_watch_checks_accept_an_etcd_without_the_known_bugs() {
+    let Some(etcd) = find_etcd_in(&["ETCD_BIN_3_6", "ETCD_BIN_3_7"]) else { return };
+    let files = ["old-events-after-a-snapshot", "progress-before-events"];
+    let files = files.map(|it| format!("tests/etcd_bugs/{it}.scenario"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
+    command.args(["run", "--quiet", "--world", "process", "--etcd", &etcd]).args(files);
+    let ran = command.output().expect("it starts");
+    assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stdout));
 }

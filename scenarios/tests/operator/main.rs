@@ -6,6 +6,7 @@ mod backups;
 mod blocked_backups;
 mod bootstrap;
 mod certificates;
+mod client_checks;
 mod contested_labels;
 mod deferred_actions;
 #[allow(deprecated)]
