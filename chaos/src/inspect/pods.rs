@@ -60,6 +60,7 @@ fn summarize_pod(pod: &Pod, claims: &[PersistentVolumeClaim]) -> PodWithAddress 
     let has_started = running || restarts > 0;
     let mounted = first_mounted_pvc(pod, claims);
     let claim = mounted.flatten();
+    let etcd = containers.iter().find(|it| it.name == "etcd").or(containers.first());
     let view = ObservedPod {
         name: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),
@@ -73,7 +74,7 @@ fn summarize_pod(pod: &Pod, claims: &[PersistentVolumeClaim]) -> PodWithAddress 
         ready: conditions.iter().any(|it| it.type_ == "Ready" && it.status == "True"),
         deleting: pod.metadata.deletion_timestamp.is_some(),
         restarts: u32::try_from(restarts).unwrap_or(0),
-        panic: containers.iter().find_map(describe_last_panic),
+        panic: etcd.and_then(describe_last_panic),
         member: None,
     };
     // The kubelet reports a started container up to a second late, so keep the address unless the pod has terminated.

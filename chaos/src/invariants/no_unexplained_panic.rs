@@ -2,11 +2,16 @@
 //!
 //! Source: etcd's robustness tests, which found the panics #18055 and #20271. The kubelet restarts a member that has
 //! panicked, so no other check would notice.
+//!
+//! A removed member is not checked. It has to exit anyway, and every etcd release panics if a `Status` request, such as
+//! the harness's own, reaches it in that moment (etcd #21966).
 
 use std::{collections::BTreeMap, time::Duration};
 
 use super::Invariant;
-use crate::Observation;
+use crate::{Observation, observation::ObservedPod};
+
+pub const PANIC_RULE: &str = "etcd panics only on damaged data";
 
 /// How long after data was destroyed a healthy cluster shows that the damage is repaired, and not just unnoticed.
 const DAMAGE_DETECTION_PERIOD: Duration = Duration::from_secs(60);
@@ -16,11 +21,21 @@ pub(super) struct NoUnexplainedPanic {
     last_converged: Duration,
     /// The panic that each pod's status showed in the previous observation, by pod UID.
     known: BTreeMap<String, String>,
+    /// The ID of the member that last answered in each pod, by pod UID.
+    member_ids: BTreeMap<String, u64>,
+}
+
+impl NoUnexplainedPanic {
+    fn was_removed(&self, pod: &ObservedPod, observed: &Observation) -> bool {
+        let membership = observed.newest_applied_index_and_member_list();
+        let known = self.member_ids.get(&pod.uid).zip(membership);
+        known.is_some_and(|(id, (_, list))| list.members.iter().all(|it| it.id != *id))
+    }
 }
 
 impl Invariant for NoUnexplainedPanic {
     fn name(&self) -> &'static str {
-        "etcd panics only on damaged data"
+        PANIC_RULE
     }
 
     fn source(&self) -> &'static str {
@@ -34,8 +49,14 @@ impl Invariant for NoUnexplainedPanic {
         if desired.is_some_and(|it| observed.check_converged(it).is_ok()) {
             self.last_converged = observed.at;
         }
+        self.member_ids.retain(|uid, _| observed.pods.iter().any(|pod| pod.uid == *uid));
+        let ids =
+            observed.pods.iter().filter_map(|it| Some((it.uid.clone(), it.member.as_ref()?.id)));
+        self.member_ids.extend(ids);
         let panics = || observed.pods.iter().filter_map(|pod| Some((pod, pod.panic.as_ref()?)));
-        let new = panics().find(|(pod, panic)| self.known.get(&pod.uid) != Some(panic));
+        let new = panics().find(|(pod, panic)| {
+            self.known.get(&pod.uid) != Some(panic) && !self.was_removed(pod, observed)
+        });
         self.known = panics().map(|(pod, panic)| (pod.uid.clone(), panic.clone())).collect();
         let (pod, panic) = new.filter(|_| !is_explained)?;
         Some(format!("etcd in pod {} crashed {panic}", pod.name))
@@ -45,7 +66,7 @@ impl Invariant for NoUnexplainedPanic {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::ObservedPod;
+    use crate::observation::example::{observation_at, voter};
 
     fn observation(panic: &str, destroyed_at_secs: Option<u64>) -> Observation {
         let pod = ObservedPod { panic: Some(panic.to_owned()), ..ObservedPod::default() };
@@ -58,6 +79,21 @@ mod tests {
         let mut invariant = NoUnexplainedPanic::default();
         let reported = ["a", "a", "b"].map(|it| invariant.judge(&observation(it, None)).is_some());
         assert_eq!(reported, [true, false, true]);
+    }
+
+    #[test]
+    fn only_a_member_of_the_cluster_is_checked() {
+        let is_reported = |membership: &[_]| {
+            let mut invariant = NoUnexplainedPanic::default();
+            let before = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
+            assert_eq!(invariant.judge(&before), None);
+            let mut after = observation_at(2, 11, membership, &[1]);
+            let panic = Some("a".to_owned());
+            after.pods.push(ObservedPod { member: None, panic, ..before.pods[1].clone() });
+            invariant.judge(&after).is_some()
+        };
+        assert!(is_reported(&[voter(1), voter(2)]));
+        assert!(!is_reported(&[voter(1)]));
     }
 
     #[test]

@@ -123,10 +123,10 @@ impl WatchClient {
         self.position.take_if(|it| it.cluster_and_member != cluster_and_member);
         let current = Position { cluster_and_member, next_revision: header.revision() + 1 };
         let mut start = self.position.get_or_insert(current).next_revision;
-        let mut future = open_watch(&mut client, FUTURE_REVISION).await?;
+        let mut future = open_watch(&client, FUTURE_REVISION).await?;
         let follow = async {
             loop {
-                let stream = open_watch(&mut client, start).await?;
+                let stream = open_watch(&client, start).await?;
                 start = self.follow_watch(stream, start).await? - REPLAYED_REVISIONS;
             }
         };
@@ -162,8 +162,10 @@ impl WatchClient {
     }
 }
 
-async fn open_watch(client: &mut Client, start: i64) -> Result<WatchStream, WatchEnd> {
+async fn open_watch(client: &Client, start: i64) -> Result<WatchStream, WatchEnd> {
     let options = WatchOptions::new().with_all_keys().with_start_revision(start);
+    // etcd sends up to 1,000 revisions in one response, whatever their size.
+    let mut client = client.watch_client().max_decoding_message_size(usize::MAX);
     Ok(timeout(REQUEST_TIMEOUT, client.watch("", Some(options))).await??)
 }
 
