@@ -4,25 +4,26 @@
 
 # Faults overlap, so it is no error if the container has exited or a node is off.
 kill: >-
-  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGKILL "$CONTAINER_ID" || { docker inspect "$NODE" &&
-  ! docker exec "$NODE" ctr --namespace k8s.io tasks list | grep -q "^$CONTAINER_ID .*RUNNING"; }
+  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGKILL "$CONTAINER_ID" ||
+  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] ||
+  { tasks=$(docker exec "$NODE" ctr --namespace k8s.io tasks list) && ! echo "$tasks" | grep -q "^$CONTAINER_ID .*RUNNING"; }
 pause: >-
-  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGSTOP "$CONTAINER_ID" || { docker inspect "$NODE" &&
-  ! docker exec "$NODE" ctr --namespace k8s.io tasks list | grep -q "^$CONTAINER_ID .*RUNNING"; }
+  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGSTOP "$CONTAINER_ID" ||
+  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] ||
+  { tasks=$(docker exec "$NODE" ctr --namespace k8s.io tasks list) && ! echo "$tasks" | grep -q "^$CONTAINER_ID .*RUNNING"; }
 resume: >-
-  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGCONT "$CONTAINER_ID" || { docker inspect "$NODE" &&
-  ! docker exec "$NODE" ctr --namespace k8s.io tasks list | grep -q "^$CONTAINER_ID .*RUNNING"; }
+  docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGCONT "$CONTAINER_ID" ||
+  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] ||
+  { tasks=$(docker exec "$NODE" ctr --namespace k8s.io tasks list) && ! echo "$tasks" | grep -q "^$CONTAINER_ID .*RUNNING"; }
 
 cut: >-
-  running=$(docker ps --format '{{.Names}}') && for node in $NODES; do
-  ! echo "$running" | grep -qx "$node" ||
-  docker exec "$node" iptables -w -I FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment "cut-$NAMESPACE" -j DROP || exit;
-  done
+  docker exec "$NODE" iptables -w -I FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment "cut-$NAMESPACE" -j DROP ||
+  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ]
 heal: >-
-  running=$(docker ps --format '{{.Names}}') && for node in $NODES; do
-  ! echo "$running" | grep -qx "$node" ||
-  docker exec -e NAMESPACE "$node" sh -c
-  'iptables -w -S FORWARD | sed -n "/\bcut-$NAMESPACE\b/s/^-A/-D/p" | xargs -r -L1 iptables -w' || exit;
+  for NODE in $NODES; do
+  docker exec -e NAMESPACE "$NODE" sh -c
+  'iptables -w -S FORWARD | sed -n "/\bcut-$NAMESPACE\b/s/^-A/-D/p" | xargs -r -L1 iptables -w' ||
+  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] || exit;
   done
 
 # A second container reaches the node's disk even while the node is off. Byte 40 of a log is in its metadata record.
@@ -31,14 +32,15 @@ wipe: >-
   "${VOLUME_PATH:?}" -mindepth 1 -delete
 corrupt: >-
   docker run --rm --network none --volumes-from "$NODE" --entrypoint find "$(docker inspect -f '{{.Image}}' "$NODE")"
-  "${VOLUME_PATH:?}" -name '*.wal' -exec dd if=/dev/zero of={} bs=1 seek=40 count=4 conv=notrunc ';'
+  "${VOLUME_PATH:?}" -name '*.wal'
+  -exec sh -c 'for log; do dd if=/dev/zero of="$log" bs=1 seek=40 count=4 conv=notrunc || exit; done' sh {} +
 
 node-off: docker stop --time 0 "$NODE"
 node-on: docker start "$NODE"
 kubelet-down: >-
-  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] || docker exec "$NODE" systemctl stop kubelet
+  docker exec "$NODE" systemctl stop kubelet || [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ]
 kubelet-up: >-
-  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] || docker exec "$NODE" systemctl start kubelet
+  docker exec "$NODE" systemctl start kubelet || [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ]
 
 api-freeze: docker exec "$CONTROL_PLANE" pkill -STOP kube-apiserver
 api-thaw: docker exec "$CONTROL_PLANE" pkill -CONT kube-apiserver

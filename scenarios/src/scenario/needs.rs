@@ -23,7 +23,7 @@ use super::{
 const UNSCRIPTED_NEED: Ability = Ability::OwnNamespace;
 
 /// The kinds that a run may apply on a real cluster, because deleting its namespace removes them.
-const NAMESPACED_KINDS: [&str; 18] = [
+const NAMESPACED_KINDS: [&str; 20] = [
     "Certificate",
     "ConfigMap",
     "Deployment",
@@ -38,6 +38,8 @@ const NAMESPACED_KINDS: [&str; 18] = [
     "Pod",
     "PodDisruptionBudget",
     "ResourceQuota",
+    "Role",
+    "RoleBinding",
     "Secret",
     "Service",
     "ServiceAccount",
@@ -45,14 +47,15 @@ const NAMESPACED_KINDS: [&str; 18] = [
 ];
 
 /// The spec fields whose generated values assume the simulator's namespace, registry, nodes, storage or lack of cloud
-/// accounts.
-const FIELDS_THAT_ASSUME_THE_SIMULATOR: [&str; 13] = [
+/// accounts. A real `LoadBalancer` Service would also publish the test's etcd.
+const FIELDS_THAT_ASSUME_THE_SIMULATOR: [&str; 14] = [
     "backup.store.azure",
     "backup.store.gcs",
     "backup.store.s3.serviceAccountName",
     "backup.store.volume",
     "bootstrap.join",
     "bootstrap.restore.cluster",
+    "clientService.spec.type",
     "image",
     "podTemplate.nodeSelector",
     "podTemplate.securityContext",

@@ -183,7 +183,14 @@ impl WorldAbilities {
         if missing.is_empty() { Ok(()) } else { Err(MissingAbilities { kind: self.kind, missing }) }
     }
 
-    pub(crate) fn checks_that_are_always_inactive(&self) -> Vec<String> {
+    /// Returns the checks that are inactive for the scenarios of a fuzzing campaign, which may be unscripted.
+    pub(crate) fn inactive_checks_of_campaign(&self) -> Vec<String> {
+        let mut checks = self.checks_that_are_always_inactive();
+        checks.extend((!self.has(&InspectVolumes)).then(|| RECOVERY_CHECK.to_owned()));
+        checks
+    }
+
+    fn checks_that_are_always_inactive(&self) -> Vec<String> {
         let mut checks = inactive_invariants(|it| self.has(it));
         if !self.has_all(&[ControlKubernetes, OwnOperator]) {
             checks.push(NO_ERROR_LOGGED_INVARIANT.to_owned());

@@ -24,7 +24,7 @@ mod third_party;
 
 use std::{fmt::Display, path::Path, process::ExitCode, sync::Arc};
 
-use chaos::{adapter::Adapter, world::WorldSetupError};
+use chaos::{adapter::Adapter, invariants::PANIC_RULE, world::WorldSetupError};
 use kube::{KubeOptions, connection::KubeConnection, host_commands::ConfiguredHostShellCommands};
 #[cfg(target_os = "linux")]
 use process::{EtcdBinary, NamespaceSandbox, SandboxProcessRole, enter_sandbox};
@@ -116,7 +116,8 @@ fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldS
     // Fail early if no cluster is configured or reachable.
     drop(runtime.block_on(KubeConnection::open(options))?);
     let commands = host_commands(options)?;
-    Ok(WorldSetupOutcome::Here(PreparedWorld::Kube { options: options.clone(), commands }))
+    let options = kube::connection::with_current_context(options);
+    Ok(WorldSetupOutcome::Here(PreparedWorld::Kube { options, commands }))
 }
 
 fn host_commands(options: &KubeOptions) -> Result<ConfiguredHostShellCommands, WorldSetupError> {
@@ -235,6 +236,9 @@ impl PreparedWorld {
         can_run.map_err(|missing| WorldSetupError(missing.to_string()))?;
         let mut ran = self.run_unchecked(request, events)?;
         ran.outcome.inactive_checks.extend(abilities.inactive_checks(scenario));
+        // A third-party operator's pods may lack the termination message that shows a panic.
+        let panics = request.adapter.as_ref().map(|_| format!("{PANIC_RULE} (in part)"));
+        ran.outcome.inactive_checks.extend(panics);
         ran.outcome.ignored_lines = abilities.ignored_lines(scenario);
         Ok(ran)
     }

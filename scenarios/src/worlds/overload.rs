@@ -20,7 +20,7 @@ pub(super) fn discount_timing_failure(outcome: &mut RunOutcome, waited: Duration
         outcome.verdict = Verdict::Undecided;
         outcome.reason = Some(format!(
             "the host was overloaded: the harness waited for a CPU during {:.0}% of the run. Rerun \
-             it with fewer --jobs, or on an idle host. The failure was: {}",
+             it on an idle host, or with fewer runs at once. The failure was: {}",
             share * 100.0,
             outcome.reason.as_deref().unwrap_or_default()
         ));

@@ -7,7 +7,7 @@ use std::{error::Error, io::Write, time::Duration};
 use chaos::{inspect::format_error_chain, world::WorldSetupError};
 use kube::{
     Client, Config,
-    config::{KubeConfigOptions, Kubeconfig},
+    config::{KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
 use tempfile::NamedTempFile;
 
@@ -33,6 +33,8 @@ impl KubeConnection {
             ))
         })?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
+        // kube would repeat an eviction that a PodDisruptionBudget rejects for minutes, while the scenario stands still.
+        config.default_retry = false;
         let kube = Client::try_from(config.clone());
         let kube = kube.map_err(|error| kube_setup_error("create a Kubernetes client", &error))?;
         Ok(Self { config, kube, options: options.clone() })
@@ -53,10 +55,7 @@ impl KubeConnection {
     /// Writes a temporary kubeconfig whose current context is the selected one, for programs that have no `--context`
     /// flag. The file is readable only by its owner and is deleted on drop.
     pub(crate) fn write_temp_kubeconfig(&self) -> Result<NamedTempFile, Box<dyn Error>> {
-        let mut kubeconfig = match &self.options.kubeconfig {
-            Some(path) => Kubeconfig::read_from(path)?,
-            None => Kubeconfig::read()?,
-        };
+        let mut kubeconfig = read_kubeconfig(&self.options)?;
         if let Some(context) = &self.options.context {
             kubeconfig.current_context = Some(context.clone());
         }
@@ -64,6 +63,17 @@ impl KubeConnection {
         file.write_all(serde_json::to_string(&kubeconfig)?.as_bytes())?;
         Ok(file)
     }
+}
+
+/// Returns `options` with the context that is current now, so that a later `kubectl config use-context` does not send
+/// the faults of the remaining runs to another cluster. Inside a pod, there may be no kubeconfig.
+pub(in crate::worlds) fn with_current_context(options: &KubeOptions) -> KubeOptions {
+    let current = || read_kubeconfig(options).ok()?.current_context;
+    KubeOptions { context: options.context.clone().or_else(current), ..options.clone() }
+}
+
+fn read_kubeconfig(options: &KubeOptions) -> Result<Kubeconfig, KubeconfigError> {
+    options.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from)
 }
 
 async fn load_config(options: &KubeOptions) -> Result<Config, Box<dyn Error>> {

@@ -33,7 +33,7 @@ pub enum HostFaultCommand {
     Pause,
     /// Resumes the container's process with `SIGCONT`.
     Resume,
-    /// Drops all packets from `$FROM_IP` to `$TO_IP`, in that direction only.
+    /// Drops all packets from `$FROM_IP` to `$TO_IP`, in that direction only. One of the two pods is on `$NODE`.
     Cut,
     /// Removes all network partitions.
     Heal,

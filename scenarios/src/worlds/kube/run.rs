@@ -46,7 +46,7 @@ use crate::{
         run::{EventSink, RunEvent, RunOutcomeWithTrace, RunRequest},
     },
     runner,
-    stop_signal::{StopSignal, record_stop_signal},
+    stop_signal::{StopSignal, received_stop_signal, record_stop_signal},
     worlds::{overload, world_setup_error},
 };
 
@@ -90,7 +90,7 @@ async fn run_with_cleanup(
         set_up = set_up_world(options, commands, &connection, &namespace, request) => set_up,
         () = signals.next() => Err(WorldSetupError("the run was interrupted".to_owned())),
     };
-    let (outcome, unhealed) = match set_up {
+    let (mut outcome, unhealed) = match set_up {
         Ok((world, user)) => {
             let parts = (&*world, &user);
             let running =
@@ -109,6 +109,12 @@ async fn run_with_cleanup(
     };
     for why in unhealed {
         eprintln!("{why}");
+        // The next run would blame the operator for this fault.
+        if let Ok(Ok(ran)) = &mut outcome
+            && ran.outcome.verdict == Verdict::Pass
+        {
+            (ran.outcome.verdict, ran.outcome.reason) = (Verdict::Crash, Some(why));
+        }
     }
     let passed = matches!(&outcome, Ok(Ok(result)) if result.outcome.verdict == Verdict::Pass);
     if options.keep && !passed {
@@ -116,7 +122,7 @@ async fn run_with_cleanup(
     } else {
         let cleaned = tokio::select! {
             cleaned = namespace.delete_run_objects_with_timeout(&scenario.cluster.name, &NAME_FRAGMENTS_OF_EXTRA_PVCS, adapter) => cleaned,
-            () = signals.next() => {
+            () = signals.second() => {
                 let advice = namespace.manual_cleanup_advice(&scenario.cluster.name, adapter);
                 Err(format!("cleanup was interrupted. {advice}"))
             }
@@ -247,6 +253,14 @@ impl SignalListener {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,
         })
+    }
+
+    /// Waits until the process has received a further signal after its first.
+    async fn second(&mut self) {
+        if received_stop_signal().is_none() {
+            self.next().await;
+        }
+        self.next().await;
     }
 
     async fn next(&mut self) {

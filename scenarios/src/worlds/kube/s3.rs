@@ -3,8 +3,8 @@
 //! Invariant: the server checks no credentials, so it listens only on this machine's address in Kind's own network.
 
 use std::{
-    io,
-    net::{IpAddr, SocketAddr},
+    fs, io,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
 };
 
 use chaos::world::BACKUP_BUCKET_NAME;
@@ -21,10 +21,18 @@ pub(super) fn address_in_kind_network(nodes: &[Node]) -> Option<IpAddr> {
     node.spec.as_ref()?.provider_id.as_ref().filter(|it| it.starts_with("kind://"))?;
     let mut addresses = node.status.as_ref()?.addresses.iter().flatten();
     let theirs = addresses.find(|it| it.type_ == "InternalIP")?.address.parse().ok()?;
-    let own = local_source_address(theirs)?;
-    // Docker gives its bridge an address in the containers' /16 network.
-    matches!((own, theirs), (IpAddr::V4(own), IpAddr::V4(theirs)) if own.octets()[..2] == theirs.octets()[..2])
-        .then_some(own)
+    let routes = fs::read_to_string("/proc/net/route").ok()?;
+    local_source_address(IpAddr::V4(theirs)).filter(|_| is_on_docker_bridge(&routes, theirs))
+}
+
+/// Whether the kernel's routing table sends packets for `address` straight to a bridge that Docker has created.
+fn is_on_docker_bridge(routes: &str, address: Ipv4Addr) -> bool {
+    let address = u32::from_ne_bytes(address.octets());
+    routes.lines().filter(|it| it.starts_with("br-")).any(|route| {
+        let field = |index| u32::from_str_radix(route.split_whitespace().nth(index)?, 16).ok();
+        let (network, gateway, mask) = (field(1), field(2), field(7));
+        gateway == Some(0) && mask.is_some_and(|mask| mask != 0 && network == Some(address & mask))
+    })
 }
 
 /// Serves an empty bucket on a free port of `address`, until `tasks` is dropped.
@@ -39,21 +47,17 @@ pub(super) async fn serve(
     Ok((s3, address))
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_endian = "little"))]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
-    fn only_a_kind_cluster_gets_the_server() {
-        let address = |provider: &str| {
-            let addresses = json!([{"type": "InternalIP", "address": "127.0.0.2"}]);
-            let node =
-                json!({"spec": {"providerID": provider}, "status": {"addresses": addresses}});
-            address_in_kind_network(&[serde_json::from_value(node).expect("a node")])
-        };
-        assert!(address("kind://docker/etcd/etcd-worker").is_some_and(|it| it.is_loopback()));
-        assert_eq!(address("aws:///eu-west-1a/i-0"), None);
+    fn only_a_node_on_a_docker_bridge_gets_the_server() {
+        let node = Ipv4Addr::new(172, 18, 0, 2);
+        let reaches =
+            |route: &str| is_on_docker_bridge(&format!("{route} 0001 0 0 0 0000FFFF"), node);
+        assert!(reaches("br-48e77470f995 000012AC 00000000"));
+        assert!(!reaches("eth0 000012AC 00000000"), "a LAN with the same addresses");
+        assert!(!reaches("br-48e77470f995 000013AC 00000000"), "another network");
     }
 }

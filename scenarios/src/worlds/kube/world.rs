@@ -284,6 +284,7 @@ impl World for KubeWorld {
             for (_, from, to) in directions.filter(|(is_cut, ..)| *is_cut) {
                 let mut env = self.shared_env();
                 env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
+                env.push(("NODE", fault.victim.node.clone()));
                 self.commands.run(HostFaultCommand::Cut, &env).await?;
             }
         }

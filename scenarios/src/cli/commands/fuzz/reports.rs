@@ -81,7 +81,7 @@ impl FuzzCampaign<'_> {
         self.write_junit_report()?;
         self.save_shard_result()?;
         let shown = self.to_campaign_result();
-        let inactive_checks = self.generator.abilities.checks_that_are_always_inactive();
+        let inactive_checks = self.generator.abilities.inactive_checks_of_campaign();
         if self.options.json {
             let mut document = show::render_json(&shown);
             document["inactive_checks"] = inactive_checks.into();

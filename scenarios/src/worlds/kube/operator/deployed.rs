@@ -40,7 +40,7 @@ pub(crate) struct DeployedOperator {
     initial_pods: Vec<String>,
     /// The original replica counts of Deployments that were scaled to 0, by `namespace/name`.
     original_replicas: Mutex<BTreeMap<String, i32>>,
-    /// Container restart counts at the start of the run, by pod UID. Pods created later count from 0.
+    /// Container restart counts at the start of the run, plus reboots, by pod UID. Pods created later count from 0.
     restarts: Mutex<BTreeMap<String, i32>>,
     /// The restart counts of pods when a fault powered off their node, by pod UID. Their status stays the same for a while.
     powered_off: Mutex<BTreeMap<String, i32>>,
@@ -178,13 +178,15 @@ impl DeployedOperator {
 
     /// Whether node faults have left no replica running, or did so too recently for one to hold the Lease.
     pub(super) fn is_powered_off(&self) -> bool {
-        let powered_off = self.powered_off.lock();
-        let is_running = |pod: &Pod| {
-            container_statuses(pod).any(|it| it.ready)
-                && powered_off.get(&uid(pod)).is_none_or(|before| restart_count(pod) > *before)
-        };
+        let (pods, mut powered_off) = (self.pods.state(), self.powered_off.lock());
+        let is_ready = |pod: &Pod| container_statuses(pod).any(|it| it.ready);
+        powered_off.retain(|id, before| {
+            let mut same = pods.iter().filter(|pod| uid(pod) == *id);
+            same.any(|pod| !is_ready(pod) || restart_count(pod) == *before)
+        });
+        let is_running = |pod: &Pod| is_ready(pod) && !powered_off.contains_key(&uid(pod));
         let mut last_seen = self.last_seen_powered_off.lock();
-        if !powered_off.is_empty() && !self.pods.state().iter().any(|pod| is_running(pod)) {
+        if !powered_off.is_empty() && !pods.iter().any(|pod| is_running(pod)) {
             *last_seen = Some(Instant::now());
         }
         last_seen.is_some_and(|at| at.elapsed() < LEASE_TAKEOVER_TIMEOUT)
@@ -193,8 +195,11 @@ impl DeployedOperator {
     pub(super) fn crash_reason(&self) -> Option<String> {
         let mut known = self.restarts.lock();
         self.pods.state().iter().find_map(|pod| {
-            let before = *known.entry(uid(pod)).or_default();
-            (restart_count(pod) > before && !was_stopped_with_its_node(pod)).then(|| {
+            let accepted = known.entry(uid(pod)).or_default();
+            if restart_count(pod) == *accepted + 1 && was_stopped_with_its_node(pod) {
+                *accepted += 1;
+            }
+            (restart_count(pod) > *accepted).then(|| {
                 let (name, why) = (namespaced_name(pod), describe_last_termination(pod));
                 format!("the operator's pod {name} was restarted{why}")
             })
