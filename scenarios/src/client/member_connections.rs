@@ -36,9 +36,8 @@ struct VoterPod {
 }
 
 impl MemberConnections {
-    pub(super) fn new(endpoint: Arc<EtcdEndpointConnector>, is_watching: bool) -> Self {
-        let state = Mutex::new(State { is_watching, ..State::default() });
-        Self { endpoint, state, findings: Arc::default() }
+    pub(super) fn new(endpoint: Arc<EtcdEndpointConnector>) -> Self {
+        Self { endpoint, state: Mutex::default(), findings: Arc::default() }
     }
 
     pub(crate) fn watch_every_member(&self) {

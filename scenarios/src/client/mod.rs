@@ -116,10 +116,8 @@ impl User {
     pub async fn new(world: Arc<dyn World>, namespace: &str) -> Result<Self, WorldOperationError> {
         let found = inventory::list_objects(&*world, namespace).await?;
         let endpoint = Arc::new(EtcdEndpointConnector::new(world.clone(), namespace));
-        // The watchers test etcd and not the operator, so a simulation pays for them only on request.
-        let is_etcd_real = world.pods().is_none();
         Ok(Self {
-            member_connections: Arc::new(MemberConnections::new(endpoint.clone(), is_etcd_real)),
+            member_connections: Arc::new(MemberConnections::new(endpoint.clone())),
             compacting_client: Mutex::default(),
             namespace: namespace.to_owned(),
             image: None,

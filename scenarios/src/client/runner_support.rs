@@ -103,6 +103,10 @@ impl User {
     }
 
     pub(crate) fn start_traffic(&self, rates: TrafficRates) -> Traffic {
+        // The watchers test etcd and not the operator, so a simulation pays for them only on request.
+        if self.world.pods().is_none() {
+            self.member_connections.watch_every_member();
+        }
         let connector: Arc<dyn Connector> = self.member_connections.clone();
         Traffic::start(rates, &connector, self.world.clock(), |task| self.world.spawn(task))
     }

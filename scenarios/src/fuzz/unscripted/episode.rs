@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn an_episode_is_valid_and_restores_the_spec() {
         let text = "unscripted\ncluster demo: size 4, version 3.5.23\nthe quota follows the volumes\n\
-                    step \"create\"\ncreate the cluster";
+                    traffic: 1 puts and 1 reads per second over 8 keys\nstep \"create\"\ncreate the cluster";
         let created = parse(text).expect("a scenario");
         let original = created.cluster.to_etcd_cluster_spec();
         let mut edits = 0;

@@ -13,7 +13,7 @@ const MIN_COMPACTION_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) static WATCH_EVERY_MEMBER: ActionDefinition = ActionDefinition {
     words: "watch every member",
     meaning: "from now on, a client watches each voter and checks the order of its events. On real \
-              etcd, these clients always run",
+              etcd, any traffic starts these clients",
     act: |user, _, _| {
         user.member_connections.watch_every_member();
         Box::pin(async { Ok(()) })
