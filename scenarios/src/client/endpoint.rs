@@ -120,6 +120,13 @@ impl EtcdEndpointConnector {
         Some(self.with_login(self.dialer.without_cache().dial(&endpoint, address, CLIENT_PORT)))
     }
 
+    /// Connects without TLS, although the status reports it. `None` if it does not.
+    pub(super) fn dial_member_without_tls(&self, address: &str) -> Option<DialFuture> {
+        let endpoint = self.reported.lock().clone().filter(|it| it.secret.is_some())?;
+        let endpoint = ClientEndpoint { secret: None, ..endpoint };
+        Some(self.with_login(self.dialer.dial(&endpoint, address, CLIENT_PORT)))
+    }
+
     pub(super) fn dial_external_member(&self, address: &str) -> DialFuture {
         let Some(endpoint) = self.external.lock().clone() else { return self.dial_member(address) };
         self.with_login(self.external_dialer.dial(&endpoint, address, CLIENT_PORT))

@@ -90,10 +90,15 @@ async fn query_member_status(
     let connections: Vec<DialFuture> = match cached_client {
         Some(client) => vec![Box::pin(async { Ok(client) })],
         None if pod.starts_with(EXTERNAL_ETCD_NAME) => vec![endpoint.dial_external_member(address)],
-        // After its CA was replaced, a member accepts only the old client certificate or only the new one.
+        // After its CA was replaced, a member accepts only the old client certificate or only the new one. While
+        // TLS is being turned off, the status still reports it after the first members have restarted without it.
         None => {
             let current = endpoint.dial_member_with_current_secret(address);
-            [endpoint.dial_member(address)].into_iter().chain(current).collect()
+            [endpoint.dial_member(address)]
+                .into_iter()
+                .chain(current)
+                .chain(endpoint.dial_member_without_tls(address))
+                .collect()
         }
     };
     let attempts = connections.into_iter().map(|it| Box::pin(request_status(it)));
