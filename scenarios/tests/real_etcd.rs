@@ -115,7 +115,8 @@ fn detects_removal_before_the_replacement_is_added() {
 
 #[test]
 fn detects_removal_of_a_member_to_grow_its_volume() {
-    assert_violates("remove-to-grow", COPIES_ARE_KEPT, "grow volumes to 2 GiB\nwait 20s");
+    // etcd rejects a removal until the members have been connected for five seconds.
+    assert_violates("remove-to-grow", COPIES_ARE_KEPT, "wait 6s\ngrow volumes to 2 GiB\nwait 20s");
 }
 
 #[test]
@@ -128,7 +129,7 @@ fn detects_cluster_recreated_without_its_data() {
     assert_violates(
         "made-anew",
         "no empty cluster takes the place of one with data",
-        "limit memory to 512 MiB\nwait 20s",
+        "wait 3s\nlimit memory to 512 MiB\nwait 5s\nexpect 3 members within 2m",
     );
 }
 
