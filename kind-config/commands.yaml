@@ -35,8 +35,12 @@ corrupt: >-
   "${VOLUME_PATH:?}" -name '*.wal'
   -exec sh -c 'for log; do dd if=/dev/zero of="$log" bs=1 seek=40 count=4 conv=notrunc || exit; done' sh {} +
 
-node-off: docker stop --time 0 "$NODE"
-node-on: docker start "$NODE"
+# Docker gives a container the lowest free address, so nodes that are off together could swap theirs. An idle container
+# holds each address in the meantime.
+node-off: >-
+  docker stop --time 0 "$NODE" && { docker inspect "$NODE-off" ||
+  docker run --detach --name "$NODE-off" --network kind --entrypoint sleep "$(docker inspect -f '{{.Image}}' "$NODE")" infinity; }
+node-on: docker rm --force "$NODE-off"; docker start "$NODE"
 kubelet-down: >-
   docker exec "$NODE" systemctl stop kubelet || [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ]
 kubelet-up: >-
