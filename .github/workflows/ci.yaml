@@ -109,8 +109,9 @@ jobs:
             -p simulator -p simulator-etcd -p simulator-kubernetes -p simulator-net
 
   kind:
+    needs: build
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
@@ -122,6 +123,12 @@ jobs:
           kubectl scale etcdcluster demo --replicas 3
           kubectl wait etcdcluster/demo --for=jsonpath='{.status.readyReplicas}'=3 --timeout=180s
           kubectl delete etcdcluster demo
+      - uses: actions/download-artifact@v8
+        with: {name: program, path: bin}
+      - name: Run fault scenarios against the deployed operator
+        run: |
+          chmod +x bin/scenarios
+          bin/scenarios run cut-off-while-growing data-lost-with-its-pod killed-while-tls-goes --world kube --commands kind-config/commands.yaml
       - name: Install with the Helm chart and create a cluster
         run: |
           kubectl delete -k kind-config

@@ -92,9 +92,57 @@ jobs:
         if: ${{ !cancelled() }}
         env: {SEED: "${{ needs.build.outputs.seed }}"}
         run: target/release/scenarios fuzz --world process ${{ matrix.versions }} --seed "$SEED" --for 45m --jobs 4 --keep-going --html --out report/found
+      - name: Compare the simulated etcd with this one
+        if: ${{ !cancelled() && !startsWith(matrix.etcd, '3.7') }} # the suite compares 3.5 and 3.6
+        env: {REAL: "1", SCRIPTS: "200", WORKERS: "8", SEED: "${{ needs.build.outputs.seed }}"}
+        run: SEED=$((SEED / 1000000)) cargo test --locked --workspace --test etcd # the suite takes a 32-bit seed
       - if: failure()
         uses: actions/upload-artifact@v7
         with: {name: "real-etcd-${{ matrix.etcd }}", path: report}
+
+  real-kubernetes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/rust
+      - uses: Swatinem/rust-cache@v2
+      - uses: ./.github/actions/test-tools
+      - name: Download the control plane
+        run: |
+          for program in kube-apiserver kube-controller-manager; do
+            curl -fsSL -o "$RUNNER_TEMP/tools/$program" "https://dl.k8s.io/release/v1.34.4/bin/linux/amd64/$program"
+            chmod +x "$RUNNER_TEMP/tools/$program"
+          done
+      - name: Compare the simulated Kubernetes with it
+        run: REAL=1 KUBEBUILDER_ASSETS="$RUNNER_TEMP/tools" cargo test --locked --workspace --test kubernetes
+
+  kind:
+    name: kind (${{ matrix.name }})
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      matrix:
+        include:
+          - {name: fuzz, command: fuzz --for 90m --keep-going --html}
+          - {name: soak, command: soak --hours 1 --episode 2m --report-every 10m}
+      fail-fast: false
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/rust
+      - uses: Swatinem/rust-cache@v2
+      - uses: helm/kind-action@v1
+        with: {install_only: true}
+      - uses: actions/download-artifact@v8
+        with: {name: program, path: bin}
+      - run: chmod +x bin/scenarios && kind-config/up && kubectl delete etcdcluster demo
+      - env: {SEED: "${{ needs.build.outputs.seed }}"}
+        run: bin/scenarios ${{ matrix.command }} --world kube --commands kind-config/commands.yaml --seed "$SEED" --out report
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@v7
+        with: {name: "kind-${{ matrix.name }}", path: report}
+
   porcupine:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
