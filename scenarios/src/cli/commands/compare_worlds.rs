@@ -5,12 +5,7 @@
 //!
 //! Invariant: a rerun replaces only a pass, an undecided run or a timing failure.
 
-use std::{
-    collections::BTreeMap,
-    panic::{AssertUnwindSafe, catch_unwind},
-    path::Path,
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::Path, thread, time::Duration};
 
 use super::{
     CommandResult, path_that_avoids_overwriting,
@@ -28,7 +23,7 @@ use crate::{
     worlds::sim,
 };
 
-const SIMULATED_SEEDS: u64 = 20;
+const MAX_SIMULATED_SEEDS: u64 = 20;
 
 const MAX_RERUNS: usize = 2;
 
@@ -38,14 +33,17 @@ pub(super) fn run_and_compare(
     reporter: &mut dyn RunReporter,
 ) -> CommandResult<FinishedRun> {
     let scenario = setup.scenario_to_run(planned.entry)?.0;
-    let seeds = (0..SIMULATED_SEEDS).map(|it| planned.seed.wrapping_add(it));
-    let simulated: Vec<_> = seeds.map(|seed| simulate(&scenario, seed, planned)).collect();
-    let mut earlier = Vec::new();
-    let mut ran = run_once(setup, planned, reporter)?;
-    while earlier.len() < MAX_RERUNS && needs_rerun(&ran.behavior, &simulated) {
+    let seeds = (0..MAX_SIMULATED_SEEDS).map(|it| planned.seed.wrapping_add(it));
+    let mut simulations = seeds.map(|seed| simulate(&scenario, seed, planned));
+    let (mut simulated, mut earlier) = (Vec::new(), Vec::new());
+    let mut ran = loop {
+        let ran = run_once(setup, planned, reporter)?;
+        simulate_until_explained(&ran.behavior, &mut simulations, &mut simulated);
+        if earlier.len() == MAX_RERUNS || !needs_rerun(&ran.behavior, &simulated) {
+            break ran;
+        }
         earlier.push(ran.behavior);
-        ran = run_once(setup, planned, reporter)?;
-    }
+    };
     let mut comparison = compare(&ran.behavior, &earlier, &simulated);
     if ran.report.verdict != Verdict::Undecided && !ran.behavior.has_outcome_among(&simulated) {
         comparison.divergence = Some(save_divergence(setup, planned, &scenario, &comparison)?);
@@ -58,15 +56,38 @@ pub(super) fn run_and_compare(
     Ok(ran)
 }
 
+/// Adds `simulations` to `simulated` until they have the outcome of `real` and all its sightings. Further seeds could
+/// not change the result of the comparison.
+fn simulate_until_explained(
+    real: &RunBehavior,
+    simulations: &mut impl Iterator<Item = RunBehavior>,
+    simulated: &mut Vec<RunBehavior>,
+) {
+    while !real.has_outcome_among(simulated) || real.sightings_not_in(simulated).next().is_some() {
+        let Some(run) = simulations.next() else { return };
+        simulated.push(run);
+    }
+}
+
 fn simulate(scenario: &Scenario, seed: u64, planned: &PlannedRun<'_>) -> RunBehavior {
     let request =
         RunRequest { planted: planned.planted, ..RunRequest::new(scenario.clone(), seed) };
     let mut behavior = RunBehavior::default();
-    let run = || sim::run(&request, &mut |event| behavior.record_event(&event));
-    let ran = catch_unwind(AssertUnwindSafe(run)).ok().and_then(Result::ok);
+    let run = || {
+        lower_priority_of_thread();
+        sim::run(&request, &mut |event| behavior.record_event(&event))
+    };
+    let ran = thread::scope(|scope| scope.spawn(run).join()).ok().and_then(Result::ok);
     let ran = ran.unwrap_or_else(|| RunOutcomeWithTrace::from_crash(String::new(), Duration::ZERO));
     behavior.record_outcome(scenario, &ran.outcome);
     behavior
+}
+
+/// A simulation keeps a core busy, which would make the real runs of other jobs miss their timeouts.
+#[expect(unsafe_code, reason = "neither the standard library nor nix wraps nice")]
+fn lower_priority_of_thread() {
+    // SAFETY: `nice` takes no pointer. On Linux, it affects only the calling thread.
+    unsafe { libc::nice(19) };
 }
 
 fn needs_rerun(real: &RunBehavior, simulated: &[RunBehavior]) -> bool {
@@ -83,8 +104,7 @@ fn compare(
         *simulated_outcomes.entry(run.describe_outcome()).or_default() += 1;
     }
     let real = || earlier.iter().chain([last]);
-    let only_real = real().flat_map(|it| &it.sightings);
-    let only_real = only_real.filter(|it| !simulated.iter().any(|run| run.sightings.contains(*it)));
+    let only_real = real().flat_map(|it| it.sightings_not_in(simulated));
     WorldComparison {
         real_outcomes: real().map(RunBehavior::describe_outcome).collect(),
         replaced_failures: earlier.iter().filter_map(|it| it.reason.clone()).collect(),
@@ -141,6 +161,21 @@ mod tests {
         let late = behavior_of(|it| (it.verdict, it.is_timing_failure) = (Verdict::Liveness, true));
         assert!(needs_rerun(&late, &simulated));
         assert!(needs_rerun(&simulated[0], &[late]));
+    }
+
+    #[test]
+    fn simulation_stops_once_the_outcome_and_every_sighting_have_occurred() {
+        let count_simulations = |real: RunBehavior| {
+            let errors: [&[&str]; 4] = [&[], &["a"], &["b"], &[]];
+            let mut simulations = errors.into_iter().map(|it| behavior(Verdict::Pass, it));
+            let mut simulated = Vec::new();
+            simulate_until_explained(&real, &mut simulations, &mut simulated);
+            simulated.len()
+        };
+        assert_eq!(count_simulations(behavior(Verdict::Pass, &[])), 1);
+        assert_eq!(count_simulations(behavior(Verdict::Pass, &["a", "b"])), 3);
+        assert_eq!(count_simulations(behavior(Verdict::Pass, &["c"])), 4);
+        assert_eq!(count_simulations(behavior(Verdict::Safety, &[])), 4);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What a run did, reduced to what does not depend on timing, so that runs in different worlds can be compared.
+//! The parts of a run that do not depend on timing, so that runs in different worlds can be compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::{
 pub(crate) struct RunBehavior {
     outcome: ComparableOutcome,
     /// The planner rules, waiting reasons and etcd errors that occurred.
-    pub(crate) sightings: BTreeSet<String>,
+    sightings: BTreeSet<String>,
     /// Why the run did not pass.
     pub(crate) reason: Option<String>,
     /// Whether the run found a problem that other timing would not excuse.
@@ -61,6 +61,13 @@ impl RunBehavior {
 
     pub(crate) fn has_outcome_among(&self, others: &[Self]) -> bool {
         others.iter().any(|it| it.outcome == self.outcome)
+    }
+
+    pub(crate) fn sightings_not_in<'a>(
+        &'a self,
+        others: &'a [Self],
+    ) -> impl Iterator<Item = &'a String> {
+        self.sightings.iter().filter(|it| !others.iter().any(|run| run.sightings.contains(*it)))
     }
 
     /// Returns, for example, `pass, voters=3, learners=0, Available=True`.
