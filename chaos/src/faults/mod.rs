@@ -60,7 +60,7 @@ pub struct FaultDefinition {
     /// The fault's help text, which says what the fault does and which real-world event it simulates.
     pub cause: &'static str,
     pub place: FaultLocation,
-    /// What the environment must be able to do to inject the fault.
+    /// The abilities that the environment needs to inject the fault.
     pub needs: &'static [Ability],
     /// The probability that a generated scenario enables this kind of fault. Use a low value for a fault that hides the
     /// effects of other faults.

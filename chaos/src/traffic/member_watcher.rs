@@ -32,7 +32,7 @@ const REVISIONS_PER_PROGRESS_REQUEST: i64 = 8;
 /// A revision that no run reaches, so a watch from it must stay silent (etcd #20221).
 const FUTURE_REVISION: i64 = 1 << 60;
 
-/// What the watchers of a run have found so far.
+/// The findings of a run's watchers so far.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct MemberWatchFindings {

@@ -3,6 +3,7 @@
 //! Each poll also runs all safety checks. Every run ends with a verdict.
 
 mod adapter_notes;
+mod clients;
 mod data;
 mod expect;
 mod faults;
@@ -23,9 +24,9 @@ use std::{
 
 use chaos::{
     Observation, Violation,
-    history::{History, HistorySummary},
+    history::HistorySummary,
     invariants::{Invariant, InvariantMonitor},
-    traffic::{Traffic, TrafficRates, Watcher},
+    traffic::{Traffic, Watcher},
     world::{ApiAndEtcdCallCounts, WorldOperationError},
 };
 
@@ -40,7 +41,7 @@ use crate::{
         run::{ClusterSnapshot, DiagramMarker, DiagramMarkerKind, RunRequest, SoakConfig},
     },
     scenario::{
-        self, Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
+        Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
         actions::EffectOnClusterData::{
             Begins, BeginsAgain, Ends, GoesBack, Moves, Returns, Stays,
         },
@@ -353,36 +354,6 @@ impl ScenarioRun<'_> {
         self.last_resize = before.map(|before| (self.user.elapsed(), before.wanted));
     }
 
-    /// Starts a client that keeps an etcd watch open across restores, if the scenario has traffic and a restore.
-    fn start_key_watcher(&mut self) {
-        let instructions = self.scenario.instructions();
-        let mut effects = instructions.filter_map(|instruction| match instruction {
-            Instruction::Do(Action::User(action)) => Some(action.row.data),
-            _ => None,
-        });
-        let is_restored = effects.any(|it| matches!(it, Returns | GoesBack));
-        let watches = is_restored && self.scenario.traffic.is_some();
-        self.watcher = watches.then(|| self.user.start_key_watcher());
-    }
-
-    /// Starts the test clients, if the scenario has traffic. `history` identifies their request log.
-    fn start_traffic(&mut self, history: u32) {
-        self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
-            let per = self.traffic_rate_period;
-            self.user.start_traffic(TrafficRates { puts, reads, per, keys, history })
-        });
-        if let Some(traffic) = &self.traffic {
-            traffic.history().after = self.highest_revision;
-            traffic.set_allowed_key_removals(self.ended_histories.removals);
-        }
-    }
-
-    /// Starts the test clients with an empty request log, so that the checks assume nothing about earlier writes.
-    fn start_traffic_with_empty_history(&mut self) {
-        self.history_number += 1;
-        self.start_traffic(self.history_number);
-    }
-
     async fn observe_and_check_invariants(&mut self) -> StepResult {
         if let Some(reason) = self.user.world.crashed() {
             self.handle_operator_exit(reason)?;
@@ -472,22 +443,6 @@ impl ScenarioRun<'_> {
         let entry = TimelineEntry { at, what, kind };
         self.timeline.push(entry.clone());
         (self.emit)(RunEvent::Happened(entry));
-    }
-
-    async fn stop_traffic(&mut self) {
-        let Some(mut traffic) = self.traffic.take() else { return };
-        traffic.stop().await;
-        let history = traffic.history();
-        self.check_finished_history(&history);
-        self.highest_revision = history.highest_revision();
-        let summary = history.summary(self.user.elapsed());
-        self.longest_stall_ms = self.longest_stall_ms.max(summary.longest_stall_ms);
-        self.summary = self.summary.merge(summary);
-    }
-
-    /// Returns a copy of the clients' request log, so that they can keep running while the copy is checked.
-    fn clone_history(&self) -> History {
-        self.traffic.as_ref().map(|traffic| traffic.history().clone()).unwrap_or_default()
     }
 
     fn violations(&self) -> Vec<Violation> {

@@ -193,7 +193,7 @@ impl UserAction {
 }
 
 impl Expectation {
-    /// What every oracle needs is [`UNSCRIPTED_NEED`], because only an unscripted scenario has oracles.
+    /// Every oracle needs [`UNSCRIPTED_NEED`], because only an unscripted scenario has oracles.
     fn needs(&self) -> Vec<Ability> {
         match self {
             Self::Oracle { oracle: Oracle::EditHasEffect(patch), .. } => spec_needs(patch.value()),

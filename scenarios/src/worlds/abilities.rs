@@ -1,4 +1,4 @@
-//! What each `--world` can do, and what follows for a scenario: whether it can run, and which checks are off.
+//! The abilities of each `--world`. They decide whether a scenario can run, and which checks are off.
 //!
 //! Invariant: a scenario that needs a missing ability does not start, so that the lack never looks like a bug.
 
@@ -19,7 +19,7 @@ use crate::{
     scenario::{EtcdVersion, Expectation, Instruction, Scenario},
 };
 
-/// What a simulated Kubernetes can do, whether its pods are simulated or real.
+/// The abilities of a simulated Kubernetes, whether its pods are simulated or real.
 const OF_SIMULATED_KUBERNETES: [Ability; 21] = [
     KillMember,
     OomKill,

@@ -8,6 +8,7 @@ mod abilities;
 mod environment;
 mod in_process_operator;
 pub mod kube;
+mod links;
 mod overload;
 mod planted_bug;
 #[cfg(target_os = "linux")]
@@ -110,11 +111,16 @@ fn world_setup_error(operation: &str, cause: impl Display) -> WorldSetupError {
     WorldSetupError(format!("failed to {operation}: {cause}"))
 }
 
-fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldSetupError> {
+fn block_on<T>(
+    setup: impl Future<Output = Result<T, WorldSetupError>>,
+) -> Result<T, WorldSetupError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| world_setup_error("start the async runtime", error))?;
+    runtime.map_err(|error| world_setup_error("start the async runtime", error))?.block_on(setup)
+}
+
+fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldSetupError> {
     // Fail early if no cluster is configured or reachable.
-    drop(runtime.block_on(KubeConnection::open(options))?);
+    block_on(async { KubeConnection::open(options).await.map(drop) })?;
     let commands = host_commands(options)?;
     let options = kube::connection::with_current_context(options);
     Ok(WorldSetupOutcome::Here(PreparedWorld::Kube { options, commands }))

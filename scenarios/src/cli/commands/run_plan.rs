@@ -50,7 +50,7 @@ pub(super) fn resolve_planted_bug(
         .or(named.map_err(|why| bad_input_error(format!("{}: {why}", entry.name)))?))
 }
 
-/// What all runs of one command share.
+/// The settings that all runs of one command share.
 pub(super) struct RunSetup<'a> {
     pub(super) options: &'a RunArgs,
     pub(super) world: PreparedWorld,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::markup::escape_markup;
+use super::markup::{escape_markup, render_page_start};
 use crate::report::card::{
     offered::describe_unsupported_line,
     score::{ScoreCard, ScoreCardFailureCategory, ScoredRun},
@@ -83,10 +83,9 @@ pub fn render_html(cards: &[ScoreCard], setup_description: &str) -> String {
         .iter()
         .map(|story| row(story, &|card| render_scenario_result_cell(card, story)))
         .collect();
+    let start = render_page_start("Score cards", PAGE_CSS);
     format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
-         name=\"viewport\" content=\"width=device-width\">\n<title>Score \
-         cards</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>Score \
+        "{start}<h1>Score \
          cards</h1>\n<p>{}</p>\n<table><thead>{head}</thead>\n{sums}</table>\n<h2>Scenarios</h2>\n<table><thead>{head}</thead>\n{scenarios}</table>\n</body>\n</html>\n",
         escape_markup(setup_description)
     )

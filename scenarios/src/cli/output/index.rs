@@ -4,7 +4,7 @@
 use super::{
     campaign::{CampaignResult, findings},
     format_elapsed,
-    markup::escape_markup,
+    markup::{escape_markup, render_page_start},
 };
 use crate::report::{Report, Verdict};
 
@@ -50,11 +50,9 @@ pub(crate) fn render_campaign_html(
 /// Renders the start of the page, up to the first table row.
 fn render_header(title: &str, passed: bool) -> String {
     let (class, verdict) = if passed { ("pass", "PASS") } else { ("fail", "FAILED") };
+    let start = render_page_start(title, PAGE_CSS);
     format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
-         <style>{PAGE_CSS}</style>\n</head>\n<body>\n\
-         <h1>{title} <span class=\"{class}\">{verdict}</span></h1>\n<table>\n"
+        "{start}<h1>{title} <span class=\"{class}\">{verdict}</span></h1>\n<table>\n"
     )
 }
 

@@ -54,7 +54,7 @@ pub struct ActionDefinition {
     /// When the action is invalid at this point. The message says why and how to fix it.
     pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
     pub data: EffectOnClusterData,
-    /// What the environment must be able to do, besides what the action's version or YAML needs.
+    /// The abilities that the action needs, besides those that its version or YAML needs.
     pub needs: &'static [Ability],
     /// Whether the action directly edits an object that the operator created, such as the StatefulSet.
     ///

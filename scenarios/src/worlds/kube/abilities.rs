@@ -12,7 +12,7 @@ use super::{
     host_commands::{ConfiguredHostShellCommands, HostFaultCommand, HostFaultCommand::*},
     kube_setup_error, s3,
 };
-use crate::worlds::world_setup_error;
+use crate::worlds::block_on;
 
 /// The commands of the `--commands` file that give each ability.
 const COMMANDS: [(Ability, &[HostFaultCommand]); 8] = [
@@ -58,9 +58,7 @@ pub(in crate::worlds) fn of_options(
 pub(in crate::worlds) fn of_cluster(
     options: &KubeOptions,
 ) -> Result<Vec<Ability>, WorldSetupError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| world_setup_error("start the async runtime", error))?;
-    runtime.block_on(async {
+    block_on(async {
         let (kube, all) = (KubeConnection::open(options).await?.kube, ListParams::default());
         let nodes = list_nodes(&kube).await?;
         let classes = Api::<StorageClass>::all(kube.clone()).list(&all).await.map(|it| it.items);

@@ -23,7 +23,7 @@ mod options;
 pub(crate) mod pod_dialer;
 mod port_forward;
 pub(super) mod run;
-pub(crate) mod s3;
+mod s3;
 mod sampler;
 mod world;
 

@@ -38,6 +38,7 @@ use super::{
     pod_dialer::PodDialer,
     sampler::ClusterStatusSampler,
 };
+use crate::worlds::links::affected_links;
 
 /// How long the test retries its own Kubernetes requests before it fails the run.
 const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -116,7 +117,6 @@ impl KubeWorld {
         let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
         peers.extend(self.operator.pod_ips());
         peers.extend(local_source_address(member_ip));
-        peers.retain(|other| *other != member_ip);
         peers.sort_unstable();
         peers.dedup();
         peers
@@ -264,29 +264,26 @@ impl World for KubeWorld {
 
     /// Partitions the fault's target pod, like a failed overlay network. Probes from the pod's own node still pass.
     async fn disturb(&self, fault: &ActiveFault, packets: NetworkFault) -> WorldResult {
-        let NetworkFault::Lost { to, from } = packets else { return Err(unsupported_error("")) };
+        if packets == NetworkFault::Late {
+            return Err(unsupported_error(""));
+        }
         self.commands.check_command_is_defined(HostFaultCommand::Cut)?;
         let addresses = self.dialer.pod_uids_and_ips();
-        let own = addresses.iter().find(|(uid, _)| *uid == fault.victim.uid);
-        let own = own.map(|(_, address)| *address).ok_or_else(|| {
+        let address_of = |uid: &str| addresses.iter().find(|it| it.0 == uid).map(|it| it.1);
+        let own = address_of(&fault.victim.uid).ok_or_else(|| {
             let pod = &fault.victim.pod;
             WorldOperationError::Etcd(format!(
                 "cannot partition pod {pod}, because the pod has no IP address"
             ))
         })?;
         self.register_undo_command(fault, HostFaultCommand::Heal, self.shared_env())?;
-        for other in self.ips_to_block_for_partition(own) {
-            let has_address = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
-            if fault.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
-                continue;
-            }
-            let directions = [(to, other, own), (from, own, other)].into_iter();
-            for (_, from, to) in directions.filter(|(is_cut, ..)| *is_cut) {
-                let mut env = self.shared_env();
-                env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
-                env.push(("NODE", fault.victim.node.clone()));
-                self.commands.run(HostFaultCommand::Cut, &env).await?;
-            }
+        let named_peer = fault.victim.peer.as_ref().map(|peer| address_of(&peer.uid));
+        let peers = (self.ips_to_block_for_partition(own), &[][..]);
+        for (from, to) in affected_links(own, peers, named_peer, packets) {
+            let mut env = self.shared_env();
+            env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
+            env.push(("NODE", fault.victim.node.clone()));
+            self.commands.run(HostFaultCommand::Cut, &env).await?;
         }
         Ok(())
     }

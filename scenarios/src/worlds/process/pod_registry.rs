@@ -32,12 +32,12 @@ pub(super) struct PodRegistry {
     next_pod: u64,
     next_container: u64,
     pub(super) is_registry_down: bool,
-    pub(super) damage: VolumeDamage,
+    pub(super) damage: HiddenVolumeDamage,
 }
 
-/// What faults have done to the volumes of a run, and the files do not show.
+/// The effects of faults on the volumes of a run that their files do not show.
 #[derive(Default)]
-pub(super) struct VolumeDamage {
+pub(super) struct HiddenVolumeDamage {
     /// The commit index of each data directory before its volume was rolled back.
     pub(super) commit_before_rollback: BTreeMap<PathBuf, u64>,
     /// Whether any bit was flipped. Until then, no database needs to be searched.
@@ -54,7 +54,7 @@ impl PodRegistry {
             next_pod: 0,
             next_container: 0,
             is_registry_down: false,
-            damage: VolumeDamage::default(),
+            damage: HiddenVolumeDamage::default(),
         }
     }
 

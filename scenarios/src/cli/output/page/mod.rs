@@ -14,7 +14,7 @@ mod writes;
 
 use std::time::Duration;
 
-use super::{format_elapsed, format_seconds, markup::escape_markup};
+use super::{format_elapsed, format_seconds, markup::{escape_markup, render_page_start}};
 use crate::{
     report::{RUN_TIME_AFTER_VIOLATION, Report, Verdict},
     scenario::Scenario,
@@ -29,13 +29,11 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
     let subject = &report.subject;
     let class = if report.verdict == Verdict::Pass { "pass" } else { "fail" };
     let title = format!("{} · seed {}", subject.scenario, subject.seed);
+    let start = render_page_start(&title, PAGE_CSS);
     let mut html = format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
-         name=\"viewport\" \
-         content=\"width=device-width\">\n<title>{}</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>Scenario {} \
+        "{start}<h1>Scenario {} \
          <span class=\"{class}\">{}</span></h1>\n<p class=\"setting\">test environment: {}, \
          seed {}, etcd {}, {} scenario time</p>\n",
-        escape_markup(&title),
         escape_markup(&subject.scenario),
         report.verdict.to_string().to_uppercase(),
         escape_markup(&subject.world),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     PAGE_CSS,
     canvas::{Canvas, LEFT_MARGIN},
-    escape_markup,
+    escape_markup, render_page_start,
 };
 use crate::report::RunParameters;
 
@@ -59,10 +59,9 @@ pub(crate) fn render_soak_html(
     SoakSamples(samples): &SoakSamples,
 ) -> String {
     let class = if is_pass { "pass" } else { "fail" };
+    let start = render_page_start(&format!("soak · seed {}", subject.seed), PAGE_CSS);
     let mut html = format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
-         name=\"viewport\" content=\"width=device-width\">\n<title>soak · seed {seed}</title>\n\
-         <style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>Soak test <span \
+        "{start}<h1>Soak test <span \
          class=\"{class}\">{}</span></h1>\n<p class=\"setting\">test environment: {}, seed {seed}, \
          etcd {}</p>\n",
         escape_markup(label),

@@ -251,8 +251,7 @@ fn was_stopped_with_its_node(pod: &Pod) -> bool {
 }
 
 fn describe_last_termination(pod: &Pod) -> String {
-    let mut containers = pod.status.iter().flat_map(|it| &it.container_statuses).flatten();
-    let ended = containers.find_map(|it| it.last_state.as_ref()?.terminated.as_ref());
+    let ended = container_statuses(pod).find_map(|it| it.last_state.as_ref()?.terminated.as_ref());
     ended.map_or(String::new(), |ended| {
         let reason = ended.reason.as_deref().unwrap_or("reason unknown");
         format!(". Its container exited with code {} ({reason})", ended.exit_code)
