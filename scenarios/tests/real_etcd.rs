@@ -133,6 +133,16 @@ fn detects_cluster_recreated_without_its_data() {
     );
 }
 
+#[test]
+fn the_database_is_filled_while_a_member_is_unreachable() {
+    assert_passes(
+        "partition the leader for 15s
+         fill the database with 1 MiB
+         heal everything
+         expect 3 members within 2m",
+    );
+}
+
 /// Each file names an etcd bug that it reproduces on older releases, also on some of 3.5.
 #[test]
 fn the_watch_checks_accept_an_etcd_without_the_known_bugs() {

@@ -6,7 +6,7 @@ use chaos::{
     traffic::{Connection, Connector, key_prefix},
     world::{WorldOperationError, WorldResult},
 };
-use etcd_client::{Client, DeleteOptions, Error};
+use etcd_client::{Client, CompactionOptions, DeleteOptions, Error};
 use tokio::{sync::oneshot, time::sleep};
 
 use super::User;
@@ -26,10 +26,7 @@ impl User {
         self.send_etcd_request_with_timeout(async |mut client: Client| {
             let now = client.get(KEY_READ_FOR_REVISION, None).await?;
             let revision = now.header().map_or(0, |header| header.revision());
-            match client.compact(revision, None).await {
-                Err(Error::GRpcStatus(status)) if status.message().contains("compacted") => Ok(()),
-                other => other.map(drop),
-            }
+            compact_unless_compacted(&mut client, revision, None).await
         })
         .await
     }
@@ -57,6 +54,17 @@ impl User {
         let result = tokio::time::timeout(REQUEST_TIMEOUT, request(client)).await;
         let result = result.map_err(|_| failed("the request timed out".to_owned()))?;
         result.map_err(|error| failed(error.to_string()))
+    }
+}
+
+pub(super) async fn compact_unless_compacted(
+    client: &mut Client,
+    revision: i64,
+    options: Option<CompactionOptions>,
+) -> Result<(), Error> {
+    match client.compact(revision, options).await {
+        Err(Error::GRpcStatus(status)) if status.message().contains("compacted") => Ok(()),
+        other => other.map(drop),
     }
 }
 

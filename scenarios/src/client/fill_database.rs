@@ -5,14 +5,11 @@
 
 use std::time::Duration;
 
-use chaos::{
-    traffic::Connector as _,
-    world::{NAMESPACE, WorldOperationError, WorldResult},
-};
+use chaos::world::{NAMESPACE, WorldOperationError, WorldResult};
 use etcd_client::{Client, CompactionOptions, DeleteOptions, Error};
 use tokio::time::{Instant, sleep};
 
-use super::{User, UserResult};
+use super::{User, UserResult, compaction::compact_unless_compacted};
 
 /// The value size of each put: 1 MiB, which is below etcd's request limit of 1.5 MiB.
 const FILLER_VALUE_BYTES: usize = 1 << 20;
@@ -30,14 +27,11 @@ impl User {
         }
         // Each watcher would receive all of the data.
         self.member_connections.suspend_watchers();
-        let mut client =
-            self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request_failed)?;
         for number in 0..mebibytes {
             let key = format!("{FILLER_KEY_PREFIX}{number}");
-            match client.put(key, vec![b'.'; FILLER_VALUE_BYTES], None).await {
-                Ok(_) => {}
-                Err(error) if error.to_string().contains(NO_SPACE_ERROR) => return Ok(()),
-                Err(error) => return Err(WorldOperationError::etcd_request_failed(error)),
+            let has_space = self.retry_etcd_request(async |client| put_filler(client, &key).await);
+            if !has_space.await? {
+                break;
             }
         }
         Ok(())
@@ -47,9 +41,7 @@ impl User {
         if self.try_inflate_simulated_database(cluster, 0).await? {
             return Ok(());
         }
-        let client =
-            self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request_failed)?;
-        delete_and_compact(client).await.map_err(WorldOperationError::etcd_request_failed)
+        self.retry_etcd_request(delete_and_compact).await
     }
 
     /// Makes the simulated database look `bytes` larger, without real writes. Pass 0 to undo this. Retries while no
@@ -73,10 +65,17 @@ impl User {
     }
 }
 
-async fn delete_and_compact(mut client: Client) -> Result<(), Error> {
+/// Returns `false` if the database is full.
+async fn put_filler(client: &mut Client, key: &str) -> Result<bool, Error> {
+    match client.put(key, vec![b'.'; FILLER_VALUE_BYTES], None).await {
+        Err(error) if error.to_string().contains(NO_SPACE_ERROR) => Ok(false),
+        result => result.map(|_| true),
+    }
+}
+
+async fn delete_and_compact(client: &mut Client) -> Result<(), Error> {
     let all = DeleteOptions::new().with_prefix();
     let deleted = client.delete(FILLER_KEY_PREFIX, Some(all)).await?;
     let revision = deleted.header().map_or(0, |header| header.revision());
-    let physically = CompactionOptions::new().with_physical();
-    client.compact(revision, Some(physically)).await.map(drop)
+    compact_unless_compacted(client, revision, Some(CompactionOptions::new().with_physical())).await
 }
