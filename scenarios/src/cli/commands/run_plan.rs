@@ -8,6 +8,7 @@ use chaos::{adapter::Adapter, mutants::PlantedBug};
 use super::{CommandError, CommandResult, adapter_setup, bad_input_error};
 use crate::{
     cli::RunArgs,
+    report::run::RunBehavior,
     scenario::{Scenario, library::NamedScenario},
     worlds::{PreparedWorld, WorldAbilities},
 };
@@ -77,6 +78,9 @@ impl<'a> RunSetup<'a> {
             adapter_setup::adapt_scenario(self.options, self.adapter.as_deref(), &entry.scenario)?;
         let nearest = self.abilities.etcd_version_for(&scenario);
         scenario.cluster.version = self.options.etcd_version.unwrap_or(nearest);
+        if self.options.worlds.is_some() {
+            RunBehavior::let_status_catch_up(&mut scenario);
+        }
         Ok((scenario, left_out))
     }
 

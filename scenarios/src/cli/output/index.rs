@@ -51,9 +51,7 @@ pub(crate) fn render_campaign_html(
 fn render_header(title: &str, passed: bool) -> String {
     let (class, verdict) = if passed { ("pass", "PASS") } else { ("fail", "FAILED") };
     let start = render_page_start(title, PAGE_CSS);
-    format!(
-        "{start}<h1>{title} <span class=\"{class}\">{verdict}</span></h1>\n<table>\n"
-    )
+    format!("{start}<h1>{title} <span class=\"{class}\">{verdict}</span></h1>\n<table>\n")
 }
 
 fn render_link(name: &str, page: Option<&str>) -> String {

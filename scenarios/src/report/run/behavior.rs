@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{ClusterSnapshot, PodRole, RunEvent, RunOutcome};
 use crate::{
     report::Verdict,
-    scenario::{Instruction, Scenario},
+    scenario::{Action, Expectation, Instruction, Oracle, Scenario, Span},
 };
+
+const STATUS_UPDATE_DELAY_MILLIS: u64 = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct RunBehavior {
@@ -36,6 +38,17 @@ struct ClusterState {
 }
 
 impl RunBehavior {
+    /// Adds a wait after the last expectation of `scenario`. An expectation can be met before the operator has finished
+    /// its reconcile, so the conditions at that moment depend on timing.
+    pub(crate) fn let_status_catch_up(scenario: &mut Scenario) {
+        if let Some(step) = scenario.steps.last_mut()
+            && let Some(Instruction::Expect(_)) = step.instructions.last()
+        {
+            let wait = Span::from_millis(STATUS_UPDATE_DELAY_MILLIS).map(Action::Wait);
+            step.instructions.extend(wait.map(Instruction::Do));
+        }
+    }
+
     pub(crate) fn record_event(&mut self, event: &RunEvent) {
         let RunEvent::Looked(snapshot) = event else { return };
         for plan in &snapshot.plans.new {
@@ -52,9 +65,7 @@ impl RunBehavior {
             Verdict::FAILED.contains(&outcome.verdict) && !outcome.is_timing_failure;
         self.outcome.verdict = Some(outcome.verdict);
         self.outcome.violated_invariant = outcome.violations.first().map(|it| it.invariant);
-        let ends_with_check =
-            matches!(scenario.instructions().last(), Some(Instruction::Expect(_)));
-        if outcome.verdict != Verdict::Pass || !ends_with_check {
+        if outcome.verdict != Verdict::Pass || !ends_in_expected_state(scenario) {
             self.outcome.final_state = None;
         }
     }
@@ -80,6 +91,17 @@ impl RunBehavior {
     }
 }
 
+/// Whether the last line of the steps, other than `wait`, is an expectation that does not itself start a change.
+fn ends_in_expected_state(scenario: &Scenario) -> bool {
+    let is_wait = |it: &Instruction| matches!(it, Instruction::Do(Action::Wait(_)));
+    match scenario.instructions().filter(|it| !is_wait(it)).last() {
+        Some(Instruction::Expect(Expectation::Oracle { oracle, .. })) => {
+            !matches!(oracle, Oracle::EditHasEffect(_))
+        }
+        last => matches!(last, Some(Instruction::Expect(_))),
+    }
+}
+
 impl ClusterState {
     fn of(snapshot: &ClusterSnapshot) -> Self {
         let count =
@@ -97,5 +119,33 @@ impl ClusterState {
         });
         let conditions: String = conditions.collect();
         format!("voters={}, learners={}{conditions}", self.voters, self.learners)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn scenario_ending_with(line: &str) -> Scenario {
+        let header = "unscripted\ncluster demo: size 1, version 3.6.16";
+        let text = format!("{header}\nstep \"a\"\n  create the cluster\n  {line}\n");
+        crate::scenario::parse(&text).expect("a scenario")
+    }
+
+    #[test]
+    fn the_status_gets_time_once_after_the_last_expectation() {
+        let mut scenario = scenario_ending_with("expect 1 member within 1m");
+        RunBehavior::let_status_catch_up(&mut scenario);
+        RunBehavior::let_status_catch_up(&mut scenario);
+        assert_eq!(scenario, scenario_ending_with("expect 1 member within 1m\n  wait 10s"));
+        assert!(ends_in_expected_state(&scenario));
+    }
+
+    #[test]
+    fn a_run_that_ends_during_a_change_has_no_expected_state() {
+        for line in ["scale to 3\n  wait 5s", "expect the patch {size: 3} has an effect within 1m"]
+        {
+            assert!(!ends_in_expected_state(&scenario_ending_with(line)), "{line}");
+        }
     }
 }

@@ -14,7 +14,10 @@ mod writes;
 
 use std::time::Duration;
 
-use super::{format_elapsed, format_seconds, markup::{escape_markup, render_page_start}};
+use super::{
+    format_elapsed, format_seconds,
+    markup::{escape_markup, render_page_start},
+};
 use crate::{
     report::{RUN_TIME_AFTER_VIOLATION, Report, Verdict},
     scenario::Scenario,
