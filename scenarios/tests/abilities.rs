@@ -1,4 +1,4 @@
-//! What each `--world` accepts, rejects and reports as inactive. No test here needs a real etcd or cluster.
+//! Tests which scenarios each `--world` accepts, and which checks it reports as inactive. No test needs a real etcd.
 
 use std::{
     fs, io,

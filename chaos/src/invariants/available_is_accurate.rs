@@ -30,6 +30,10 @@ impl Invariant for AvailableConditionIsAccurate {
         "etcd-io/etcd-operator issue #358 and cozystack/etcd-operator issue #367"
     }
 
+    fn has_deadline(&self) -> bool {
+        true
+    }
+
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let resource = observed.resource.as_ref()?;
         if let Some((_, list)) = observed.newest_applied_index_and_member_list() {

@@ -61,14 +61,19 @@ pub trait Invariant {
     /// Returns a short citation of the rule's source: a noun phrase that completes "this rule is based on".
     fn source(&self) -> &'static str;
 
-    /// Returns what the environment must be able to do for this invariant to detect anything.
+    /// Returns the abilities that the environment needs for this invariant to detect anything.
     fn needs(&self) -> &'static [Ability] {
         &[]
     }
 
-    /// Returns what the environment must be able to do for this invariant to detect every kind of violation.
+    /// Returns the abilities that the environment needs for this invariant to detect every kind of violation.
     fn needs_in_part(&self) -> &'static [Ability] {
         &[]
+    }
+
+    /// Returns whether the invariant has a deadline that a correct operator can miss on an overloaded host.
+    fn has_deadline(&self) -> bool {
+        false
     }
 
     /// Checks the next observation. Returns a description of the violation, if any.
@@ -130,6 +135,13 @@ pub fn inactive_invariants(has: impl Fn(&Ability) -> bool) -> Vec<String> {
 }
 
 impl Violation {
+    /// See [`Invariant::has_deadline`].
+    #[must_use]
+    pub fn is_missed_deadline(&self) -> bool {
+        let all = InvariantMonitor::default().invariants;
+        all.iter().any(|it| it.name() == self.invariant && it.has_deadline())
+    }
+
     /// Formats the invariant's name, the time of the violation, and the invariant's source.
     #[must_use]
     pub fn describe_violated_invariant(&self) -> String {

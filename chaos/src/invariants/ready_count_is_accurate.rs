@@ -34,6 +34,10 @@ impl Invariant for ReadyCountIsAccurate {
         "a bug in the Go operator that this project replaces"
     }
 
+    fn has_deadline(&self) -> bool {
+        true
+    }
+
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         // A hung kubelet does not report a running container, but the member in it still answers.
         let runs = |pod: &&ObservedPod| pod.running || pod.member.is_some();
@@ -71,6 +75,14 @@ mod tests {
         let expected = "the status overstated the number of ready members (reported: 3, running \
                         pods: 1) for 4.0 s. The limit is 3 s";
         assert_eq!(evidence, expected);
+    }
+
+    #[test]
+    fn an_overcount_is_a_missed_deadline_and_a_panic_is_not() {
+        let rules = [ReadyCountIsAccurate::default().name(), crate::invariants::PANIC_RULE];
+        let violation =
+            |invariant| crate::Violation { invariant, at: Duration::ZERO, evidence: String::new() };
+        assert_eq!(rules.map(|it| violation(it).is_missed_deadline()), [true, false]);
     }
 
     #[test]

@@ -210,7 +210,7 @@ impl ScenarioRun<'_> {
             excused |= observed.check_voters_healthy_and_agreeing(member_count).is_err();
             if !excused {
                 let settled = observed.check_converged(member_count);
-                settled.map_err(|missing| did_not_hold(expectation, &missing))?;
+                settled.map_err(|missing| did_not_hold(expectation, &missing).due_to_timing())?;
             }
             let left = (over + REELECTION_GRACE_PERIOD).saturating_sub(self.user.elapsed());
             self.advance_time(left).await?;
@@ -243,7 +243,7 @@ impl ScenarioRun<'_> {
             self.observe_and_check_invariants().await?;
             let Some(observed) = &self.last else { continue };
             let converged = observed.check_converged(member_count);
-            converged.map_err(|missing| did_not_hold(expectation, &missing))?;
+            converged.map_err(|missing| did_not_hold(expectation, &missing).due_to_timing())?;
             let before = first.get_or_insert_with(|| observed.clone());
             if pod_identities(before) != pod_identities(observed) {
                 let what = "a pod or member was replaced or restarted";

@@ -78,9 +78,9 @@ impl RunFailure {
 
 impl From<WorldOperationError> for RunFailure {
     fn from(failed: WorldOperationError) -> Self {
-        let category = matches!(failed, WorldOperationError::Etcd(_))
-            .then_some(ScoreCardFailureCategory::GetsThere);
-        Self { category, ..Self::new(Verdict::Crash, failed.to_string()) }
+        let is_from_etcd = matches!(failed, WorldOperationError::Etcd(_));
+        let category = is_from_etcd.then_some(ScoreCardFailureCategory::GetsThere);
+        Self { category, is_timing: is_from_etcd, ..Self::new(Verdict::Crash, failed.to_string()) }
     }
 }
 
@@ -488,8 +488,11 @@ impl ScenarioRun<'_> {
         let run_result =
             run_result.and_then(|()| self.ended_histories.fail_if_any_check_undecided());
         let unmet = run_result.as_ref().err().and_then(|stopped| stopped.unmet.clone());
-        let is_timing_failure =
-            violations.is_empty() && run_result.as_ref().is_err_and(|it| it.is_timing);
+        let is_timing_failure = if violations.is_empty() {
+            run_result.as_ref().is_err_and(|it| it.is_timing)
+        } else {
+            violations.iter().all(Violation::is_missed_deadline)
+        };
         let (verdict, reason) = match (violations.first(), run_result) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),
             (None, Err(stopped)) => (stopped.verdict, Some(stopped.reason)),

@@ -47,7 +47,7 @@ use crate::{
     },
     runner,
     stop_signal::{StopSignal, received_stop_signal, record_stop_signal},
-    worlds::{overload, world_setup_error},
+    worlds::{overload::CpuWaitMeter, world_setup_error},
 };
 
 /// How long a run may continue after SIGINT or SIGTERM. Without a limit, a frozen API server could block it forever.
@@ -195,10 +195,11 @@ async fn run_scenario(
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
     log(events, format!("using namespace {} on {server} to test {operator}", namespace.name));
-    let waited_before = overload::time_waiting_for_cpu();
+    let meters = [CpuWaitMeter::of_this_thread(), CpuWaitMeter::of_host()];
     let mut outcome = runner::run_requested_scenario(user, request, events).await;
-    let waited = overload::time_waiting_for_cpu().saturating_sub(waited_before);
-    overload::discount_timing_failure(&mut outcome, waited);
+    for meter in meters {
+        meter.discount_timing_failure(&mut outcome);
+    }
     log(events, describe_status_polling(world));
     log(events, describe_pod_access(world));
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace: Vec::new(), effort: None })

@@ -53,9 +53,9 @@ pub fn run(
                 }
             };
             let pods = PodBackend::Processes(faults, access);
+            let meter = overload::CpuWaitMeter::of_this_thread();
             let mut ran = simulated::run(&world, pods, start, request, events).await?;
-            let waited = overload::time_waiting_for_cpu();
-            overload::discount_timing_failure(&mut ran.outcome, waited);
+            meter.discount_timing_failure(&mut ran.outcome);
             Ok(ran)
         })
     });
