@@ -178,6 +178,13 @@ fn timeout_failure(after: Duration) -> RunFailure {
     RunFailure::new(Verdict::Crash, reason)
 }
 
+fn can_slow_host_explain(violations: &[Violation], run_result: &StepResult) -> bool {
+    if violations.is_empty() {
+        return run_result.as_ref().is_err_and(|it| it.is_timing);
+    }
+    violations.iter().all(Violation::is_missed_deadline)
+}
+
 struct ScenarioRun<'a> {
     user: &'a User,
     scenario: &'a Scenario,
@@ -488,11 +495,7 @@ impl ScenarioRun<'_> {
         let run_result =
             run_result.and_then(|()| self.ended_histories.fail_if_any_check_undecided());
         let unmet = run_result.as_ref().err().and_then(|stopped| stopped.unmet.clone());
-        let is_timing_failure = if violations.is_empty() {
-            run_result.as_ref().is_err_and(|it| it.is_timing)
-        } else {
-            violations.iter().all(Violation::is_missed_deadline)
-        };
+        let is_timing_failure = can_slow_host_explain(&violations, &run_result);
         let (verdict, reason) = match (violations.first(), run_result) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),
             (None, Err(stopped)) => (stopped.verdict, Some(stopped.reason)),
