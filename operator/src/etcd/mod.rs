@@ -231,6 +231,13 @@ impl MemberClient {
         self.local_member_list().await
     }
 
+    /// Like [`Self::linearizable_member_list`], but fails with [`EtcdCallError::WantsLogin`] if the caller has no login,
+    /// also on the etcd releases that show their members to everyone.
+    pub(crate) async fn member_list_if_logged_in(&self) -> Result<Vec<Member>, EtcdCallError> {
+        self.read_with_quorum().await?;
+        self.local_member_list().await
+    }
+
     /// Returns this member's local copy of the member list, which may be stale.
     pub(crate) async fn local_member_list(&self) -> Result<Vec<Member>, EtcdCallError> {
         let mut client = self.client.clone();
@@ -248,12 +255,16 @@ impl MemberClient {
 
     /// Performs a linearizable read to confirm that the member is in contact with a quorum.
     pub async fn confirm_quorum(&self) -> Result<(), EtcdCallError> {
+        match self.read_with_quorum().await {
+            Err(EtcdCallError::WantsLogin) => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn read_with_quorum(&self) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
-        match call_with_timeout(FAST_CALL_TIMEOUT, client.get("\0", Some(read))).await {
-            Ok(_) | Err(EtcdCallError::WantsLogin) => Ok(()),
-            Err(failed) => Err(failed),
-        }
+        call_with_timeout(FAST_CALL_TIMEOUT, client.get("\0", Some(read))).await.map(drop)
     }
 
     /// Returns a revision that includes every write acknowledged before the call.

@@ -260,7 +260,11 @@ async fn fetch_membership(
     let voters = observed.responding_voter_endpoints().into_iter();
     for (endpoint, report) in voters.filter(|(_, report)| report.leader.is_some()) {
         let answer = match connections.connect(dial, endpoint).await {
-            Ok(client) => client.linearizable_member_list().await.map_err(StatusRequestError::from),
+            // The status has its own messages for the logins to external members.
+            Ok(client) if !observed.others.urls.is_empty() => {
+                client.linearizable_member_list().await.map_err(StatusRequestError::from)
+            }
+            Ok(client) => client.member_list_if_logged_in().await.map_err(StatusRequestError::from),
             Err(error) => Err(StatusRequestError::Failed(error)),
         };
         match answer {
