@@ -267,6 +267,16 @@ impl MemberClient {
         call_with_timeout(FAST_CALL_TIMEOUT, client.get("\0", Some(read))).await.map(drop)
     }
 
+    /// Makes the member commit its database, which updates [`DatabaseStatus::in_use`].
+    ///
+    /// etcd has no call for that. It commits before it sends a snapshot, so this requests one and cancels the transfer.
+    /// `Hash` also commits, but then reads the whole database.
+    pub(crate) async fn commit_database(&self) -> Result<(), EtcdCallError> {
+        let mut client = self.client.clone();
+        let first_chunk = async { client.snapshot().await?.message().await };
+        call_with_timeout(FAST_CALL_TIMEOUT, first_chunk).await.map(drop)
+    }
+
     /// Returns a revision that includes every write acknowledged before the call.
     pub async fn linearizable_revision(&self) -> Result<i64, EtcdCallError> {
         let mut client = self.client.clone();

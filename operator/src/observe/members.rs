@@ -78,7 +78,23 @@ pub async fn observe_etcd_members(
         observe_member_and_archive_revisions(&mut observed, dial).await;
     }
     observe_final_archived_revision(&mut observed, dial).await;
+    refresh_sizes_of_full_databases(&observed, dial, connections).await;
     observed
+}
+
+/// Lets the next observation see the space that a compaction has freed. etcd counts freed pages only after a further
+/// commit, and a `NOSPACE` alarm blocks the writes that would cause one.
+async fn refresh_sizes_of_full_databases(
+    observed: &Observed,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) {
+    let full = observed.responding_voters().into_iter().filter(|(_, it)| it.has_nospace_alarm());
+    // After a failure, the next observation tries again.
+    join_all(full.map(async |(pod, _)| {
+        connections.connect_to_pod(dial, pod).await.ok()?.commit_database().await.ok()
+    }))
+    .await;
 }
 
 /// If continuous backup has been disabled, sets `observed.logged_revision` to the last revision that the log archiver

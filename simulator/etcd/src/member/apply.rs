@@ -44,8 +44,10 @@ impl Member {
 
     fn apply_command(&mut self, entry: &Entry, now: Duration) {
         let command = decode_command(entry);
-        let revision = self.state.store.revision();
+        let (revision, size_in_use) = (self.state.store.revision(), self.db_size_in_use_bytes());
         let result = self.state.apply(&command, self.version_quirks());
+        let has_alarm = self.state.has_alarm(ALARM_NO_SPACE);
+        self.stale_size_in_use = if has_alarm { size_in_use } else { 0 };
         if let Some(op) = &command.op {
             self.padding_needs_snapshot |= matches!(op, Op::Grow(_));
             self.leases.on_op_applied(op, result.is_ok(), now);
@@ -56,7 +58,7 @@ impl Member {
         // Each member checks its own quota on writes (etcd's `quotaApplierV3`).
         let writes = matches!(command.op, Some(Op::Put(_) | Op::Txn(_) | Op::LeaseGrant(_)));
         let is_full = writes && self.allocated >= self.config.quota;
-        self.effects.full |= is_full && !self.state.has_alarm(ALARM_NO_SPACE);
+        self.effects.full |= is_full && !has_alarm;
         if let Some(sender) = self.waiting.remove(&command.request) {
             if result.is_ok() {
                 self.effects.lines.extend(command.op.as_ref().and_then(Op::describe_for_trace));

@@ -54,6 +54,8 @@ pub(super) struct Member {
     /// snapshot can transfer the padding to other members, because the Raft log does not contain it.
     padding_needs_snapshot: bool,
     allocated: i64,
+    /// The size in use that the member still reports, or 0. See [`Member::db_size_in_use_bytes`].
+    stale_size_in_use: i64,
     format: Option<Version>,
     links: BTreeMap<u64, PeerConnection>,
     waiting: BTreeMap<u64, ResponseSender<Applied>>,
@@ -154,6 +156,7 @@ impl Member {
             snapshot_at,
             padding_needs_snapshot: false,
             allocated: data.allocated.max(state.store.bytes()),
+            stale_size_in_use: 0,
             format: data.format,
             state,
             links: BTreeMap::new(),
@@ -237,6 +240,16 @@ impl Member {
         self.allocated
     }
 
+    /// bbolt counts the pages that a commit has freed only after a further commit. During a `NOSPACE` alarm none
+    /// follows, so the size does not fall until [`Self::commit_database`].
+    pub(super) fn db_size_in_use_bytes(&self) -> i64 {
+        self.state.store.bytes().max(self.stale_size_in_use).min(self.allocated)
+    }
+
+    pub(super) fn commit_database(&mut self) {
+        self.stale_size_in_use = 0;
+    }
+
     /// Returns the hash of all keys at `revision` if the store was last compacted at exactly that revision.
     pub(super) fn hash_at_compaction(&self, revision: i64) -> Option<u32> {
         let store = &self.state.store;
@@ -259,6 +272,7 @@ impl Member {
 
     /// Shrinks the database file by the space that compaction freed.
     pub(super) fn defragment(&mut self) {
+        self.commit_database();
         self.allocated = self.state.store.bytes();
         self.dir.update(|dir| dir.allocated = self.allocated);
         self.effects.lines.push("defragment".to_owned());

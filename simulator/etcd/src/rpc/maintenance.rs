@@ -105,6 +105,7 @@ impl PbMaintenanceService for GrpcApi {
         let credentials = self.admit_call("Snapshot", AllowedMemberRoles::All, &request)?;
         self.map_auth_error_for_maintenance_rpc(self.require_root(&credentials))?;
         self.server.wait_for_defrag().await;
+        self.server.with_member_mut(|member, _| member.commit_database());
         let (mut state, version) = self.server.with_member(|member| {
             let version = member.version_quirks().tells_storage.then(|| member.version());
             let file = database_file::encode_database(member.state(), version);
@@ -208,7 +209,7 @@ fn status_response(member: &Member) -> PbStatusResponse {
         raft_term: member.term(),
         raft_applied_index: member.applied_index(),
         errors,
-        db_size_in_use: state.store.bytes(),
+        db_size_in_use: member.db_size_in_use_bytes(),
         is_learner: member.is_learner(),
         ..PbStatusResponse::default()
     };

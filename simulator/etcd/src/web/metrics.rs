@@ -35,7 +35,7 @@ fn gauge_values(member: &Member) -> [(&'static str, i64); 9] {
     [
         ("etcd_debugging_mvcc_current_revision", store.revision()),
         ("etcd_mvcc_db_total_size_in_bytes", member.db_size_bytes()),
-        ("etcd_mvcc_db_total_size_in_use_in_bytes", store.bytes()),
+        ("etcd_mvcc_db_total_size_in_use_in_bytes", member.db_size_in_use_bytes()),
         ("etcd_server_has_leader", i64::from(member.leader() != 0)),
         ("etcd_server_is_leader", i64::from(member.is_leader())),
         ("etcd_server_is_learner", i64::from(member.is_learner())),
