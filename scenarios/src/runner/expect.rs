@@ -111,7 +111,8 @@ impl ScenarioRun<'_> {
             let remaining = self.violations();
             violations.retain(|it| remaining.iter().any(|other| other.invariant == it.invariant));
         }
-        fail_if_unsafe(expectation, violations.first().map(ToString::to_string))
+        let Some(first) = violations.first() else { return Ok(()) };
+        fail_if_unsafe(expectation, Some(first.to_string())).map_err(|it| it.caused_by(first))
     }
 
     async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {

@@ -6,6 +6,7 @@ mod adapter_notes;
 mod clients;
 mod data;
 mod expect;
+mod failure;
 mod faults;
 mod histories;
 mod retained_volumes;
@@ -27,17 +28,21 @@ use chaos::{
     history::HistorySummary,
     invariants::{Invariant, InvariantMonitor},
     traffic::{Traffic, Watcher},
-    world::{ApiAndEtcdCallCounts, WorldOperationError},
+    world::ApiAndEtcdCallCounts,
 };
 
-use self::{expect::last_passed_drill_time, schedule::FaultSchedule};
+use self::{
+    expect::last_passed_drill_time,
+    failure::{RunFailure, StepResult, can_slow_host_explain, timeout_failure},
+    schedule::FaultSchedule,
+};
 pub use crate::compat::runner::*;
 pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
     client::User,
     report::{
-        RUN_TIME_AFTER_VIOLATION, ScoreCardFailureCategory, StepReport, TimelineEntry,
-        TimelineEntrySource, UntestedFault, Verdict,
+        RUN_TIME_AFTER_VIOLATION, StepReport, TimelineEntry, TimelineEntrySource, UntestedFault,
+        Verdict,
         run::{ClusterSnapshot, DiagramMarker, DiagramMarkerKind, RunRequest, SoakConfig},
     },
     scenario::{
@@ -51,38 +56,6 @@ use crate::{
 };
 
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(250);
-
-type StepResult = Result<(), RunFailure>;
-
-#[derive(Debug)]
-struct RunFailure {
-    verdict: Verdict,
-    reason: String,
-    /// The category of the check that the operator failed. `None` if the test environment or scenario is to blame.
-    category: Option<ScoreCardFailureCategory>,
-    /// If an expectation timed out, a description of what was still missing.
-    unmet: Option<String>,
-    /// Whether a slow host could have caused the failure.
-    is_timing: bool,
-}
-
-impl RunFailure {
-    fn new(verdict: Verdict, reason: String) -> Self {
-        Self { verdict, reason, category: None, unmet: None, is_timing: false }
-    }
-
-    fn due_to_timing(self) -> Self {
-        Self { is_timing: true, ..self }
-    }
-}
-
-impl From<WorldOperationError> for RunFailure {
-    fn from(failed: WorldOperationError) -> Self {
-        let is_from_etcd = matches!(failed, WorldOperationError::Etcd(_));
-        let category = is_from_etcd.then_some(ScoreCardFailureCategory::GetsThere);
-        Self { category, is_timing: is_from_etcd, ..Self::new(Verdict::Crash, failed.to_string()) }
-    }
-}
 
 /// Runs the scenario, passing each event to `emit` as it happens.
 pub async fn run(user: &User, scenario: &Scenario, emit: &mut dyn FnMut(RunEvent)) -> RunOutcome {
@@ -170,19 +143,6 @@ fn run_timeout(scenario: &Scenario) -> Duration {
         Instruction::Expect(expectation) => expectation.max_check_duration(),
     });
     spans.sum::<Duration>() * 2 + RUN_TIMEOUT_MARGIN
-}
-
-fn timeout_failure(after: Duration) -> RunFailure {
-    let minutes = after.as_secs() / 60;
-    let reason = format!("the run was stuck and timed out after {minutes} minutes");
-    RunFailure::new(Verdict::Crash, reason)
-}
-
-fn can_slow_host_explain(violations: &[Violation], run_result: &StepResult) -> bool {
-    if violations.is_empty() {
-        return run_result.as_ref().is_err_and(|it| it.is_timing);
-    }
-    violations.iter().all(Violation::is_missed_deadline)
 }
 
 struct ScenarioRun<'a> {
@@ -410,7 +370,7 @@ impl ScenarioRun<'_> {
                 if self.ends_when_broken
                     && self.user.elapsed() > first.at + RUN_TIME_AFTER_VIOLATION =>
             {
-                Err(RunFailure::new(Verdict::Safety, first.to_string()))
+                Err(RunFailure::new(Verdict::Safety, first.to_string()).caused_by(first))
             }
             _ => self.run_recommended_command().await,
         }
