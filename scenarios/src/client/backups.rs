@@ -3,16 +3,13 @@
 //! Before requesting a backup, the test writes a new value to a marker key and waits for etcd to acknowledge the write.
 //! If a cluster restored from that backup lacks the value, an acknowledged write was lost.
 
-use std::time::Duration;
-
-use chaos::world::{BACKUP_PVC_NAME, WorldOperationError, WorldResult};
+use chaos::world::{BACKUP_PVC_NAME, WorldResult};
 use etcd_client::Client as Etcd;
 use kube::{
     Api,
     api::{DynamicObject, PostParams},
 };
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     Cluster, KubeErrorContext, User, UserResult, kubernetes_error,
@@ -20,10 +17,6 @@ use super::{
 };
 
 const KEY_WRITTEN_BEFORE_BACKUP: &str = "scenarios/backed-up";
-
-/// How long an etcd request is retried, since the cluster may briefly have no leader.
-const ETCD_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-const ETCD_REQUEST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug)]
 pub(super) struct RequestedBackup {
@@ -192,31 +185,5 @@ impl User {
                  `{expected}` just before the backup, but is now {found}"
             )
         }))
-    }
-
-    /// Runs `request` on a new etcd client, retrying until it succeeds or `ETCD_RETRY_TIMEOUT` passes.
-    pub(super) async fn retry_etcd_request<T>(
-        &self,
-        request: impl AsyncFn(&mut Etcd) -> Result<T, etcd_client::Error>,
-    ) -> UserResult<T> {
-        use chaos::traffic::Connector as _;
-        let started = Instant::now();
-        loop {
-            let attempt = async {
-                let mut client = self.endpoint.open(0).await?;
-                request(&mut client).await.map_err(|error| error.to_string())
-            };
-            let why = match timeout(ETCD_REQUEST_ATTEMPT_TIMEOUT, attempt).await {
-                Ok(Ok(response)) => return Ok(response),
-                Ok(Err(why)) => why,
-                Err(_) => format!("no response within {ETCD_REQUEST_ATTEMPT_TIMEOUT:?}"),
-            };
-            if started.elapsed() >= ETCD_RETRY_TIMEOUT {
-                return Err(WorldOperationError::etcd_request_failed(why));
-            }
-            sleep(Duration::from_millis(250)).await;
-            // The endpoint may have changed, for example to TLS.
-            self.refresh_etcd_client_endpoint().await?;
-        }
     }
 }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use chaos::{
     traffic::{Connection, Connector, key_prefix},
-    world::{WorldOperationError, WorldResult},
+    world::WorldResult,
 };
 use etcd_client::{Client, CompactionOptions, DeleteOptions, Error};
 use tokio::{sync::oneshot, time::sleep};
@@ -12,7 +12,6 @@ use tokio::{sync::oneshot, time::sleep};
 use super::User;
 
 const KEY_READ_FOR_REVISION: &str = "scenarios/compact";
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl User {
     pub(crate) async fn delete_test_client_keys(&self, history: u32) -> WorldResult {
@@ -43,17 +42,6 @@ impl User {
                 () = compact_periodically(endpoint, interval) => {}
             }
         }));
-    }
-
-    async fn send_etcd_request_with_timeout(
-        &self,
-        request: impl AsyncFnOnce(Client) -> Result<(), Error>,
-    ) -> WorldResult {
-        let failed = WorldOperationError::etcd_request_failed;
-        let client = self.endpoint.open(0).await.map_err(failed)?;
-        let result = tokio::time::timeout(REQUEST_TIMEOUT, request(client)).await;
-        let result = result.map_err(|_| failed("the request timed out".to_owned()))?;
-        result.map_err(|error| failed(error.to_string()))
     }
 }
 

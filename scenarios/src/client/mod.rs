@@ -14,6 +14,7 @@ mod backups;
 mod cluster;
 mod compaction;
 mod endpoint;
+mod etcd_requests;
 mod etcd_user;
 mod external_etcd;
 mod external_names;

@@ -5,10 +5,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use chaos::{adapter::Adapter, mutants::PlantedBug};
 
-use super::{CommandError, CommandResult, adapter_setup, bad_input_error};
+use super::{CommandError, CommandResult, adapter_setup, bad_input_error, compare_worlds};
 use crate::{
     cli::RunArgs,
-    report::run::RunBehavior,
     scenario::{Scenario, library::NamedScenario},
     worlds::{PreparedWorld, WorldAbilities},
 };
@@ -79,7 +78,7 @@ impl<'a> RunSetup<'a> {
         let nearest = self.abilities.etcd_version_for(&scenario);
         scenario.cluster.version = self.options.etcd_version.unwrap_or(nearest);
         if self.options.worlds.is_some() {
-            RunBehavior::let_status_catch_up(&mut scenario);
+            compare_worlds::let_status_catch_up(&mut scenario);
         }
         Ok((scenario, left_out))
     }

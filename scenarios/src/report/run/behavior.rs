@@ -5,10 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{ClusterSnapshot, PodRole, RunEvent, RunOutcome};
 use crate::{
     report::Verdict,
-    scenario::{Action, Expectation, Instruction, Oracle, Scenario, Span},
+    scenario::{Action, Expectation, Instruction, Oracle, Scenario},
 };
-
-const STATUS_UPDATE_DELAY_MILLIS: u64 = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct RunBehavior {
@@ -38,17 +36,6 @@ struct ClusterState {
 }
 
 impl RunBehavior {
-    /// Adds a wait after the last expectation of `scenario`. An expectation can be met before the operator has finished
-    /// its reconcile, so the conditions at that moment depend on timing.
-    pub(crate) fn let_status_catch_up(scenario: &mut Scenario) {
-        if let Some(step) = scenario.steps.last_mut()
-            && let Some(Instruction::Expect(_)) = step.instructions.last()
-        {
-            let wait = Span::from_millis(STATUS_UPDATE_DELAY_MILLIS).map(Action::Wait);
-            step.instructions.extend(wait.map(Instruction::Do));
-        }
-    }
-
     pub(crate) fn record_event(&mut self, event: &RunEvent) {
         let RunEvent::Looked(snapshot) = event else { return };
         for plan in &snapshot.plans.new {
@@ -133,12 +120,10 @@ mod tests {
     }
 
     #[test]
-    fn the_status_gets_time_once_after_the_last_expectation() {
-        let mut scenario = scenario_ending_with("expect 1 member within 1m");
-        RunBehavior::let_status_catch_up(&mut scenario);
-        RunBehavior::let_status_catch_up(&mut scenario);
-        assert_eq!(scenario, scenario_ending_with("expect 1 member within 1m\n  wait 10s"));
-        assert!(ends_in_expected_state(&scenario));
+    fn a_wait_after_the_last_expectation_keeps_the_expected_state() {
+        assert!(ends_in_expected_state(&scenario_ending_with(
+            "expect 1 member within 1m\n  wait 10s"
+        )));
     }
 
     #[test]
