@@ -145,9 +145,13 @@ fn the_database_is_filled_while_a_member_is_unreachable() {
 
 /// Each file names an etcd bug that it reproduces on older releases, also on some of 3.5.
 #[test]
-fn the_watch_checks_accept_an_etcd_without_the_known_bugs() {
+fn the_checks_accept_an_etcd_without_the_known_bugs() {
     let Some(etcd) = find_etcd_in(&["ETCD_BIN_3_6", "ETCD_BIN_3_7"]) else { return };
-    let files = ["old-events-after-a-snapshot", "progress-before-events"];
+    let files = [
+        "applied-write-dropped-by-recovery",
+        "old-events-after-a-snapshot",
+        "progress-before-events",
+    ];
     let files = files.map(|it| format!("tests/etcd_bugs/{it}.scenario"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
     command.args(["run", "--quiet", "--world", "process", "--etcd", &etcd]).args(files);
