@@ -9,12 +9,15 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::Invariant;
-use crate::{Observation, observation::ObservedPod};
+use crate::Observation;
 
 pub const PANIC_RULE: &str = "etcd panics only on damaged data";
 
 /// How long after data was destroyed a healthy cluster shows that the damage is repaired, and not just unnoticed.
 const DAMAGE_DETECTION_PERIOD: Duration = Duration::from_secs(60);
+
+/// How long a panic waits for a member list that shows whether its member was removed.
+const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct NoUnexplainedPanic {
@@ -23,13 +26,43 @@ pub(super) struct NoUnexplainedPanic {
     known: BTreeMap<String, String>,
     /// The ID of the member that last answered in each pod, by pod UID.
     member_ids: BTreeMap<String, u64>,
+    undecided: Vec<Panic>,
+}
+
+struct Panic {
+    at: Duration,
+    member_id: Option<u64>,
+    evidence: String,
 }
 
 impl NoUnexplainedPanic {
-    fn was_removed(&self, pod: &ObservedPod, observed: &Observation) -> bool {
-        let membership = observed.newest_applied_index_and_member_list();
-        let known = self.member_ids.get(&pod.uid).zip(membership);
-        known.is_some_and(|(id, (_, list))| list.members.iter().all(|it| it.id != *id))
+    fn take_new_panics(&mut self, observed: &Observation) -> Vec<Panic> {
+        self.member_ids.retain(|uid, _| observed.pods.iter().any(|pod| pod.uid == *uid));
+        let ids =
+            observed.pods.iter().filter_map(|it| Some((it.uid.clone(), it.member.as_ref()?.id)));
+        self.member_ids.extend(ids);
+        let panics = || observed.pods.iter().filter_map(|pod| Some((pod, pod.panic.as_ref()?)));
+        let new = panics().filter(|(pod, panic)| self.known.get(&pod.uid) != Some(panic));
+        let new = new.map(|(pod, panic)| Panic {
+            at: observed.at,
+            member_id: self.member_ids.get(&pod.uid).copied(),
+            evidence: format!("etcd in pod {} crashed {panic}", pod.name),
+        });
+        let new = new.collect();
+        self.known = panics().map(|(pod, panic)| (pod.uid.clone(), panic.clone())).collect();
+        new
+    }
+}
+
+impl Panic {
+    /// Returns `None` while that is unknown. The member that has panicked may be the one that was asked for the list.
+    fn is_of_removed_member(&self, observed: &Observation) -> Option<bool> {
+        let Some(id) = self.member_id else { return Some(false) };
+        match observed.newest_applied_index_and_member_list() {
+            Some((_, list)) => Some(list.members.iter().all(|it| it.id != id)),
+            None if observed.pods.len() + observed.others.len() == 1 => Some(false),
+            None => (observed.at >= self.at + MEMBER_LIST_TIMEOUT).then_some(false),
+        }
     }
 }
 
@@ -49,24 +82,22 @@ impl Invariant for NoUnexplainedPanic {
         if desired.is_some_and(|it| observed.check_converged(it).is_ok()) {
             self.last_converged = observed.at;
         }
-        self.member_ids.retain(|uid, _| observed.pods.iter().any(|pod| pod.uid == *uid));
-        let ids =
-            observed.pods.iter().filter_map(|it| Some((it.uid.clone(), it.member.as_ref()?.id)));
-        self.member_ids.extend(ids);
-        let panics = || observed.pods.iter().filter_map(|pod| Some((pod, pod.panic.as_ref()?)));
-        let new = panics().find(|(pod, panic)| {
-            self.known.get(&pod.uid) != Some(panic) && !self.was_removed(pod, observed)
-        });
-        self.known = panics().map(|(pod, panic)| (pod.uid.clone(), panic.clone())).collect();
-        let (pod, panic) = new.filter(|_| !is_explained)?;
-        Some(format!("etcd in pod {} crashed {panic}", pod.name))
+        let new = self.take_new_panics(observed);
+        self.undecided.extend(new.into_iter().filter(|_| !is_explained));
+        self.undecided.retain(|it| it.is_of_removed_member(observed) != Some(true));
+        let decided =
+            self.undecided.iter().position(|it| it.is_of_removed_member(observed).is_some())?;
+        Some(self.undecided.remove(decided).evidence)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{observation_at, voter};
+    use crate::observation::{
+        ObservedPod,
+        example::{observation_at, voter},
+    };
 
     fn observation(panic: &str, destroyed_at_secs: Option<u64>) -> Observation {
         let pod = ObservedPod { panic: Some(panic.to_owned()), ..ObservedPod::default() };
@@ -94,6 +125,23 @@ mod tests {
         };
         assert!(is_reported(&[voter(1), voter(2)]));
         assert!(!is_reported(&[voter(1)]));
+    }
+
+    #[test]
+    fn a_panic_waits_briefly_for_a_member_list() {
+        let is_reported = |later: Observation| {
+            let mut invariant = NoUnexplainedPanic::default();
+            let before = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
+            assert_eq!(invariant.judge(&before), None);
+            let panic = Some("a".to_owned());
+            let panicked = ObservedPod { member: None, panic, ..before.pods[1].clone() };
+            let pods = vec![ObservedPod::default(), panicked];
+            assert_eq!(invariant.judge(&Observation { pods, ..before }), None);
+            invariant.judge(&later).is_some()
+        };
+        assert!(is_reported(observation_at(2, 11, &[voter(1), voter(2)], &[1])));
+        assert!(!is_reported(observation_at(2, 11, &[voter(1)], &[1])));
+        assert!(is_reported(observation_at(6, 11, &[], &[])));
     }
 
     #[test]
