@@ -57,9 +57,10 @@ spec:
             summary: 'etcd cluster has high number of leader changes.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: {{ $value }} leader changes within the last 15 minutes. Frequent elections may be a sign of insufficient resources, high network latency, or disruptions by other components and should be investigated.'
         # Excludes "Authenticate": the operator calls it to probe whether authentication is enabled, and it fails if not.
+        # Excludes "Snapshot": the operator cancels that call during a NOSPACE alarm.
         - alert: etcdHighNumberOfFailedGRPCRequests
           expr: |-
-            100 * sum(rate(grpc_server_handled_total{job="etcd-members", grpc_method!="Authenticate", grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m])) without (grpc_type, grpc_code)
+            100 * sum(rate(grpc_server_handled_total{job="etcd-members", grpc_method!~"Authenticate|Snapshot", grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m])) without (grpc_type, grpc_code)
               /
             sum(rate(grpc_server_handled_total{job="etcd-members"}[5m])) without (grpc_type, grpc_code)
               > 1
@@ -71,7 +72,7 @@ spec:
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: {{ $value }}% of requests for {{ $labels.grpc_method }} failed on {{ $labels.pod }}.'
         - alert: etcdHighNumberOfFailedGRPCRequests
           expr: |-
-            100 * sum(rate(grpc_server_handled_total{job="etcd-members", grpc_method!="Authenticate", grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m])) without (grpc_type, grpc_code)
+            100 * sum(rate(grpc_server_handled_total{job="etcd-members", grpc_method!~"Authenticate|Snapshot", grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m])) without (grpc_type, grpc_code)
               /
             sum(rate(grpc_server_handled_total{job="etcd-members"}[5m])) without (grpc_type, grpc_code)
               > 5

@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
+use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::{
@@ -14,13 +15,13 @@ use super::{
     reconcile_state::{NextReconcileTiming, ReconcileRound},
 };
 use crate::{
-    api::RetentionPolicy,
+    api::{Defragmentation, RetentionPolicy},
     execute::WriteFailed,
     observe::{
         ClusterObjects, KubernetesObserver, LiveObjects, Observed, RestoreView, list_live_pods,
         observe_members_and_authorize_join,
     },
-    plan::LEARNER_NO_PROGRESS_TIMEOUT,
+    plan::{LEARNER_NO_PROGRESS_TIMEOUT, why_database_space_is_unmanaged},
     resources::backup::archiver_pod::read_pod_hash_annotation,
 };
 
@@ -107,6 +108,7 @@ impl ReconcileRound<'_> {
         context.memory.store_corruption_verdict(self.cluster, &observed.corruption);
         observed.is_compacting =
             context.memory.track_sizes_and_detect_compaction(self.cluster, &observed.databases);
+        self.refresh_sizes_of_full_databases(&observed).await;
         let host = observed.others.host.as_mut();
         if let Some(host) = host.filter(|_| context.old_crd.is_crd_from_first_operator_release()) {
             // The older CRD has no field in which to record the external members' endpoints.
@@ -115,6 +117,28 @@ impl ReconcileRound<'_> {
             host.found = Err(why.to_owned());
         }
         observed
+    }
+
+    /// Lets the next observation see the space that a compaction has freed. etcd counts freed pages only after a further
+    /// commit, and a `NOSPACE` alarm blocks the writes that would cause one.
+    async fn refresh_sizes_of_full_databases(&self, observed: &Observed) {
+        let (context, desired) = (self.context, self.desired);
+        let mut voters = observed.responding_voters();
+        voters.retain(|(_, report)| report.has_nospace_alarm());
+        if voters.is_empty()
+            || desired.paused
+            || desired.defragmentation == Defragmentation::Disabled
+            || why_database_space_is_unmanaged(desired, observed).is_some()
+            || !context.memory.start_size_refresh_if_due(self.cluster)
+        {
+            return;
+        }
+        let dial = context.backend.etcd.as_ref();
+        // After a failure, the next refresh tries again.
+        join_all(voters.into_iter().map(async |(pod, _)| {
+            self.connections.connect_to_pod(dial, pod).await.ok()?.commit_database().await.ok()
+        }))
+        .await;
     }
 
     /// Returns `observed`, or `None` if the cluster must be observed again because the pod cache was stale or an

@@ -14,12 +14,16 @@ use crate::{api::EtcdCluster, etcd::DatabaseStatus};
 /// reconcile interval of an idle cluster, because the operator samples the sizes only once per reconcile.
 const COMPACTION_QUIET_PERIOD: Duration = Duration::from_secs(10);
 
+/// How often the operator may make a cluster's members commit their databases. Each sends it the start of a snapshot.
+const SIZE_REFRESH_INTERVAL: Duration = Duration::from_secs(20);
+
 #[derive(Default)]
 pub(super) struct CompactionTracker {
     /// The number of bytes in use in each member's database at the last observation, by member ordinal.
     in_use: BTreeMap<u32, i64>,
     /// When the in-use size of any member's database last decreased. If none has decreased yet, when tracking began.
     stable_since: Option<Instant>,
+    sizes_refreshed_at: Option<Instant>,
 }
 
 impl ReconcileMemory {
@@ -44,12 +48,33 @@ impl ReconcileMemory {
             now.duration_since(stable_since) < COMPACTION_QUIET_PERIOD
         })
     }
+
+    /// Whether the members may be made to update their in-use sizes now. If so, starts the next interval.
+    pub(crate) fn start_size_refresh_if_due(&self, cluster: &EtcdCluster) -> bool {
+        self.with_cluster_memory(cluster, |state| {
+            let last = &mut state.compaction.sizes_refreshed_at;
+            let is_due = last.is_none_or(|it| it.elapsed() >= SIZE_REFRESH_INTERVAL);
+            if is_due {
+                *last = Some(Instant::now());
+            }
+            is_due
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::memory::tests::demo_memory;
+
+    #[tokio::test(start_paused = true)]
+    async fn sizes_are_refreshed_once_per_interval() {
+        let (memory, demo) = demo_memory();
+        for is_due in [true, false, true] {
+            assert_eq!(memory.start_size_refresh_if_due(&demo), is_due);
+            tokio::time::advance(SIZE_REFRESH_INTERVAL / 2).await;
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn compaction_ends_once_no_database_shrinks() {

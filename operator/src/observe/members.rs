@@ -78,23 +78,7 @@ pub async fn observe_etcd_members(
         observe_member_and_archive_revisions(&mut observed, dial).await;
     }
     observe_final_archived_revision(&mut observed, dial).await;
-    refresh_sizes_of_full_databases(&observed, dial, connections).await;
     observed
-}
-
-/// Lets the next observation see the space that a compaction has freed. etcd counts freed pages only after a further
-/// commit, and a `NOSPACE` alarm blocks the writes that would cause one.
-async fn refresh_sizes_of_full_databases(
-    observed: &Observed,
-    dial: &dyn Dial,
-    connections: &ConnectionPool,
-) {
-    let full = observed.responding_voters().into_iter().filter(|(_, it)| it.has_nospace_alarm());
-    // After a failure, the next observation tries again.
-    join_all(full.map(async |(pod, _)| {
-        connections.connect_to_pod(dial, pod).await.ok()?.commit_database().await.ok()
-    }))
-    .await;
 }
 
 /// If continuous backup has been disabled, sets `observed.logged_revision` to the last revision that the log archiver
@@ -276,11 +260,10 @@ async fn fetch_membership(
     let voters = observed.responding_voter_endpoints().into_iter();
     for (endpoint, report) in voters.filter(|(_, report)| report.leader.is_some()) {
         let answer = match connections.connect(dial, endpoint).await {
-            // The status has its own messages for the logins to external members.
-            Ok(client) if !observed.others.urls.is_empty() => {
-                client.linearizable_member_list().await.map_err(StatusRequestError::from)
+            Ok(client) if must_test_login(observed, report) => {
+                client.member_list_if_logged_in().await.map_err(StatusRequestError::from)
             }
-            Ok(client) => client.member_list_if_logged_in().await.map_err(StatusRequestError::from),
+            Ok(client) => client.linearizable_member_list().await.map_err(StatusRequestError::from),
             Err(error) => Err(StatusRequestError::Failed(error)),
         };
         match answer {
@@ -295,8 +278,18 @@ async fn fetch_membership(
     Membership::Unknown { why }
 }
 
+/// Whether to withhold the member list if the operator has no login, as etcd after 3.5.27 does by itself.
+///
+/// While a member serves TLS, the operator must manage authentication before any restart. Without TLS, it can still
+/// restart the members of an older release. External members and unrelated clusters have their own checks.
+fn must_test_login(observed: &Observed, report: &MemberStatusResponse) -> bool {
+    observed.pods.values().any(|pod| pod.tls.is_some())
+        && observed.others.urls.is_empty()
+        && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
+}
+
 /// Whether the member in any of `pods` confirms that there is a quorum, which needs no login. With authentication
-/// enabled, etcd after 3.5.27 and 3.6.8 reveals neither members nor leader without one.
+/// enabled, etcd after 3.5.27 reveals neither members nor leader without one.
 async fn does_any_confirm_quorum(
     pods: &[(&u32, &PodView)],
     dial: &dyn Dial,
