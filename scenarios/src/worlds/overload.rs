@@ -41,7 +41,7 @@ impl CpuWaitMeter {
             outcome.verdict = Verdict::Undecided;
             outcome.reason = Some(format!(
                 "the host was overloaded: {} waited for a CPU during {:.0}% of the run. Rerun it \
-                 on an idle host, or with fewer runs at once. The failure was: {}",
+                 on an idle host, or with fewer concurrent runs. The failure was: {}",
                 self.tasks,
                 share * 100.0,
                 outcome.reason.as_deref().unwrap_or_default()
