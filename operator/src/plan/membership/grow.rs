@@ -152,6 +152,11 @@ fn has_learner_timed_out(
     id: u64,
     now: Timestamp,
 ) -> bool {
+    let has_recorded_members = !cluster.observed.status.members.is_empty();
+    if has_recorded_members && cluster.observed.member_status_by_id(id).is_none() {
+        // The learner was just added, so the pod may still be that of the member that it replaces.
+        return false;
+    }
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
     let waits = waits.is_some_and(|problem| problem.starts_with("Unschedulable"));
