@@ -9,7 +9,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::Invariant;
-use crate::Observation;
+use crate::{Observation, observation::ObservedPod};
 
 pub const PANIC_RULE: &str = "etcd panics only on damaged data";
 
@@ -24,7 +24,7 @@ pub(super) struct NoUnexplainedPanic {
     last_converged: Duration,
     /// The panic that each pod's status showed in the previous observation, by pod UID.
     known: BTreeMap<String, String>,
-    /// The ID of the member that last answered in each pod, by pod UID.
+    /// The ID of the member that last ran in each pod, by pod UID.
     member_ids: BTreeMap<String, u64>,
     undecided: Vec<Panic>,
 }
@@ -39,7 +39,7 @@ impl NoUnexplainedPanic {
     fn take_new_panics(&mut self, observed: &Observation) -> Vec<Panic> {
         self.member_ids.retain(|uid, _| observed.pods.iter().any(|pod| pod.uid == *uid));
         let ids =
-            observed.pods.iter().filter_map(|it| Some((it.uid.clone(), it.member.as_ref()?.id)));
+            observed.pods.iter().filter_map(|it| Some((it.uid.clone(), member_id(it, observed)?)));
         self.member_ids.extend(ids);
         let panics = || observed.pods.iter().filter_map(|pod| Some((pod, pod.panic.as_ref()?)));
         let new = panics().filter(|(pod, panic)| self.known.get(&pod.uid) != Some(panic));
@@ -52,6 +52,14 @@ impl NoUnexplainedPanic {
         self.known = panics().map(|(pod, panic)| (pod.uid.clone(), panic.clone())).collect();
         new
     }
+}
+
+/// A learner can be removed before it has ever answered. It publishes its name as it starts.
+fn member_id(pod: &ObservedPod, observed: &Observation) -> Option<u64> {
+    pod.member.as_ref().map(|it| it.id).or_else(|| {
+        let (_, list) = observed.newest_applied_index_and_member_list()?;
+        Some(list.members.iter().find(|it| it.name == pod.name)?.id)
+    })
 }
 
 impl Panic {
@@ -94,10 +102,7 @@ impl Invariant for NoUnexplainedPanic {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::{
-        ObservedPod,
-        example::{observation_at, voter},
-    };
+    use crate::observation::example::{observation_at, voter};
 
     fn observation(panic: &str, destroyed_at_secs: Option<u64>) -> Observation {
         let pod = ObservedPod { panic: Some(panic.to_owned()), ..ObservedPod::default() };
@@ -114,17 +119,20 @@ mod tests {
 
     #[test]
     fn only_a_member_of_the_cluster_is_checked() {
-        let is_reported = |membership: &[_]| {
+        let is_reported = |membership: &[_], has_answered: bool| {
             let mut invariant = NoUnexplainedPanic::default();
-            let before = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
+            let mut before = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
+            before.pods[1].member.take_if(|_| !has_answered);
             assert_eq!(invariant.judge(&before), None);
             let mut after = observation_at(2, 11, membership, &[1]);
             let panic = Some("a".to_owned());
             after.pods.push(ObservedPod { member: None, panic, ..before.pods[1].clone() });
             invariant.judge(&after).is_some()
         };
-        assert!(is_reported(&[voter(1), voter(2)]));
-        assert!(!is_reported(&[voter(1)]));
+        for has_answered in [true, false] {
+            assert!(is_reported(&[voter(1), voter(2)], has_answered));
+            assert!(!is_reported(&[voter(1)], has_answered));
+        }
     }
 
     #[test]
