@@ -7,7 +7,7 @@ use std::{
     io,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 
 use futures::FutureExt;
@@ -16,8 +16,15 @@ use operator::database::Database;
 
 /// A key that no client reads or overwrites, so that only a comparison of hashes finds the flip.
 pub(super) const BIT_FLIP_KEY: &str = "scenarios/bit-flip";
-pub(super) const INTACT_VALUE: &str = "the last bit of this value is 0";
+const INTACT_VALUE: &str = "the last bit of this value is 0";
 const FLIPPED_VALUE: &str = "the last bit of this value is 1";
+
+/// bbolt stores a bucket of less than a quarter page inline, and a write transaction may hold a copy of that in memory.
+/// Its commit would undo the flip. This size exceeds a quarter of the largest page, 64 KiB.
+const PADDED_VALUE_BYTES: usize = 17 << 10;
+
+pub(super) static PADDED_VALUE: LazyLock<String> =
+    LazyLock::new(|| format!("{INTACT_VALUE:.<PADDED_VALUE_BYTES$}"));
 
 /// The end of an encoded `AlarmMember` whose `alarm` is `CORRUPT`.
 const CORRUPT_ALARM_SUFFIX: [u8; 2] = [0x10, 2];

@@ -38,7 +38,7 @@ impl Containers for ProcessFaultInjector {
     }
 
     fn bit_flip_target(&self) -> Option<(&'static str, &'static str)> {
-        Some((database::BIT_FLIP_KEY, database::INTACT_VALUE))
+        Some((database::BIT_FLIP_KEY, database::PADDED_VALUE.as_str()))
     }
 
     fn flip_database_bit(&self, pod: &str) -> bool {
