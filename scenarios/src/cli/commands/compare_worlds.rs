@@ -19,26 +19,13 @@ use crate::{
         Verdict, WorldComparison,
         run::{RunBehavior, RunOutcomeWithTrace, RunRequest},
     },
-    scenario::{Action, Instruction, Scenario, ScenarioOptions, Span},
+    scenario::{Scenario, ScenarioOptions},
     worlds::sim,
 };
 
 const MAX_SIMULATED_SEEDS: u64 = 20;
 
 const MAX_RERUNS: usize = 2;
-
-const STATUS_UPDATE_DELAY_MILLIS: u64 = 10_000;
-
-/// Adds a wait after the last expectation of `scenario`. An expectation can be met before the operator has finished
-/// its reconcile, so the conditions at that moment depend on timing.
-pub(super) fn let_status_catch_up(scenario: &mut Scenario) {
-    if let Some(step) = scenario.steps.last_mut()
-        && let Some(Instruction::Expect(_)) = step.instructions.last()
-    {
-        let wait = Span::from_millis(STATUS_UPDATE_DELAY_MILLIS).map(Action::Wait);
-        step.instructions.extend(wait.map(Instruction::Do));
-    }
-}
 
 pub(super) fn run_and_compare(
     setup: &RunSetup<'_>,
@@ -163,18 +150,6 @@ mod tests {
     fn behavior(verdict: Verdict, etcd_errors: &[&str]) -> RunBehavior {
         let etcd_errors = etcd_errors.iter().map(|it| (*it).to_owned()).collect();
         behavior_of(|it| (it.verdict, it.etcd_errors) = (verdict, etcd_errors))
-    }
-
-    #[test]
-    fn the_status_gets_time_once_after_the_last_expectation() {
-        let ending_with = |lines: &str| {
-            let header = "cluster demo: size 1, version 3.6.16\nstep \"a\"\ncreate the cluster";
-            crate::scenario::parse(&format!("{header}\n{lines}\n")).expect("a scenario")
-        };
-        let mut scenario = ending_with("expect 1 member within 1m");
-        let_status_catch_up(&mut scenario);
-        let_status_catch_up(&mut scenario);
-        assert_eq!(scenario, ending_with("expect 1 member within 1m\nwait 10s"));
     }
 
     #[test]

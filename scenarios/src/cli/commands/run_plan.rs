@@ -5,12 +5,14 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use chaos::{adapter::Adapter, mutants::PlantedBug};
 
-use super::{CommandError, CommandResult, adapter_setup, bad_input_error, compare_worlds};
+use super::{CommandError, CommandResult, adapter_setup, bad_input_error};
 use crate::{
     cli::RunArgs,
-    scenario::{Scenario, library::NamedScenario},
+    scenario::{Action, Instruction, Scenario, Span, library::NamedScenario},
     worlds::{PreparedWorld, WorldAbilities},
 };
+
+const STATUS_UPDATE_DELAY_MILLIS: u64 = 10_000;
 
 #[derive(Clone, Copy)]
 pub(super) struct PlannedRun<'a> {
@@ -78,7 +80,7 @@ impl<'a> RunSetup<'a> {
         let nearest = self.abilities.etcd_version_for(&scenario);
         scenario.cluster.version = self.options.etcd_version.unwrap_or(nearest);
         if self.options.worlds.is_some() {
-            compare_worlds::let_status_catch_up(&mut scenario);
+            let_status_catch_up(&mut scenario);
         }
         Ok((scenario, left_out))
     }
@@ -120,5 +122,33 @@ impl<'a> RunSetup<'a> {
             eprintln!("warning: etcd {actual} runs instead of {desired}, which is not available");
         }
         Ok(runs)
+    }
+}
+
+/// Adds a wait after the last expectation of `scenario`. An expectation can be met before the operator has finished
+/// its reconcile, so the conditions at that moment depend on timing.
+fn let_status_catch_up(scenario: &mut Scenario) {
+    if let Some(step) = scenario.steps.last_mut()
+        && let Some(Instruction::Expect(_)) = step.instructions.last()
+    {
+        let wait = Span::from_millis(STATUS_UPDATE_DELAY_MILLIS).map(Action::Wait);
+        step.instructions.extend(wait.map(Instruction::Do));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_status_gets_time_once_after_the_last_expectation() {
+        let ending_with = |lines: &str| {
+            let header = "cluster demo: size 1, version 3.6.16\nstep \"a\"\ncreate the cluster";
+            crate::scenario::parse(&format!("{header}\n{lines}\n")).expect("a scenario")
+        };
+        let mut scenario = ending_with("expect 1 member within 1m");
+        let_status_catch_up(&mut scenario);
+        let_status_catch_up(&mut scenario);
+        assert_eq!(scenario, ending_with("expect 1 member within 1m\nwait 10s"));
     }
 }
