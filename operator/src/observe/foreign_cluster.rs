@@ -18,7 +18,7 @@ pub(super) fn discard_reports_from_unrelated_cluster(
 ) -> bool {
     let Membership::Known { cluster_id, members } = &observed.membership else { return false };
     let peer_urls = members.iter().flat_map(|member| &member.peer_urls);
-    let is_recorded = observed.status.cluster_id == Some(format!("{cluster_id:x}"));
+    let is_recorded = observed.is_recorded_cluster_id(*cluster_id);
     if is_recorded || identity.domain_from_peer_urls(peer_urls).is_some() {
         return false;
     }

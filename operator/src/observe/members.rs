@@ -285,7 +285,7 @@ async fn fetch_membership(
 fn must_test_login(observed: &Observed, report: &MemberStatusResponse) -> bool {
     observed.pods.values().any(|pod| pod.tls.is_some())
         && observed.others.urls.is_empty()
-        && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
+        && observed.is_recorded_cluster_id(report.cluster_id)
 }
 
 /// Whether the member in any of `pods` confirms that there is a quorum, which needs no login. With authentication

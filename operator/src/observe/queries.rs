@@ -10,6 +10,11 @@ use crate::{
 };
 
 impl Observed {
+    /// Whether the status records `cluster_id` as the ID of this etcd cluster.
+    pub(crate) fn is_recorded_cluster_id(&self, cluster_id: u64) -> bool {
+        self.status.cluster_id == Some(format!("{cluster_id:x}"))
+    }
+
     pub(crate) fn latest_backup(&self) -> Option<&LatestBackup> {
         self.backups.as_ref().and_then(|it| it.latest.as_ref()).or(self.standalone_backup.as_ref())
     }

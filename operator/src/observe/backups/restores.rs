@@ -105,7 +105,7 @@ pub(super) fn leftover_data_dir(identity: &ClusterIdentity, observed: &Observed)
     let claim = observed.claims.get(&0)?;
     let (cluster, member) = identity
         .cluster_and_member_id_after_restore(claim.restored.as_ref()?, claim.replaces.as_ref());
-    let is_this = observed.status.cluster_id == Some(format!("{cluster:x}"));
+    let is_this = observed.is_recorded_cluster_id(cluster);
     let in_use = [first_member_data_dir(identity, observed)?, format!("{member:016x}")];
     let folder = claim.backed_up.clone().filter(|_| is_this);
     folder.filter(|folder| !in_use.contains(folder))

@@ -200,9 +200,8 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Recov
 /// Returns advice for the user if quorum is lost but an external member still responds. That member must be stopped
 /// before a quorum recovery, because otherwise the recovery could cause a split brain.
 fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
-    let is_ours = |report: &&MemberStatusResponse| {
-        observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
-    };
+    let is_ours =
+        |report: &&MemberStatusResponse| observed.is_recorded_cluster_id(report.cluster_id);
     observed.others.reports().find(is_ours)?;
     let is_our_voter = |report: &&MemberStatusResponse| !report.learner && is_ours(report);
     let answers = observed.others.answers.iter();

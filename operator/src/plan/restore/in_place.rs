@@ -60,7 +60,7 @@ pub(in crate::plan) fn plan_in_place_restore(
         return Some(waiting);
     }
     if let Membership::Known { cluster_id, .. } = &observed.membership
-        && observed.status.cluster_id != Some(format!("{cluster_id:x}"))
+        && !observed.is_recorded_cluster_id(*cluster_id)
     {
         // The restore is already complete, and the observed status is stale.
         return None;
