@@ -6,7 +6,9 @@ use operator::{
     api::{Continuous, MemberStatus, Phase, RestorePhase},
     cluster::desired::RestoreSource,
     execute::ActionOutcome,
-    observe::{InPlaceRestoreRequest, Observed, PreRestoreBackupProgress, RestoreView},
+    observe::{
+        InPlaceRestoreRequest, Observed, PreRestoreBackupProgress, RestoreView, VolumeReachability,
+    },
     plan::plan,
     report,
     validate::Desired,
@@ -261,4 +263,25 @@ fn a_backup_is_compared_with_the_survivor_even_without_a_store_in_the_spec() {
     let (message, approvals) = message_and_approvals(&desired, &observed);
     assert!(message.contains("restore revision 7 "), "{message}");
     assert_eq!(approvals, [&RESTORE_APPROVAL.replace("@latest", "b"), RECOVERY_APPROVAL]);
+}
+
+#[test]
+fn deleting_the_last_volume_is_offered_only_if_no_node_can_mount_it_and_a_backup_exists() {
+    let message = |pod: &str, has_backup: bool| {
+        let (desired, mut observed) =
+            cluster_with_lost_volumes(&format!("demo-0 voter down silent 90s pending {pod}"));
+        // The volume is zonal, so a new node could mount it.
+        observed.claims.get_mut(&0).expect("a PVC").home = VolumeReachability::There;
+        observed.backups = observed.backups.filter(|_| has_backup);
+        plan(&desired, &observed, NOW).waiting.expect("advice").to_string()
+    };
+    let deletion = "`kubectl delete pvc data-5f3e1c00-demo-0 -n ";
+    let offer = message("no-node", true);
+    assert!(offer.contains("add a node") && offer.contains(deletion), "{offer}");
+    for other in [message("no-node", false), message("away", true)] {
+        assert!(
+            other.contains("demo-0 still has its volume") && !other.contains(deletion),
+            "{other}"
+        );
+    }
 }

@@ -165,11 +165,13 @@ pub(in crate::plan) fn is_volume_unmountable(pod: &PodView, claim: Option<&Claim
         Some(VolumeReachability::There) => return false,
         Some(VolumeReachability::Unknown) | None => {}
     }
-    if text.contains("bound to non-existent persistentvolume") {
-        return true;
-    }
-    // Check whether the scheduler's message (reworded in Kubernetes 1.33) rules out every node for volume affinity. A
-    // node that is only unreachable does not match, because the message blames its taint instead.
+    text.contains("bound to non-existent persistentvolume") || has_no_node_for_volume(pod)
+}
+
+/// Whether the scheduler's message (reworded in Kubernetes 1.33) rules out every node for volume affinity. A node that
+/// is only unreachable does not match, because the message blames its taint instead.
+pub(in crate::plan) fn has_no_node_for_volume(pod: &PodView) -> bool {
+    let Some(text) = pod.trouble.as_deref() else { return false };
     let nodes = text.split_once("0/").and_then(|(_, rest)| rest.split(' ').next());
     [
         " node(s) had volume node affinity conflict",

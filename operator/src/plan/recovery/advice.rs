@@ -22,7 +22,7 @@ use crate::{
     observe::{OUTAGE_START_TIME_PREFIX, Observed, ParsedBeforeRestoreAnnotation, parse_member_id},
     plan::{
         Approval, QuorumLoss, Survivor,
-        membership::{deleted_claim, external_removal},
+        membership::{data_loss::has_no_node_for_volume, deleted_claim, external_removal},
         text::{capitalize, describe_external_members},
     },
     restorable::{HighestRevisionLocation, RestorableRevisions, RevisionsInBackupsAndVolumes},
@@ -241,11 +241,8 @@ fn unresponsive_voter_advice(
     loss: &QuorumLoss,
     has_learner: bool,
 ) -> Option<RecoveryAdvice> {
-    let silent = loss.silent.iter().find(|(member, _)| identity.ordinal_of_name(member).is_some());
-    let (mut steps, mut approvals) = (Vec::new(), Vec::new());
-    if let Some((member, _)) = silent {
-        steps.push(format!("However, {member} still has its volume, so get its pod running"));
-    }
+    let silent = advice_for_unresponsive_volume(identity, observed, loss);
+    let (mut steps, mut approvals) = (Vec::from_iter(silent.clone()), Vec::new());
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
     let external = external_removal::unapproved_voter_names_and_approval(identity, observed);
     if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
@@ -260,6 +257,32 @@ fn unresponsive_voter_advice(
     let role = if has_learner { "voter" } else { "member" };
     let message = format!("no reachable {role} has the data. {}", steps.join(". "));
     (!steps.is_empty()).then_some(RecoveryAdvice { message, approvals })
+}
+
+/// Advises the user to start the pod of an unresponsive voter. Deleting a PVC is offered only if no such pod can start on
+/// the existing nodes, and a backup can be restored afterwards.
+fn advice_for_unresponsive_volume(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    loss: &QuorumLoss,
+) -> Option<String> {
+    let lacks_node = |it: &u32| observed.pods.get(it).is_some_and(has_no_node_for_volume);
+    let ordinals = loss.silent.iter().filter_map(|(member, _)| identity.ordinal_of_name(member));
+    let ordinal = ordinals.min_by_key(lacks_node)?;
+    let start = format!("However, {} still has its volume, so", identity.member_name(ordinal));
+    if !lacks_node(&ordinal) {
+        return Some(format!("{start} get its pod running"));
+    }
+    let add_node = format!("{start} add a node that can mount it");
+    if observed.latest_backup().is_none_or(|it| it.name.is_none()) {
+        return Some(add_node);
+    }
+    Some(format!(
+        "{add_node}. If you cannot, run this command to delete that data and get the command that \
+         restores a backup: `kubectl delete pvc {} -n {}`",
+        identity.pvc_name(ordinal),
+        identity.namespace
+    ))
 }
 
 fn is_learner_ahead_of_survivor_and_backups(
