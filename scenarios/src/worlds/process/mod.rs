@@ -33,6 +33,7 @@ mod probe;
 pub(super) mod run;
 mod runtime;
 mod sandbox;
+mod slow_store;
 mod supervisor;
 mod volume;
 mod wal;

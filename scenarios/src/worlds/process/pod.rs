@@ -14,7 +14,7 @@ use std::{
 };
 
 use nix::sys::signal::Signal;
-use operator::agent::STORE_MOUNT;
+use operator::agent::{STAGING_DIR, STORE_MOUNT};
 use simulator::kubernetes::runtime::{Container, ContainerId, Sandbox, Volume};
 
 use super::{
@@ -46,6 +46,8 @@ pub(super) struct ContainerMounts {
     pub(super) files: BTreeMap<String, PathBuf>,
     /// The directory of each PersistentVolume, by mount path.
     persistent: BTreeMap<String, PathBuf>,
+    /// The directory in which an agent keeps its snapshot.
+    pub(super) staging: Option<PathBuf>,
 }
 
 impl ContainerMounts {
@@ -151,6 +153,7 @@ impl Pod {
             let read_only = matches!(volume, Volume::Files(_));
             binds.push(BindMount { source, target: target.clone(), read_only });
         }
+        let staging = binds.iter().find(|it| it.target == STAGING_DIR).map(|it| it.source.clone());
         let spec = ContainerSpec {
             network: self.network.clone_namespace_fd()?,
             hostname: self.sandbox.hostname.clone(),
@@ -159,7 +162,7 @@ impl Pod {
             argv: image::container_command_line(container),
             env: self.container_env_vars(container),
         };
-        Ok((spec, ContainerMounts { root, files, persistent }))
+        Ok((spec, ContainerMounts { root, files, persistent, staging }))
     }
 
     fn container_env_vars(&self, container: &Container) -> BTreeMap<String, String> {

@@ -25,10 +25,8 @@ use tokio::{runtime::Handle, sync::Notify};
 use super::{
     etcd_binary::EtcdBinary, event_queue::ContainerEventQueue, files, image::ImageRegistry,
     pod::StartedContainer, pod_registry::PodRegistry, probe, sandbox::NamespaceSandbox,
+    slow_store::delay_snapshot_transfer,
 };
-
-/// The agent commands that transfer a snapshot to or from the backup store.
-const SNAPSHOT_TRANSFER_COMMANDS: [&str; 3] = ["backup", "fetch", "copy"];
 
 pub struct ProcessRuntime {
     pub(super) pods: Arc<Mutex<PodRegistry>>,
@@ -74,16 +72,10 @@ impl ProcessRuntime {
         let command = container.args.get(1).map_or("", String::as_str);
         let delay = self.store.snapshot_transfer_duration();
         if started.mounts.has_store_volume()
-            && SNAPSHOT_TRANSFER_COMMANDS.contains(&command)
             && !delay.is_zero()
+            && let Err(error) = delay_snapshot_transfer(command, started, delay, &self.executor)
         {
-            // A directory cannot be slowed down, so the process waits for as long as the transfer would take.
-            let process = started.process.clone();
-            process.freeze();
-            self.executor.spawn(async move {
-                tokio::time::sleep(delay).await;
-                process.resume();
-            });
+            tracing::error!(%error, "failed to slow down the backup store's volume");
         }
     }
 }
