@@ -25,22 +25,23 @@ pub(super) fn delay_snapshot_transfer(
     };
     match (command, &agent.mounts.staging) {
         // A backup reads its snapshot from etcd first, so the snapshot ages during the transfer.
-        ("backup", Some(staging)) => on_first_file(&agent.process, staging, freeze)?,
+        ("backup", Some(staging)) => on_staged_file(&agent.process, staging, freeze)?,
         ("fetch" | "copy", _) => freeze(),
         _ => {}
     }
     Ok(())
 }
 
-/// Calls `then` once `writer` has created a file in `folder`, or the folder has been removed.
-fn on_first_file(
+/// Calls `then` once `writer` has completed a file in `folder`, or the folder has been removed. `object_store` writes
+/// under a temporary name, and renames the complete file.
+fn on_staged_file(
     writer: &Process,
     folder: &Path,
     then: impl FnOnce() + Send + 'static,
 ) -> io::Result<()> {
     let events = Inotify::init(InitFlags::IN_CLOEXEC)?;
     writer.freeze();
-    let watch = events.add_watch(folder, AddWatchFlags::IN_CREATE);
+    let watch = events.add_watch(folder, AddWatchFlags::IN_MOVED_TO);
     writer.resume();
     watch?;
     // A task could wait behind others for longer than the upload of a small snapshot takes.
@@ -68,9 +69,11 @@ mod tests {
         let staging = tempfile::tempdir().unwrap();
         let snapshot = staging.path().join("snapshot.db");
         let ((sender, began), file) = (mpsc::channel(), snapshot.clone());
-        on_first_file(&agent.0, staging.path(), move || _ = sender.send(file.exists())).unwrap();
+        on_staged_file(&agent.0, staging.path(), move || _ = sender.send(file.exists())).unwrap();
         assert!(!agent.0.is_frozen(), "the agent must be able to read its snapshot");
-        std::fs::write(snapshot, "").unwrap();
+        let partial = staging.path().join("snapshot.db#1");
+        std::fs::write(&partial, "").unwrap();
+        std::fs::rename(partial, snapshot).unwrap();
         assert_eq!(began.recv_timeout(Duration::from_secs(30)), Ok(true));
     }
 }
