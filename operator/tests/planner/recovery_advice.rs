@@ -265,23 +265,45 @@ fn a_backup_is_compared_with_the_survivor_even_without_a_store_in_the_spec() {
     assert_eq!(approvals, [&RESTORE_APPROVAL.replace("@latest", "b"), RECOVERY_APPROVAL]);
 }
 
+/// Returns the advice for a cluster with backups in which `members` are the only ones that may have data.
+fn advice_for_zonal_volumes(members: &[&str], change: fn(&mut Observed)) -> String {
+    let lost = (members.len()..3).map(|it| format!("demo-{it} voter down\n claim {it} other\n"));
+    let members = members.iter().zip(0..).map(|(pod, it)| format!("demo-{it} {pod}\n"));
+    let members: String = members.chain(lost).collect();
+    let sketch =
+        format!("want 3 on 3.5.21 bootstrapped\n replicas 3\n {members} membership unknown");
+    let (desired, mut observed) = with_backups(&sketch, 3, 4);
+    // A new node could mount a zonal volume.
+    observed.claims.values_mut().for_each(|it| it.home = VolumeReachability::There);
+    change(&mut observed);
+    plan(&desired, &observed, NOW).waiting.expect("advice").to_string()
+}
+
+const WITHOUT_NODE: &str = "voter down silent 90s pending no-node";
+
 #[test]
-fn deleting_the_last_volume_is_offered_only_if_no_node_can_mount_it_and_a_backup_exists() {
-    let message = |pod: &str, has_backup: bool| {
-        let (desired, mut observed) =
-            cluster_with_lost_volumes(&format!("demo-0 voter down silent 90s pending {pod}"));
-        // The volume is zonal, so a new node could mount it.
-        observed.claims.get_mut(&0).expect("a PVC").home = VolumeReachability::There;
-        observed.backups = observed.backups.filter(|_| has_backup);
-        plan(&desired, &observed, NOW).waiting.expect("advice").to_string()
-    };
-    let deletion = "`kubectl delete pvc data-5f3e1c00-demo-0 -n ";
-    let offer = message("no-node", true);
-    assert!(offer.contains("add a node") && offer.contains(deletion), "{offer}");
-    for other in [message("no-node", false), message("away", true)] {
-        assert!(
-            other.contains("demo-0 still has its volume") && !other.contains(deletion),
-            "{other}"
-        );
+fn one_message_names_every_pvc_that_no_node_can_mount() {
+    for count in [1, 2, 3] {
+        let advice = advice_for_zonal_volumes(&vec![WITHOUT_NODE; count], |_| ());
+        assert_eq!(advice.matches("`kubectl delete pvc ").count(), count, "{advice}");
+        let order = ["add a node", "Retain", "delete pvc data-5f3e1c00-demo-0 ", "once, while"];
+        let positions = order.map(|it| advice.find(it).expect(&advice));
+        assert!(positions.is_sorted(), "{advice}");
+    }
+}
+
+#[test]
+fn no_pvc_deletion_is_offered_without_a_backup_or_while_a_node_may_return() {
+    let away = "voter down silent 90s pending away";
+    let just_lost = "voter down silent 20s pending no-node";
+    for advice in [
+        advice_for_zonal_volumes(&[WITHOUT_NODE], |it| it.backups = None),
+        advice_for_zonal_volumes(&[away], |_| ()),
+        advice_for_zonal_volumes(&[WITHOUT_NODE, away], |_| ()),
+        advice_for_zonal_volumes(&[just_lost], |observed| {
+            observed.claims.values_mut().for_each(|it| it.home = VolumeReachability::Gone);
+        }),
+    ] {
+        assert!(!advice.contains("delete pvc"), "{advice}");
     }
 }

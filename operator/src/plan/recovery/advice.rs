@@ -22,7 +22,10 @@ use crate::{
     observe::{OUTAGE_START_TIME_PREFIX, Observed, ParsedBeforeRestoreAnnotation, parse_member_id},
     plan::{
         Approval, QuorumLoss, Survivor,
-        membership::{data_loss::has_no_node_for_volume, deleted_claim, external_removal},
+        membership::{
+            data_loss::{has_no_node_for_volume, is_volume_unmountable},
+            deleted_claim, external_removal,
+        },
         text::{capitalize, describe_external_members},
     },
     restorable::{HighestRevisionLocation, RestorableRevisions, RevisionsInBackupsAndVolumes},
@@ -241,7 +244,7 @@ fn unresponsive_voter_advice(
     loss: &QuorumLoss,
     has_learner: bool,
 ) -> Option<RecoveryAdvice> {
-    let silent = advice_for_unresponsive_volume(identity, observed, loss);
+    let silent = advice_for_unresponsive_volumes(identity, observed, loss, has_learner);
     let (mut steps, mut approvals) = (Vec::from_iter(silent.clone()), Vec::new());
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
     let external = external_removal::unapproved_voter_names_and_approval(identity, observed);
@@ -259,29 +262,40 @@ fn unresponsive_voter_advice(
     (!steps.is_empty()).then_some(RecoveryAdvice { message, approvals })
 }
 
-/// Advises the user to start the pod of an unresponsive voter. Deleting a PVC is offered only if no such pod can start on
-/// the existing nodes, and a backup can be restored afterwards.
-fn advice_for_unresponsive_volume(
+/// Advises the user to start the pod of an unresponsive voter. Deleting PVCs is offered only if nothing else leads to a
+/// restore: no such voter can start on the existing nodes, no learner has a copy, and the volumes will never count as lost.
+fn advice_for_unresponsive_volumes(
     identity: &ClusterIdentity,
     observed: &Observed,
     loss: &QuorumLoss,
+    has_learner: bool,
 ) -> Option<String> {
-    let lacks_node = |it: &u32| observed.pods.get(it).is_some_and(has_no_node_for_volume);
-    let ordinals = loss.silent.iter().filter_map(|(member, _)| identity.ordinal_of_name(member));
-    let ordinal = ordinals.min_by_key(lacks_node)?;
+    let needs_new_node = |ordinal: &u32| {
+        observed.pods.get(ordinal).is_some_and(|pod| {
+            has_no_node_for_volume(pod) && !is_volume_unmountable(pod, observed.claims.get(ordinal))
+        })
+    };
+    let ordinals: Vec<u32> =
+        loss.silent.iter().filter_map(|(member, _)| identity.ordinal_of_name(member)).collect();
+    let ordinal = ordinals.iter().copied().min_by_key(needs_new_node)?;
     let start = format!("However, {} still has its volume, so", identity.member_name(ordinal));
-    if !lacks_node(&ordinal) {
+    if !needs_new_node(&ordinal) {
         return Some(format!("{start} get its pod running"));
     }
     let add_node = format!("{start} add a node that can mount it");
-    if observed.latest_backup().is_none_or(|it| it.name.is_none()) {
+    let has_backup = observed.latest_backup().is_some_and(|it| it.name.is_some());
+    if !has_backup || has_learner || ordinals.len() < loss.silent.len() {
         return Some(add_node);
     }
+    let namespace = &identity.namespace;
+    let deletion = |it| format!("`kubectl delete pvc {} -n {namespace}`", identity.pvc_name(it));
+    let deletions: Vec<String> = ordinals.into_iter().map(deletion).collect();
     Some(format!(
-        "{add_node}. If you cannot, run this command to delete that data and get the command that \
-         restores a backup: `kubectl delete pvc {} -n {}`",
-        identity.pvc_name(ordinal),
-        identity.namespace
+        "{add_node}. If you cannot, you can give up the writes that no backup has. First set the \
+         reclaim policy of each member's PersistentVolume to Retain, in case the restore fails. \
+         Then run {} once, while this message is shown. The command that restores a backup then \
+         appears here",
+        deletions.join(" and ")
     ))
 }
 
