@@ -19,11 +19,15 @@ use crate::{
         Verdict, WorldComparison,
         run::{RunBehavior, RunOutcomeWithTrace, RunRequest},
     },
-    scenario::{Scenario, ScenarioOptions},
+    scenario::{Action, Instruction, Scenario, ScenarioOptions, Span},
     worlds::sim,
 };
 
 const MAX_SIMULATED_SEEDS: u64 = 20;
+
+/// How much later each simulation starts than the one before. A real run starts at any point of a cron schedule, but a
+/// simulated clock always starts at midnight. This spreads the starts evenly over periods of one, two and three minutes.
+const START_STAGGER_MILLIS: u64 = 27_000;
 
 const MAX_RERUNS: usize = 2;
 
@@ -33,8 +37,9 @@ pub(super) fn run_and_compare(
     reporter: &mut dyn RunReporter,
 ) -> CommandResult<FinishedRun> {
     let scenario = setup.scenario_to_run(planned.entry)?.0;
-    let seeds = (0..MAX_SIMULATED_SEEDS).map(|it| planned.seed.wrapping_add(it));
-    let mut simulations = seeds.map(|seed| simulate(&scenario, seed, planned));
+    let mut simulations = (0..MAX_SIMULATED_SEEDS).map(|it| {
+        simulate(&with_staggered_start(&scenario, it), planned.seed.wrapping_add(it), planned)
+    });
     let (mut simulated, mut earlier) = (Vec::new(), Vec::new());
     let mut ran = loop {
         let ran = run_once(setup, planned, reporter)?;
@@ -67,6 +72,16 @@ fn simulate_until_explained(
         let Some(run) = simulations.next() else { return };
         simulated.push(run);
     }
+}
+
+/// Returns the scenario for the simulation with the given index.
+fn with_staggered_start(scenario: &Scenario, index: u64) -> Scenario {
+    let mut scenario = scenario.clone();
+    let delay = Span::from_millis(index * START_STAGGER_MILLIS);
+    if let (Some(delay), Some(first)) = (delay, scenario.steps.first_mut()) {
+        first.instructions.insert(0, Instruction::Do(Action::Wait(delay)));
+    }
+    scenario
 }
 
 fn simulate(scenario: &Scenario, seed: u64, planned: &PlannedRun<'_>) -> RunBehavior {
@@ -135,6 +150,8 @@ fn save_divergence(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::{report::run::RunOutcome, scenario::library};
 
@@ -176,6 +193,17 @@ mod tests {
         assert_eq!(count_simulations(behavior(Verdict::Pass, &["a", "b"])), 3);
         assert_eq!(count_simulations(behavior(Verdict::Pass, &["c"])), 4);
         assert_eq!(count_simulations(behavior(Verdict::Safety, &[])), 4);
+    }
+
+    #[test]
+    fn simulations_start_at_different_seconds_of_the_minute() {
+        let scenario = library::find("power-cut").expect("a built-in scenario").scenario;
+        let start = |index| match &with_staggered_start(&scenario, index).steps[0].instructions[0] {
+            Instruction::Do(Action::Wait(delay)) => delay.duration().as_secs() % 60,
+            _ => 0,
+        };
+        let starts: BTreeSet<u64> = (0..MAX_SIMULATED_SEEDS).map(start).collect();
+        assert_eq!(starts, (0..60).step_by(3).collect());
     }
 
     #[test]
