@@ -42,6 +42,8 @@ pub enum Ability {
     ImpairBackupStore,
     RunCertManager,
     ExpandVolumes,
+    /// One pod can mount any two volumes, wherever they were first used.
+    CombineVolumes,
     NodeLocalVolumes,
     ZonalVolumes,
     TaintedControlPlane,
@@ -78,6 +80,7 @@ impl fmt::Display for Ability {
             Self::ImpairBackupStore => "impair the backup store",
             Self::RunCertManager => "issue certificates with cert-manager",
             Self::ExpandVolumes => "expand volumes",
+            Self::CombineVolumes => "mount the backup volume together with a member's volume",
             Self::NodeLocalVolumes => "provide node-local volumes",
             Self::ZonalVolumes => "provide zonal volumes in several zones",
             Self::TaintedControlPlane => "provide a tainted control plane node",

@@ -6,13 +6,20 @@ use chaos::{
     json_path,
     world::{Ability, S3_HOST},
 };
-use operator::api::version::DEFAULT_VERSION;
+use operator::{api::version::DEFAULT_VERSION, cluster::identity::RESTORE_ANNOTATION};
 use serde_json::Value;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
     Action, EnvironmentSetting, Expectation, Instruction, Oracle, Scenario, Step, UserAction,
-    actions::generic::{APPLY_MANIFEST, PATCH_SPEC},
+    actions::{
+        EffectOnClusterData,
+        data::APPROVE_RECOVERY,
+        generic::{
+            ANNOTATE_CLUSTER, APPLY_MANIFEST, FOLLOW_ALL_STATUS_ADVICE,
+            FOLLOW_URGENT_STATUS_ADVICE, PATCH_SPEC,
+        },
+    },
     kubernetes_setup::{
         TAINTED_CONTROL_PLANE_SENTENCE, scenario_lines_for_add_ons, volume_topology_sentence,
     },
@@ -80,7 +87,23 @@ impl Scenario {
                 needs.entry(ability).or_insert_with(|| line.clone());
             }
         }
+        needs.extend(
+            self.restore_from_backup_pvc().map(|it| (Ability::CombineVolumes, it.to_string())),
+        );
         needs
+    }
+
+    /// Returns the first action that can start an in-place restore, if the scenario stores backups on the harness's PVC.
+    fn restore_from_backup_pvc(&self) -> Option<&UserAction> {
+        let actions = || {
+            self.instructions().filter_map(|it| match it {
+                Instruction::Do(Action::User(action)) => Some(action),
+                _ => None,
+            })
+        };
+        // An action whose definition needs backup pods names no store, and so uses that PVC.
+        actions().find(|it| it.row.needs.contains(&Ability::RunBackupPods))?;
+        actions().find(|it| it.can_restore_in_place())
     }
 
     /// Whether a step names an etcd version, so that the result depends on the version that the cluster starts with.
@@ -172,6 +195,15 @@ impl Instruction {
 }
 
 impl UserAction {
+    fn can_restore_in_place(&self) -> bool {
+        let follows_status =
+            [&APPROVE_RECOVERY, &FOLLOW_ALL_STATUS_ADVICE, &FOLLOW_URGENT_STATUS_ADVICE];
+        matches!(self.row.data, EffectOnClusterData::GoesBack)
+            || follows_status.into_iter().any(|it| self.matches_definition(it))
+            || (self.matches_definition(&ANNOTATE_CLUSTER)
+                && self.annotation_key() == RESTORE_ANNOTATION)
+    }
+
     fn needs(&self) -> Vec<Ability> {
         let mut needs = self.row.needs.to_vec();
         needs.extend(self.version_arg().map(Ability::RunEtcd));
@@ -267,6 +299,20 @@ mod tests {
         let line = "patch the spec with {image: registry.example.org/etcd}";
         assert!(needs_of("", line).is_empty());
         assert!(needs_of("unscripted", line).contains(&Ability::ControlKubernetes.to_string()));
+    }
+
+    #[test]
+    fn only_an_in_place_restore_from_the_backup_pvc_needs_two_volumes_in_one_pod() {
+        let combines =
+            |lines: &str| needs_of("", lines).contains(&Ability::CombineVolumes.to_string());
+        let annotate = "set the annotation etcd.etcd.io/restore to \"1f/a\"";
+        for restore in ["restore the cluster in place", "approve the pending request", annotate] {
+            assert!(combines(&format!("back up the cluster\n{restore}")), "{restore}");
+        }
+        assert!(!combines(annotate));
+        assert!(!combines(
+            "back up the cluster\ndelete the cluster\nexpect only volumes are left within 1m"
+        ));
     }
 
     #[test]

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The abilities of a simulated Kubernetes, whether its pods are simulated or real.
-const OF_SIMULATED_KUBERNETES: [Ability; 21] = [
+const OF_SIMULATED_KUBERNETES: [Ability; 22] = [
     KillMember,
     OomKill,
     PauseMember,
@@ -39,6 +39,7 @@ const OF_SIMULATED_KUBERNETES: [Ability; 21] = [
     ImpairBackupStore,
     RunCertManager,
     ExpandVolumes,
+    CombineVolumes,
     NodeLocalVolumes,
     ZonalVolumes,
     TaintedControlPlane,

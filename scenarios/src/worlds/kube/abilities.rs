@@ -103,10 +103,15 @@ fn of_topology(nodes: &[Node], classes: &[StorageClass]) -> Vec<Ability> {
     let provisioner = class.map_or("", |class| class.provisioner.as_str());
     let zones: BTreeSet<&String> =
         nodes.iter().filter_map(|it| it.labels().get(ZONE_LABEL)).collect();
+    let is_local = LOCAL_PROVISIONERS.contains(&provisioner);
+    let is_zonal = ZONAL_PROVISIONERS.contains(&provisioner) && zones.len() > 1;
+    let workers = nodes.iter().filter(|it| !has_control_plane_taint(it)).count();
+    let can_be_apart = is_zonal || (is_local && workers > 1);
     let all = [
         (Ability::ExpandVolumes, can_expand),
-        (Ability::NodeLocalVolumes, LOCAL_PROVISIONERS.contains(&provisioner)),
-        (Ability::ZonalVolumes, ZONAL_PROVISIONERS.contains(&provisioner) && zones.len() > 1),
+        (Ability::CombineVolumes, !can_be_apart),
+        (Ability::NodeLocalVolumes, is_local),
+        (Ability::ZonalVolumes, is_zonal),
         (Ability::TaintedControlPlane, nodes.iter().any(has_control_plane_taint)),
     ];
     all.into_iter().filter_map(|(ability, has)| has.then_some(ability)).collect()
@@ -129,6 +134,9 @@ pub(in crate::worlds) fn remedy(ability: Ability) -> String {
         Ability::RunCertManager => "Install cert-manager",
         Ability::ExpandVolumes | Ability::NodeLocalVolumes | Ability::ZonalVolumes => {
             "Use a cluster whose default StorageClass can, or `--world sim`"
+        }
+        Ability::CombineVolumes => {
+            "Use a cluster with one worker or with network volumes in one zone, or `--world sim`"
         }
         Ability::TaintedControlPlane => "Use a cluster that has one, or `--world sim`",
         _ => "Use `--world sim`",
@@ -159,12 +167,12 @@ mod tests {
             "provisioner": LOCAL_PROVISIONERS[0],
         }))
         .expect("a class");
-        let tainted = [node(json!([{"key": CONTROL_PLANE_TAINT, "effect": "NoSchedule"}]))];
-        let classes = [class];
+        let tainted = node(json!([{"key": CONTROL_PLANE_TAINT, "effect": "NoSchedule"}]));
+        let (worker, classes) = (node(json!([])), [class]);
         assert_eq!(
-            of_topology(&tainted, &classes),
-            [Ability::NodeLocalVolumes, Ability::TaintedControlPlane]
+            of_topology(&[tainted, worker.clone()], &classes),
+            [Ability::CombineVolumes, Ability::NodeLocalVolumes, Ability::TaintedControlPlane]
         );
-        assert_eq!(of_topology(&[node(json!([]))], &classes), [Ability::NodeLocalVolumes]);
+        assert_eq!(of_topology(&[worker.clone(), worker], &classes), [Ability::NodeLocalVolumes]);
     }
 }
