@@ -270,8 +270,9 @@ fn advice_for_zonal_volumes(members: &[&str], change: fn(&mut Observed)) -> Stri
     let lost = (members.len()..3).map(|it| format!("demo-{it} voter down\n claim {it} other\n"));
     let members = members.iter().zip(0..).map(|(pod, it)| format!("demo-{it} {pod}\n"));
     let members: String = members.chain(lost).collect();
-    let sketch =
-        format!("want 3 on 3.5.21 bootstrapped\n replicas 3\n {members} membership unknown");
+    let sketch = format!(
+        "want 3 on 3.5.21 bootstrapped\n replicas 3\n {members} membership unknown\n unavailable 90s"
+    );
     let (desired, mut observed) = with_backups(&sketch, 3, 4);
     // A new node could mount a zonal volume.
     observed.claims.values_mut().for_each(|it| it.home = VolumeReachability::There);
@@ -286,7 +287,7 @@ fn one_message_names_every_pvc_that_no_node_can_mount() {
     for count in [1, 2, 3] {
         let advice = advice_for_zonal_volumes(&vec![WITHOUT_NODE; count], |_| ());
         assert_eq!(advice.matches("`kubectl delete pvc ").count(), count, "{advice}");
-        let order = ["add a node", "Retain", "delete pvc data-5f3e1c00-demo-0 ", "once, while"];
+        let order = ["add a node", "Retain", "once, while", "delete pvc data-5f3e1c00-demo-0 "];
         let positions = order.map(|it| advice.find(it).expect(&advice));
         assert!(positions.is_sorted(), "{advice}");
     }
@@ -304,6 +305,9 @@ fn no_pvc_deletion_is_offered_without_a_backup_or_while_a_node_may_return() {
             observed.claims.values_mut().for_each(|it| it.home = VolumeReachability::Gone);
         }),
     ] {
-        assert!(!advice.contains("delete pvc"), "{advice}");
+        assert!(
+            advice.contains("still has its volume") && !advice.contains("delete pvc"),
+            "{advice}"
+        );
     }
 }

@@ -65,6 +65,7 @@ pub(in crate::plan) fn quorum_loss_advice(
 ) -> RecoveryAdvice {
     let learner = LearnerDataCopy::find_copy_with_highest_revision(desired, observed, now)
         .filter(|_| approval.is_some());
+    let is_backup_last_resort = approval.is_some() && learner.is_none();
     if let Some((survivor, approval)) = loss.survivors.first().zip(approval) {
         let learner = learner
             .filter(|it| is_learner_ahead_of_survivor_and_backups(it, survivor, observed))
@@ -79,7 +80,9 @@ pub(in crate::plan) fn quorum_loss_advice(
     if let Some(message) = advice_if_external_member_responds(observed, loss) {
         return RecoveryAdvice { message, ..RecoveryAdvice::default() };
     }
-    let waiting = unresponsive_voter_advice(&desired.identity, observed, loss, learner.is_some());
+    let identity = &desired.identity;
+    let silent = advice_for_unresponsive_volumes(identity, observed, loss, is_backup_last_resort);
+    let waiting = unresponsive_voter_advice(identity, observed, silent, learner.is_some());
     let Some(mut advice) = waiting else {
         return advice_when_no_voter_survives(desired, observed, learner.as_ref(), now);
     };
@@ -241,10 +244,9 @@ fn advice_if_external_member_responds(observed: &Observed, loss: &QuorumLoss) ->
 fn unresponsive_voter_advice(
     identity: &ClusterIdentity,
     observed: &Observed,
-    loss: &QuorumLoss,
+    silent: Option<String>,
     has_learner: bool,
 ) -> Option<RecoveryAdvice> {
-    let silent = advice_for_unresponsive_volumes(identity, observed, loss, has_learner);
     let (mut steps, mut approvals) = (Vec::from_iter(silent.clone()), Vec::new());
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
     let external = external_removal::unapproved_voter_names_and_approval(identity, observed);
@@ -268,7 +270,7 @@ fn advice_for_unresponsive_volumes(
     identity: &ClusterIdentity,
     observed: &Observed,
     loss: &QuorumLoss,
-    has_learner: bool,
+    is_backup_last_resort: bool,
 ) -> Option<String> {
     let needs_new_node = |ordinal: &u32| {
         observed.pods.get(ordinal).is_some_and(|pod| {
@@ -284,17 +286,17 @@ fn advice_for_unresponsive_volumes(
     }
     let add_node = format!("{start} add a node that can mount it");
     let has_backup = observed.latest_backup().is_some_and(|it| it.name.is_some());
-    if !has_backup || has_learner || ordinals.len() < loss.silent.len() {
+    if !has_backup || !is_backup_last_resort || ordinals.len() < loss.silent.len() {
         return Some(add_node);
     }
     let namespace = &identity.namespace;
     let deletion = |it| format!("`kubectl delete pvc {} -n {namespace}`", identity.pvc_name(it));
     let deletions: Vec<String> = ordinals.into_iter().map(deletion).collect();
     Some(format!(
-        "{add_node}. If you cannot, you can give up the writes that no backup has. First set the \
-         reclaim policy of each member's PersistentVolume to Retain, in case the restore fails. \
-         Then run {} once, while this message is shown. The command that restores a backup then \
-         appears here",
+        "{add_node}. If you cannot, you can give up the writes that no backup has. First check that \
+         a backup is stored outside that zone, and set the reclaim policy of each member's \
+         PersistentVolume to Retain. Then delete the data once, while this message is shown: {}. \
+         The command that restores a backup then appears here",
         deletions.join(" and ")
     ))
 }
