@@ -130,7 +130,10 @@ impl WorldAbilities {
                 let warning = cluster.as_ref().err().map(|why| {
                     format!("a cluster without zones or add-ons is assumed, after this {why}")
                 });
-                Ok((Self::new(kind, &[&own, &cluster.unwrap_or_default()]), warning))
+                Ok((
+                    Self::new(kind, &[&own, &cluster.unwrap_or_else(|_| vec![CombineVolumes])]),
+                    warning,
+                ))
             }
         }
     }
@@ -180,6 +183,14 @@ impl WorldAbilities {
         for bug in planted.iter() {
             needs.extend(bug.needs().iter().map(|it| (*it, format!("--planted {}", bug.name))));
         }
+        self.check_has_all(needs)
+    }
+
+    /// `needs` pairs each ability with the scenario line or the option that needs it.
+    pub(crate) fn check_has_all(
+        &self,
+        needs: impl IntoIterator<Item = (Ability, String)>,
+    ) -> Result<(), MissingAbilities> {
         let missing: Vec<_> = needs.into_iter().filter(|(it, _)| !self.has(it)).collect();
         if missing.is_empty() { Ok(()) } else { Err(MissingAbilities { kind: self.kind, missing }) }
     }

@@ -58,6 +58,12 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     let unscripted = options.generator == Some(ScenarioGeneratorKind::Unscripted);
     let most_demanding = Scenario { unscripted, ..scenario.clone() };
     abilities.check_can_run(&most_demanding, options.planted).map_err(bad_input_error)?;
+    if options.moments {
+        let needs = [Ability::RunBackupPods, Ability::CombineVolumes];
+        abilities
+            .check_has_all(needs.map(|it| (it, "--moments".to_owned())))
+            .map_err(bad_input_error)?;
+    }
     kinds.retain(|kind| abilities.has_all(kind.definition().needs));
     let mut upgrades = versions_to_upgrade_to(&options.upgrade_to);
     upgrades.retain(|it| abilities.has(&Ability::RunEtcd(*it)));
