@@ -188,6 +188,8 @@ pub struct Observed {
     /// The result of comparing the restored data with the backup in a restore test (drill). Set only in the test's
     /// temporary cluster, right after the comparison.
     pub compared: Option<DrillStatus>,
+    /// Why the client Service has no endpoint, if it has none.
+    pub client_service_problem: Option<&'static str>,
     /// The status as last written.
     pub status: EtcdClusterStatus,
 }

@@ -1,6 +1,9 @@
 //! Planner cases: a cluster sketched in a few lines, and the plan in one.
 
+mod advice_texts;
 mod backups;
+mod conditions;
+mod continuous_backup;
 mod copies;
 mod corruption;
 mod deleted_claims;
@@ -31,10 +34,12 @@ mod restart;
 mod restore;
 mod restore_request;
 mod restore_retention;
+mod restored_namespace;
 mod rollout;
 mod second_cluster;
 mod secure_join;
 mod seed_volume;
+mod seeding;
 mod sketch;
 mod space;
 mod stale_pod_status;

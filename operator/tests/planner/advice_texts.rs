@@ -1,0 +1,1 @@
+//! The complete texts of the recovery advice.

@@ -1,0 +1,1 @@
+//! The conditions agree with the facts, and name the real cause.

@@ -1,0 +1,1 @@
+//! The status of continuous backup promises only what the store has.

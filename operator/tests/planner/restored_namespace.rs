@@ -1,0 +1,1 @@
+//! A namespace that a backup tool has restored comes back after one approval.
