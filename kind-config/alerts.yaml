@@ -108,6 +108,14 @@ spec:
             runbook_url: docs/runbooks/by-alert.md#certificate-expired-x509-bad-certificate
             summary: 'the certificate of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} expires within 14 days'
             description: 'See the CertificatesValid condition of the EtcdCluster for the reason.'
+        - alert: EtcdMembersNotSpread
+          expr: etcd_operator_cluster_members_spread == 0
+          for: 30m
+          labels: {severity: warning}
+          annotations:
+            runbook_url: docs/runbooks/by-alert.md#members-share-a-node-or-zone
+            summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} loses quorum if one node or zone fails'
+            description: 'See the MembersSpread condition of the EtcdCluster for the node or zone, and the member to move.'
         - alert: EtcdCertificateRefused
           expr: etcd_operator_cluster_certificates_valid == 0
           for: 15m

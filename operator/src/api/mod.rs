@@ -62,9 +62,9 @@ pub use cluster::{
 };
 pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
 pub(crate) use conditions::{
-    BOOTSTRAP_SOURCE_PENDING, REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT,
-    REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED,
-    SPLIT_BRAIN,
+    BOOTSTRAP_SOURCE_PENDING, MEMBERS_SPREAD, REASON_BOOTSTRAPPING, REASON_JOINING,
+    REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING,
+    REASON_RESUMING, REASON_STOPPED, SPLIT_BRAIN,
 };
 pub use defragmentation::Defragmentation;
 pub(crate) use encryption::{
@@ -82,7 +82,9 @@ pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
 pub use pod_template::{PodMetadata, PodTemplate};
 pub use restore_status::{RestorePhase, RestoreStatus};
 pub(crate) use spec_error::SpecError;
-pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, PendingApproval, Phase};
+pub use status::{
+    EtcdClusterStatus, FailureTolerance, MemberRole, MemberStatus, PendingApproval, Phase,
+};
 pub use storage::{RetentionPolicy, Storage};
 pub use store::{
     AzureStore, GcsStore, S3Store, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR,

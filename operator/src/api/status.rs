@@ -42,6 +42,15 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::quantity_schema")]
     pub volume_size: Option<Quantity>,
+
+    /// A value of `spec.storage.size` that the operator refused because the database did not fit. The refusal stands
+    /// until the spec has another size.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_volume_size: Option<String>,
+
+    /// How many nodes and zones can fail without a loss of quorum. It keeps its value while members are added or replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure_tolerance: Option<FailureTolerance>,
     /// Retention policy in effect: what happens to the volumes if the cluster is deleted now. It is updated shortly
     /// after `spec.storage.retentionPolicy` changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -190,6 +199,20 @@ impl EtcdClusterStatus {
         }
         .without_restore_fields()
     }
+}
+
+/// How many failure domains the cluster can lose at once, whichever they are.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct FailureTolerance {
+    /// Number of nodes that can fail.
+    #[serde(default)]
+    pub nodes: u32,
+
+    /// Number of zones that can fail. Absent unless the operator can read the label `topology.kubernetes.io/zone` of
+    /// every member's node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zones: Option<u32>,
 }
 
 /// Observed state of one member.

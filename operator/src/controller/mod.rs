@@ -18,6 +18,7 @@ mod fleet;
 pub mod leader_election;
 mod member_setup;
 mod observation;
+mod placement;
 mod pruned_bootstrap;
 mod queue;
 mod reconcile;

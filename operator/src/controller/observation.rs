@@ -57,6 +57,7 @@ impl ReconcileRound<'_> {
         if !self.desired.deleting {
             self.apply_pvc_retention_policy(&mut objects).await?;
             let can_create_pods = self.read_uncached_kubernetes_state(&mut objects).await?;
+            self.observe_placement(&mut objects.observed).await;
             if can_create_pods {
                 self.trigger_pod_creation(&mut objects).await?;
             }
@@ -66,6 +67,7 @@ impl ReconcileRound<'_> {
         Ok(match self.discard_observation_if_stale(observed, has_live_pods).await {
             Some(mut observed) => {
                 self.mark_pods_with_rejected_annotation(&mut observed);
+                self.recall_data_comparison(&mut observed);
                 ControlFlow::Continue(ReconcileObservation { observed, live, began })
             }
             None => ControlFlow::Break(NextReconcileTiming::Now),

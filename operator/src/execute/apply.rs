@@ -17,7 +17,7 @@ use futures::future::{join3, try_join_all};
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
-        core::v1::{ConfigMap, PersistentVolumeClaim, Service},
+        core::v1::{ConfigMap, PersistentVolumeClaim},
         networking::v1::NetworkPolicy,
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta},
@@ -36,9 +36,11 @@ use crate::{
     observe::{self, LiveObjects, Observed, UnownedObject},
     plan::{Plan, must_service_select_by_serving_label},
     resources::{
-        self, FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift, member_config,
+        self, FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift,
+        kept_template::with_kept_template,
+        member_config,
         network_policy::network_policy_admitting_operator,
-        pod, services,
+        placement, pod, services,
         stateful_set::{self, POD_TEMPLATE_RENDERER_VERSION, pod_template_renderer_version},
     },
 };
@@ -53,6 +55,11 @@ struct MemberListSource<'a> {
     /// Cached result of [`Executor::is_member_list_current`]: whether `config` equals the ConfigMap in the API server.
     is_latest: OnceCell<bool>,
 }
+
+/// The annotations that stand for optional settings of an object. Drift detection does not see that a setting is no
+/// longer wanted, but an apply removes it.
+const OPTIONAL_SETTINGS_ANNOTATIONS: [&str; 2] =
+    [services::SERVICE_OVERRIDES_HASH_ANNOTATION, placement::PREFERRED_PLACE_ANNOTATION];
 
 /// Fragment of the API server's error for an apply whose target was deleted or replaced.
 const UID_MISMATCH_MESSAGE: &str = "uid mismatch";
@@ -112,6 +119,7 @@ impl Executor<'_> {
         // The template also depends on more than the spec, such as the trusted CAs.
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
+        (&plan.template_repairs, &plan.preferred_place).hash(&mut hasher);
         (live.policy.is_some(), self.desired.has_others, is_draining, plan.shrinks_volumes)
             .hash(&mut hasher);
         let mut see = |metadata: Option<&ObjectMeta>| {
@@ -201,14 +209,6 @@ impl Executor<'_> {
     ) -> Result<bool, WriteFailed> {
         let name = service["metadata"]["name"].as_str().unwrap_or_default();
         let live = live.services.get(name);
-        let annotation = services::SERVICE_OVERRIDES_HASH_ANNOTATION;
-        let customized = |it: &Service| it.annotations().get(annotation).cloned();
-        let rendered = service["metadata"]["annotations"][annotation].as_str();
-        if let Some(live) = live.filter(|it| customized(it).as_deref() != rendered) {
-            // Drift detection does not see settings that the user removed from the spec, so force an apply.
-            self.apply_if_spec_and_members_are_current(Some(live), service, membership).await?;
-            return Ok(false);
-        }
         let is_in_sync = self.check_in_sync_or_apply(live, service, membership).await?;
         match live.filter(|_| is_in_sync && membership.unowned.is_empty()) {
             Some(live) => self.remove_manually_added_fields(live, service).await,
@@ -281,7 +281,7 @@ impl Executor<'_> {
         if set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()) {
             return Ok(true);
         }
-        if let Some(set) = set.filter(|set| plan.keeps_template || is_from_newer_release(set)) {
+        if let Some(set) = set.filter(|set| is_from_newer_release(set)) {
             return self.ensure_stateful_set_replicas(set, replicas, membership).await;
         }
         let size = self.size_for_new_pvc(plan, live);
@@ -289,6 +289,15 @@ impl Executor<'_> {
         if let Some(template) = first_volume_claim_template(live) {
             rendered["spec"]["volumeClaimTemplates"] = json!([template]);
         }
+        if let Some(set) = set.filter(|_| plan.keeps_template) {
+            let (repairs, place) = (&plan.template_repairs, &plan.preferred_place);
+            let Some(changed) = with_kept_template(&rendered, &json!(set), repairs, place) else {
+                return self.ensure_stateful_set_replicas(set, replicas, membership).await;
+            };
+            self.apply_if_spec_and_members_are_current(Some(set), &changed, membership).await?;
+            return Ok(false);
+        }
+        placement::set_preferred_place(&mut rendered, &plan.preferred_place);
         if self.supports_sleep_hooks().await? {
             pod::add_pre_stop_sleep(&mut rendered["spec"]["template"]);
         }
@@ -429,8 +438,15 @@ impl Executor<'_> {
         // Ignore list items added by other field managers, because an apply never removes them.
         let is_in_sync = |live: &K| {
             let live = json!(live);
-            drift::is_in_sync(&live, rendered)
-                || drift::is_in_sync(&drift::without_extra_list_items(&live, rendered), rendered)
+            let marks = |it: &Value| {
+                OPTIONAL_SETTINGS_ANNOTATIONS.map(|key| it["metadata"]["annotations"][key].clone())
+            };
+            marks(&live) == marks(rendered)
+                && (drift::is_in_sync(&live, rendered)
+                    || drift::is_in_sync(
+                        &drift::without_extra_list_items(&live, rendered),
+                        rendered,
+                    ))
         };
         if live.is_some_and(is_in_sync) {
             return Ok(true);

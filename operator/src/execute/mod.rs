@@ -13,6 +13,7 @@ mod add_learner;
 mod apply;
 mod backup;
 mod claim_ownership;
+mod compare_data;
 mod create;
 mod drain;
 mod manual_edits;
@@ -46,7 +47,7 @@ use crate::{
     k8s::{lease_guard::LeaderLeaseGuard, object::NamespacedResource},
     memory::ReconcileMemory,
     observe::{ConnectionPool, MemberEndpoint, Observed},
-    plan::{Action, Plan},
+    plan::{Action, Plan, Precondition, RemovalReason},
     validate::Desired,
 };
 
@@ -162,6 +163,17 @@ impl Executor<'_> {
             return Ok(Err(why));
         }
         let result = self.send_action_to_member(&member, action).await;
+        if let Action::RemoveMember { ordinal, why: RemovalReason::LearnerLate, .. } = action
+            && *ordinal >= self.desired.size
+            && result.is_ok()
+        {
+            let why = observed.unresponsive_reason(*ordinal);
+            let why = format!(
+                "the operator withdrew it, and tries again after 5 minutes or a spec edit. Its problem was: {}",
+                why.trim_end_matches('.')
+            );
+            self.memory.record_withdrawn_spare(self.cluster, why);
+        }
         Ok(self.retry_add_on_newest_voter(action, result, observed).await)
     }
 
@@ -176,7 +188,11 @@ impl Executor<'_> {
         observed_at: Instant,
         observed: &Observed,
     ) -> ExecutionStepResult {
-        let preconditions = action.preconditions(observed);
+        let mut preconditions = action.preconditions(observed);
+        // A spare member copies the leader, so a later comparison might not tell which copy is corrupt.
+        if matches!(action, Action::AddLearner { ordinal } if *ordinal >= self.desired.size) {
+            preconditions.insert(0, Precondition::HaveSameData);
+        }
         match self.check_preconditions(preconditions, observed_at, observed).await? {
             Ok(()) => self.drain_member_from_client_service(action, observed).await,
             deferred => Ok(deferred),

@@ -41,6 +41,7 @@ impl Executor<'_> {
             |holds: bool, what| holds.then_some(()).ok_or(ActionDeferralReason::Stale(what));
         for precondition in preconditions {
             let answer = match precondition {
+                HaveSameData => self.check_voters_have_same_data(observed).await,
                 IsTooMany(id) => self.check_scale_down(id, observed).await,
                 IsLost(ordinal, loss) => self.confirm_data_loss(ordinal, loss, observed).await,
                 IsDismissed(id) => match self.is_removal_approved(id).await? {

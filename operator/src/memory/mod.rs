@@ -16,6 +16,8 @@
 //! | [`pod_cache`] | whether the cached pods are behind the API server |
 //! | [`quorum`] | whether the cluster had quorum, or since when it has had none |
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
+//! | [`placement`] | the zones of nodes, and when a spare member was withdrawn |
+//! | [`data_comparison`] | whether the voters had the same data before a planned removal |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
 
@@ -25,9 +27,11 @@ mod bootstrap;
 mod certificates;
 mod compaction;
 mod corruption;
+mod data_comparison;
 mod drain;
 mod fleet_rollout;
 mod kubelet_retry;
+mod placement;
 mod pod_cache;
 mod quorum;
 mod rejected_write;
@@ -62,6 +66,7 @@ pub struct ReconcileMemory {
     pub(crate) rollout: FleetRolloutLimiter,
     /// Whether the API server accepts the `sleep` action in a `preStop` hook. Empty until the first check.
     pub(crate) supports_sleep_hooks: OnceCell<bool>,
+    zones: Mutex<BTreeMap<String, placement::ZoneOfNode>>,
 }
 
 #[derive(Default)]
@@ -81,6 +86,8 @@ struct ClusterReconcileMemory {
     drain: Option<Box<drain::DrainProgress>>,
     serving_label_writes: Vec<drain::ServingLabelWrite>,
     pods_with_rejected_annotation: BTreeSet<String>,
+    withdrawn_spare: Option<Box<placement::WithdrawnSpare>>,
+    data_comparison: Option<Box<data_comparison::DataComparison>>,
 }
 
 impl ReconcileMemory {
@@ -99,6 +106,7 @@ impl ReconcileMemory {
             clusters: Mutex::default(),
             rollout,
             supports_sleep_hooks: OnceCell::new(),
+            zones: Mutex::default(),
         }
     }
 

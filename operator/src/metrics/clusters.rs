@@ -17,7 +17,7 @@ use prometheus_client::{
 use tokio::time::Instant;
 
 use crate::{
-    api::{BACKED_UP, CERTIFICATES_VALID, EtcdCluster, EtcdClusterStatus},
+    api::{BACKED_UP, CERTIFICATES_VALID, EtcdCluster, EtcdClusterStatus, MEMBERS_SPREAD},
     cluster::identity::ClusterKey,
     memory::cluster_key,
     observe::Observed,
@@ -63,6 +63,7 @@ struct ClusterGauges {
     last_backup: Option<i64>,
     /// Whether members present the desired certificate. `None` without TLS.
     certificates_valid: Option<bool>,
+    members_spread: Option<bool>,
     /// Unix time of the earliest expiry among the cluster's certificates.
     certificate_expiry: Option<i64>,
 }
@@ -168,6 +169,7 @@ impl ClusterGauges {
             backed_up: is_condition_true(status, BACKED_UP),
             writes_stored: backup.and_then(|it| Some(it.continuous.as_ref()?.following)),
             certificates_valid: is_condition_true(status, CERTIFICATES_VALID),
+            members_spread: is_condition_true(status, MEMBERS_SPREAD),
             certificate_expiry: tls.and_then(|it| Some(it.not_after.as_ref()?.0.as_second())),
             last_backup: backup.and_then(|it| Some(it.time.as_ref()?.0.as_second())),
         }
@@ -225,7 +227,12 @@ type Label = (&'static str, String);
 /// Name, help text and getter of a gauge with at most one value per cluster.
 type GaugeDefinition = (&'static str, &'static str, fn(&ClusterGauges) -> Option<i64>);
 
-const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
+const OPTIONAL_GAUGES: [GaugeDefinition; 6] = [
+    (
+        "cluster_members_spread",
+        "1 if the cluster's MembersSpread condition is True, otherwise 0",
+        |it| it.members_spread.map(i64::from),
+    ),
     ("cluster_backed_up", "1 if the cluster's BackedUp condition is True, otherwise 0", |it| {
         it.backed_up.map(i64::from)
     }),
@@ -285,7 +292,7 @@ impl Collector for ClusterMetricsCollector {
             "Size of the largest database divided by its quota; at 1 etcd rejects writes",
             &from_gauges(|gauges| gauges.quota_used.map_or_else(Vec::new, single_sample)),
         )?;
-        for (name, help, value) in BACKUP_AND_TLS_GAUGES {
+        for (name, help, value) in OPTIONAL_GAUGES {
             family(name, help, &from_gauges(|gauges| zero_or_one_sample(value(gauges))))?;
         }
         family(

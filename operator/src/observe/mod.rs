@@ -20,6 +20,7 @@ mod leader_connections;
 mod live_claims;
 mod live_pods;
 mod members;
+mod nodes;
 mod packed;
 mod queries;
 mod retained_claims;
@@ -92,6 +93,7 @@ pub(crate) use kubernetes::KubernetesObserver;
 pub(crate) use leader_connections::is_leader_connected_to_all_voters;
 pub use live_pods::list_live_pods;
 pub use members::{members_receiving_snapshot, observe_etcd_members};
+pub(crate) use nodes::{read_zone_of_node, why_anti_affinity_leaves_no_room};
 pub use packed::{CompressedObject, ObjectCompressor};
 pub use seeds::DataDirSeedPodView;
 pub use unowned::{
@@ -190,6 +192,12 @@ pub struct Observed {
     pub compared: Option<DrillStatus>,
     /// Why the client Service has no endpoint, if it has none.
     pub client_service_problem: Option<&'static str>,
+    /// The zone of each node that runs a member's pod, as far as it is known.
+    pub zones: BTreeMap<String, String>,
+    /// Why there is no room for the spare member that a volume replacement needs.
+    pub spare_obstacle: Option<String>,
+    /// The voters' IDs, grouped by equal data, if a comparison before a planned removal found that their data differs.
+    pub diverged_voters: Vec<BTreeSet<u64>>,
     /// The status as last written.
     pub status: EtcdClusterStatus,
 }
@@ -267,6 +275,10 @@ impl PodView {
     #[must_use]
     pub fn is_running_and_not_deleted(&self) -> bool {
         self.running && !self.terminating
+    }
+
+    pub(crate) fn is_unschedulable(&self) -> bool {
+        self.trouble.as_deref().is_some_and(|it| it.starts_with("Unschedulable"))
     }
 
     /// Whether the etcd container has ever run, in which case its volume may hold data.

@@ -2,12 +2,16 @@
 //!
 //! A spec edit that needs restarts is *pending* until the maintenance window opens. A minor upgrade also waits for its
 //! backup, and for the removal of external members. Meanwhile the StatefulSet and the ConfigMap keep the *applied*
-//! settings, so an evicted pod returns unchanged. A pending edit that may repair a broken member is applied at once,
-//! but the etcd version still waits.
+//! settings, so an evicted pod returns unchanged. If a pod cannot start for a known cause, only the fields that can
+//! remove that cause are applied at once. The whole edit is applied only if the applied settings work for no member,
+//! and even then the etcd version waits.
+
+use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
+    TemplateRepair,
     membership::{data_loss, external_members},
     pods::{fence, login, lost_ca, maintenance},
     recovery::quorum_loss::outage_start,
@@ -17,16 +21,29 @@ use crate::{
     api::version::{EtcdVersion, MIN_ETCD_VERSION_FOR_RESTORE},
     etcd::MemberStatusResponse,
     observe::{Observed, PodView},
+    resources::kept_template::hash_before_repairs,
     validate::{Desired, EtcdRelease, image_repository, version_from_image},
 };
 
-/// How long a pod may take to start. If it takes longer, the operator immediately applies postponed spec edits, such as
-/// those that wait for a maintenance window, because they may fix the pod.
+/// How long a pod may take to start before the operator applies the postponed edits that may repair it.
 const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Like [`POD_START_TIMEOUT`], for a pod that reports no error. That is also how a missing ConfigMap or a failing init
 /// container looks. The limit exceeds the six minutes that detaching a volume from a lost node takes.
 const CONTAINER_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+
+/// Words in a message of the scheduler or the kubelet, and the part of the pod template that can remove that obstacle.
+const REPAIRS_BY_SYMPTOM: [(&str, TemplateRepair); 9] = [
+    ("Pod's node affinity/selector", TemplateRepair::NodeSelector),
+    ("Pod's node affinity/selector", TemplateRepair::Affinity),
+    ("affinity rules", TemplateRepair::Affinity),
+    ("untolerated taint", TemplateRepair::Tolerations),
+    ("topology spread", TemplateRepair::TopologySpread),
+    ("Insufficient", TemplateRepair::Resources),
+    ("Insufficient", TemplateRepair::Priority),
+    ("ImagePull", TemplateRepair::ImagePullSecrets),
+    ("ImagePull", TemplateRepair::Image),
+];
 
 /// The spec that new pods are rendered from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,9 +153,12 @@ fn own_member_versions_from_status(desired: &Desired, observed: &Observed) -> Ve
 }
 
 fn has_image_pull_error(observed: &Observed, image: &String) -> bool {
-    let pods = observed.pods.values().filter(|pod| pod.image.as_ref() == Some(image));
-    let mut problems = pods.filter_map(|pod| pod.trouble.as_deref());
-    problems.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
+    observed.pods.values().any(|pod| pod.image.as_ref() == Some(image) && cannot_pull_image(pod))
+}
+
+fn cannot_pull_image(pod: &PodView) -> bool {
+    let problem = pod.trouble.as_deref().unwrap_or_default();
+    problem.starts_with("ImagePullBackOff") || problem.starts_with("ErrImagePull")
 }
 
 /// Whether a requested in-place restore needs an etcd upgrade, because the version `running` cannot restore at all or
@@ -166,23 +186,73 @@ fn is_waiting_for_pre_upgrade_backup(
     desired.version.is_later_minor_than(running) && (is_missing || desired.size == 0)
 }
 
-/// Whether the cluster has a fault that recreating pods from the edited spec may repair.
+/// Returns the pods that should have started or become ready by now.
+fn broken_pods<'a>(
+    desired: &'a Desired,
+    observed: &'a Observed,
+    now: Timestamp,
+) -> impl Iterator<Item = &'a PodView> {
+    let is_broken = move |(ordinal, pod): &(&u32, &PodView)| {
+        !pod.terminating
+            && !fence::is_member_fenced_in_config(desired, observed, **ordinal)
+            && (is_pod_unable_to_start(pod, voter_last_seen(desired, observed, **ordinal), now)
+                || is_stuck_unready(desired, observed, **ordinal, now))
+    };
+    observed.pods.iter().filter(is_broken).map(|(_, pod)| pod)
+}
+
+/// Returns the parts of a postponed edit that may repair a broken pod. They matter only if the template is kept.
+pub(super) fn repairs_of_kept_template(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> BTreeSet<TemplateRepair> {
+    let mut repairs = BTreeSet::new();
+    for pod in broken_pods(desired, observed, now) {
+        let problem = pod.trouble.as_deref().unwrap_or_default();
+        let matching = REPAIRS_BY_SYMPTOM.iter().filter(|(symptom, _)| problem.contains(symptom));
+        repairs.extend(matching.map(|(_, repair)| *repair));
+        if pod.last_exit.as_ref().is_some_and(|it| it.reason == "OOMKilled") {
+            repairs.insert(TemplateRepair::Resources);
+        }
+    }
+    let applied = observed.stateful_set.as_ref().and_then(|it| it.image.as_deref());
+    if applied.and_then(version_from_image) != Some(desired.version) {
+        repairs.remove(&TemplateRepair::Image);
+    }
+    repairs
+}
+
+/// Whether any of the settings that `pod` was created with may be why it is broken.
+fn may_any_setting_be_the_cause(desired: &Desired, observed: &Observed, pod: &PodView) -> bool {
+    let mut ready = observed.pods.values().filter(|it| it.ready);
+    if cannot_pull_image(pod) {
+        // The configuration depends on the version, so a version that no member has run is replaced as a whole.
+        let version = pod.image.as_deref().and_then(version_from_image);
+        return version
+            .is_none_or(|it| !own_member_versions_from_status(desired, observed).contains(&it));
+    }
+    let settings = pod.template.as_deref().map(hash_before_repairs);
+    let works_elsewhere =
+        ready.any(|it| it.template.as_deref().map(hash_before_repairs) == settings);
+    // A pod that the kubelet cannot set up may refer to an object that was deleted after the other pods started.
+    let has_started =
+        pod.running || pod.trouble.as_deref().is_some_and(|it| it.starts_with("CrashLoopBackOff"));
+    !(pod.is_unschedulable() || has_started && works_elsewhere)
+}
+
+/// Whether the cluster has a fault whose repair may need any part of the edited spec.
 fn could_edited_spec_repair_cluster(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
-    let is_broken = |(ordinal, pod): (&u32, &PodView)| {
-        !pod.terminating
-            && !fence::is_member_fenced_in_config(desired, observed, *ordinal)
-            && (is_pod_unable_to_start(pod, voter_last_seen(desired, observed, *ordinal), now)
-                || is_stuck_unready(desired, observed, *ordinal, now))
-    };
     // The repair of a full database is a larger quota.
     observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         || lost_ca::has_member_trusting_only_lost_cas(observed)
         || login::would_spec_give_operator_a_login(desired, observed)
-        || observed.pods.iter().any(is_broken)
+        || broken_pods(desired, observed, now)
+            .any(|it| may_any_setting_be_the_cause(desired, observed, it))
         || is_pod_creation_failing(desired, observed, now)
         || is_tls_config_lost(desired, observed)
 }

@@ -18,6 +18,7 @@ mod membership;
 mod names;
 mod outcome;
 mod pending_approvals;
+pub(crate) mod placement;
 mod pods;
 mod precondition;
 mod recovery;
@@ -28,7 +29,7 @@ mod task;
 mod text;
 mod waiting;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use action::{Action, RemovalReason, RestartReason};
 pub use bootstrap::seed::{EmptyClusterBootstrapStep, SeedPodDeletionMode};
@@ -65,13 +66,19 @@ pub use rules::rule_names;
 pub(crate) use storage::{
     defragment::{enforced_quota_bytes, why_database_space_is_unmanaged},
     downgrade::is_downgrade_prepared,
+    outdated_volumes::{has_outdated_volumes, refused_volume_size},
     volumes::{are_volumes_expanding, largest_volume_size},
 };
 pub use task::{BackupReason, Task};
 pub use waiting::Waiting;
 
 pub use crate::compat::plan::*;
-pub use crate::{cluster::quorum::quorum_size, resources::seed_pod::InitialCluster};
+pub use crate::{
+    cluster::quorum::quorum_size,
+    resources::{
+        kept_template::TemplateRepair, placement::PreferredPlace, seed_pod::InitialCluster,
+    },
+};
 use crate::{
     etcd::{LOGIN_REQUIRED_MESSAGE, Member},
     observe::{Membership, Observed},
@@ -94,6 +101,10 @@ pub struct Plan {
     pub fallback_action: Option<Action>,
     /// Whether the StatefulSet's pod template must stay unchanged, because a spec edit is postponed.
     pub keeps_template: bool,
+    /// The parts of a postponed edit that enter the pod template nevertheless, because they may repair a pod.
+    pub template_repairs: BTreeSet<TemplateRepair>,
+    /// Where the scheduler should put the next new member.
+    pub preferred_place: PreferredPlace,
     /// Whether the volumes are being shrunk: new PVCs get the size in the spec instead of the larger existing size.
     pub shrinks_volumes: bool,
     /// The action that would be taken if the cluster were not paused.
@@ -137,7 +148,8 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let keeps_template = effective_spec::must_keep_current_pod_template(desired, observed, now);
     let fallback_action =
         storage::volumes::expansion_if_blocked(desired, observed, plan.action.as_ref());
-    let mut plan = Plan { tasks, keeps_template, fallback_action, ..plan };
+    let template_repairs = effective_spec::repairs_of_kept_template(desired, observed, now);
+    let mut plan = Plan { tasks, keeps_template, template_repairs, fallback_action, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
         // Pods with the old template must keep getting settings that work with it.
         plan.config = plan.config.map(|files| member_config::with_live_settings(files, live));
@@ -365,6 +377,7 @@ fn plan_for_known_membership(
             cluster.voter_count().max(desired.size)
         },
         shrinks_volumes: storage::outdated_volumes::should_shrink_volumes(desired, observed),
+        preferred_place: placement::place_of_leaving_voter(&cluster),
         ..Plan::default()
     };
     let (step, rule) = rules::evaluate_rules_and_name_deciding_rule(&cluster, now);

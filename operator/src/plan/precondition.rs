@@ -39,6 +39,8 @@ pub enum Precondition {
     MakesRoom,
     /// The managed members, except the one with this ID, still have their PVCs.
     OthersKeepVolumes(u64),
+    /// The responding voters have the same data, so that a change removes no intact copy in favour of a corrupt one.
+    HaveSameData,
 }
 
 impl fmt::Display for Precondition {
@@ -58,6 +60,7 @@ impl fmt::Display for Precondition {
             Self::LacksClaim(_) => f.write_str("the member still has no usable PVC"),
             Self::IsOpen(node) => write!(f, "node {node} accepts new pods"),
             Self::MayBeMade(_) => f.write_str("Kubernetes would admit the member's new pod"),
+            Self::HaveSameData => f.write_str("the voters have the same data"),
             Self::MayStop => f.write_str("no member's PVC is being deleted"),
             Self::MakesRoom => f.write_str("the in-place restore is still requested"),
             Self::OthersKeepVolumes(_) => f.write_str("no other member's PVC is being deleted"),
@@ -147,7 +150,11 @@ fn preconditions_for_member_removal(
         && observed.is_pvc_intact(ordinal);
     // Unlike other members with a data loss, this one still serves a full copy.
     let runs_on_deleted_pvc = why == RemovalReason::DataLost(DataLossEvidence::VolumeGoing);
+    let is_planned = matches!(why, RemovalReason::ScaleDown | RemovalReason::VolumeOutdated);
+    let has_copy = observed.status_response_by_member_id(id).is_some_and(|it| !it.learner);
     vec![
+        // First, because it can take long.
+        (has_copy && (is_planned || runs_on_deleted_pvc)).then_some(Precondition::HaveSameData),
         must_keep_volume.then_some(Precondition::KeepsVolume(ordinal)),
         cause,
         runs_on_deleted_pvc.then_some(Precondition::OthersKeepVolumes(id)),

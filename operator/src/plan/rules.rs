@@ -158,7 +158,7 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
 ) -> (PlannerRuleOutcome, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let guard = |action| {
-        let action = corruption::block_scaling_during_corrupt_alarm(cluster, action)?;
+        let action = corruption::block_scaling_while_data_differs(cluster, action)?;
         evacuate::replace_restart_that_would_lose_data(desired, observed, action)
     };
     match finish_recovery_or_remove_lost_voter(cluster, now) {

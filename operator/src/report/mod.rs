@@ -8,6 +8,7 @@ mod connections;
 mod external_members;
 mod members;
 mod nospace;
+mod placement;
 mod restore;
 mod stopped;
 mod transitions;
@@ -31,7 +32,8 @@ use crate::{
     plan::{
         EmptyClusterBootstrapStep, Plan, QuorumSafetyChecker, Waiting, highest_commit_index,
         is_recovery_approval_expired, is_rendered_by_newer_operator, largest_volume_size,
-        pending_approvals, recorded_split_brain_condition, unrecorded_cluster_id_after_restore,
+        pending_approvals, recorded_split_brain_condition, refused_volume_size,
+        unrecorded_cluster_id_after_restore,
     },
     validate::{Desired, InvalidSpec},
 };
@@ -86,6 +88,8 @@ pub fn compute_status(
             .or_else(|| external_members::join_target_version(joined?))
             .or_else(|| seeded.and_then(|_| restore::version_of_restored_data(desired, observed))),
         volume_size: largest_volume_size(observed),
+        refused_volume_size: refused_volume_size(desired, observed),
+        failure_tolerance: placement::failure_tolerance(desired, observed),
         retention_policy: effective_retention_policy(desired, observed),
         leader_id: observed.leader().map(|id| format!("{id:x}")),
         endpoints: connections::client_endpoints(desired, observed),

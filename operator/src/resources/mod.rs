@@ -5,9 +5,11 @@
 pub mod backup;
 pub mod drift;
 pub(crate) mod join_secret;
+pub(crate) mod kept_template;
 pub mod member_annotation;
 pub mod member_config;
 pub mod network_policy;
+pub(crate) mod placement;
 pub mod pod;
 pub mod rendering;
 pub(crate) mod seed_pod;

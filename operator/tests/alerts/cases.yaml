@@ -97,6 +97,7 @@ tests:
       - {series: 'etcd_operator_cluster_backed_up{namespace="a", cluster="db"}', values: 0x60}
       - {series: 'etcd_operator_cluster_writes_stored{namespace="a", cluster="db"}', values: 0x60}
       - {series: 'etcd_operator_cluster_certificate_expiry_timestamp_seconds{namespace="a", cluster="db"}', values: 864000x60}
+      - {series: 'etcd_operator_cluster_members_spread{namespace="a", cluster="db"}', values: 0x60}
       - {series: 'etcd_operator_cluster_certificates_valid{namespace="a", cluster="db"}', values: 0x60}
       - {series: 'etcd_operator_cluster_quota_used_ratio{namespace="a", cluster="db"}', values: 0.95x60}
       - {series: 'etcd_operator_cluster_phase{namespace="a", cluster="db", phase="Upgrading"}', values: 1x60}
@@ -108,6 +109,7 @@ tests:
           - {labels: '{alertname="EtcdCertificateRefused"}', value: 1}
           - {labels: '{alertname="EtcdClusterNotRunning"}', value: 1}
           - {labels: '{alertname="EtcdDatabaseAlmostFull"}', value: 1}
+          - {labels: '{alertname="EtcdMembersNotSpread"}', value: 1}
           - {labels: '{alertname="EtcdNotBackedUp"}', value: 1}
           - {labels: '{alertname="EtcdWritesNotStored"}', value: 1}
 

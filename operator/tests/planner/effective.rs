@@ -126,7 +126,10 @@ fn a_lost_config_map_brings_a_pending_edit_into_the_template_only_with_tls() {
 #[test]
 fn an_edit_reaches_a_member_that_runs_but_never_gets_ready() {
     let broken = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down unready old");
-    assert!(!keeps_template(&with_pending_edit(&broken)));
+    let mut cluster = with_pending_edit(&broken);
+    assert!(keeps_template(&cluster), "the same settings work for the other members");
+    cluster.1.pods.get_mut(&2).expect("a pod").template = Some("bad".to_owned());
+    assert!(!keeps_template(&cluster));
     let partitioned = broken.replace("unready", "withdrawn 90s");
     assert!(keeps_template(&with_pending_edit(&partitioned)));
     let starting = broken.replace(" old", "");
@@ -147,6 +150,30 @@ fn an_edit_reaches_a_pod_that_cannot_mount_a_volume() {
     let member = cluster.1.status.members.iter_mut().find(|it| it.name == "demo-2");
     member.expect("a member").last_seen = Some(Time(NOW - SignedDuration::from_mins(10)));
     assert!(!keeps_template(&cluster));
+}
+
+#[test]
+fn a_pod_that_cannot_start_releases_only_the_fields_that_its_problem_names() {
+    use operator::plan::TemplateRepair::{Image, ImagePullSecrets, Priority, Resources};
+    let sketch = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down pending old");
+    for (trouble, repairs) in [
+        (
+            "Unschedulable: 1 node(s) were unschedulable, 2 node(s) didn't match PersistentVolume's node affinity",
+            vec![],
+        ),
+        ("Unschedulable: 3 Insufficient memory", vec![Priority, Resources]),
+        ("ImagePullBackOff: the registry is down", vec![Image, ImagePullSecrets]),
+        ("CrashLoopBackOff: back-off 20s", vec![]),
+    ] {
+        let (desired, mut observed) = with_pending_edit(&sketch);
+        let pod = observed.pods.get_mut(&2).expect("a pod");
+        (pod.trouble, pod.image) = (Some(trouble.to_owned()), Some(desired.image.clone()));
+        observed.stateful_set.as_mut().expect("a StatefulSet").image = Some(desired.image.clone());
+        observed.status.version = Some(desired.version.to_string());
+        let plan = plan(&desired, &observed, NOW);
+        assert!(plan.keeps_template, "{trouble}");
+        assert_eq!(Vec::from_iter(plan.template_repairs), repairs, "{trouble}");
+    }
 }
 
 #[test]

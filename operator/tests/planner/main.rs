@@ -23,6 +23,7 @@ mod lost_on_the_way;
 mod newer_format;
 mod others;
 mod peers;
+mod placement;
 #[allow(deprecated)]
 mod properties;
 mod questions;

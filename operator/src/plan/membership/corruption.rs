@@ -2,6 +2,8 @@
 //!
 //! A new member copies the leader's data, even if that is corrupt. A majority of equal hashes can therefore be wrong.
 
+use std::collections::BTreeSet;
+
 use crate::{
     etcd::MemberStatusResponse,
     observe::CorruptionVerdict,
@@ -11,19 +13,42 @@ use crate::{
     },
 };
 
-/// Blocks a membership change (`action`) during a `CORRUPT` alarm if the change could alter which data the majority
+/// While the voters' data may differ, blocks a membership change (`action`) that could alter which data the majority
 /// has. Adding a voter could give the corrupt data a majority, and a planned removal could delete the only intact copy.
-pub(in crate::plan) fn block_scaling_during_corrupt_alarm(
+pub(in crate::plan) fn block_scaling_while_data_differs(
     cluster: &ClusterWithKnownMembers<'_>,
     action: Action,
 ) -> Result<Action, Waiting> {
     let ClusterWithKnownMembers { desired, observed, .. } = cluster;
     let has_alarm = observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm);
-    if !has_alarm || !could_change_voter_majority(cluster, &action) {
+    let differs = !observed.diverged_voters.is_empty();
+    if !(has_alarm || differs) || !could_change_voter_majority(cluster, &action) {
         return Ok(action);
     }
     // A member whose PVC was deleted cannot be replaced now, and an eviction would destroy its copy.
-    recover::retain_volume_of_deleted_pvc(desired, observed, None).ok_or(Waiting::CorruptAlarm)
+    let retain = recover::retain_volume_of_deleted_pvc(desired, observed, None);
+    retain
+        .ok_or_else(|| if has_alarm { Waiting::CorruptAlarm } else { describe_difference(cluster) })
+}
+
+fn describe_difference(cluster: &ClusterWithKnownMembers<'_>) -> Waiting {
+    let (groups, identity) = (&cluster.observed.diverged_voters, &cluster.desired.identity);
+    let names = |ids: &BTreeSet<u64>| {
+        let mut names: Vec<String> = ids.iter().map(|id| cluster.member_name(*id)).collect();
+        names.sort();
+        names.join(", ")
+    };
+    let is_alone = |id| groups.iter().any(|it| it.len() == 1 && it.contains(&id));
+    let has_majority = groups.iter().any(|it| it.len() > cluster.gate.voter_count() / 2);
+    let outvoted = cluster.voters().find(|(_, it)| has_majority && is_alone(it.id));
+    let commands = outvoted.map(|(ordinal, _)| {
+        let (claim, pod) = (identity.pvc_name(ordinal), identity.member_name(ordinal));
+        let namespace = &identity.namespace;
+        format!("`kubectl delete pvc {claim} -n {namespace} --wait=false` and `kubectl delete pod {pod} -n {namespace}`")
+    });
+    let mut groups: Vec<String> = groups.iter().map(names).collect();
+    groups.sort();
+    Waiting::DataDiffers { groups: groups.join("; "), commands }
 }
 
 fn could_change_voter_majority(cluster: &ClusterWithKnownMembers<'_>, action: &Action) -> bool {

@@ -9,10 +9,11 @@ use super::{evacuate, external_members, replace_volumes, steps};
 use crate::{
     api::version::EtcdVersion,
     etcd::Member,
+    observe::PodView,
     plan::{
         Action, ClusterWithKnownMembers, RemovalReason, Waiting, bootstrap::join,
-        cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER, outcome::PlannerRuleOutcome, pods::fence,
-        storage::database_format,
+        cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER, outcome::PlannerRuleOutcome, placement,
+        pods::fence, storage::database_format,
     },
     validate::Desired,
 };
@@ -40,10 +41,12 @@ pub(in crate::plan) fn reconcile_learners(
     for (ordinal, member) in cluster.learners() {
         let is_needed = ordinal < desired.size
             || evacuate::needs_replacement_learner(cluster)
-            || evacuate::are_all_voter_pvcs_deleted(cluster)
-            || replace_volumes::should_keep_extra_member(cluster, now);
-        if !is_needed {
+            || evacuate::are_all_voter_pvcs_deleted(cluster);
+        if !is_needed && !replace_volumes::should_keep_extra_member(cluster, now) {
             return remove_learner(ordinal, member, RemovalReason::ScaleDown);
+        }
+        if !is_needed && has_spare_no_room(cluster, ordinal, member.id, now) {
+            return remove_learner(ordinal, member, RemovalReason::LearnerLate);
         }
         if let Some(second) = plan_adding_second_learner(desired, cluster, now) {
             return PlannerRuleOutcome::Act(second);
@@ -54,6 +57,20 @@ pub(in crate::plan) fn reconcile_learners(
         }
     }
     first_wait.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
+}
+
+/// Whether a spare member may have taken a voter's node, or has waited too long for one of its own.
+fn has_spare_no_room(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+    id: u64,
+    now: Timestamp,
+) -> bool {
+    let is_unschedulable =
+        |it| cluster.observed.pods.get(&it).is_some_and(PodView::is_unschedulable);
+    let is_late = |since| now.duration_since(since) > LEARNER_NO_PROGRESS_TIMEOUT;
+    cluster.voters().any(|it| is_unschedulable(it.0))
+        || is_unschedulable(ordinal) && learner_added_at(cluster, id).is_some_and(is_late)
 }
 
 fn promote_learner_if_ready(
@@ -76,6 +93,12 @@ fn promote_learner_if_ready(
     }
     if has_learner_taken_removed_member_id(cluster, ordinal, member) {
         return remove_learner(ordinal, member, RemovalReason::LearnerMisled);
+    }
+    // Until the learner has joined, the pod may be that of the member that it replaces.
+    let has_joined = member.has_started() || cluster.is_member_running_and_joined(ordinal);
+    let misplaced = placement::why_learner_is_misplaced(cluster, ordinal, member);
+    if let Some(waiting) = misplaced.filter(|_| has_joined) {
+        return PlannerRuleOutcome::Wait(waiting);
     }
     // A learner still answers during its `preStop` hook, but would be a voter that is down.
     let is_stopping = cluster.is_pod_terminating(ordinal);
@@ -158,8 +181,7 @@ fn has_learner_timed_out(
         return false;
     }
     let pod = cluster.observed.pods.get(&ordinal);
-    let waits = pod.and_then(|pod| pod.trouble.as_deref());
-    let waits = waits.is_some_and(|problem| problem.starts_with("Unschedulable"));
+    let waits = pod.is_some_and(PodView::is_unschedulable);
     let since = learner_added_at(cluster, id).or_else(|| pod?.created);
     let long = since.is_some_and(|since| now.duration_since(since) > LEARNER_NO_PROGRESS_TIMEOUT);
     long && !waits && !cluster.observed.receiving.contains(&ordinal)

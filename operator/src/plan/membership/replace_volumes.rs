@@ -2,7 +2,8 @@
 //!
 //! The operator first recreates the StatefulSet, whose volume claim template is immutable, and adds a spare member. It
 //! then removes a member with an outdated PVC, and `grow` fills the gap. When no such member is left, or the maintenance
-//! window closes, `shrink` removes the spare.
+//! window closes, `shrink` removes the spare. `placement` keeps the members spread, and `grow` withdraws a spare
+//! that cannot run.
 //!
 //! Invariants: a member is removed only while `spec.size` other voters are healthy and have caught up. Each step follows
 //! from the observed PVCs, so a reverted edit is just another replacement.
@@ -53,6 +54,9 @@ pub(in crate::plan) fn replace_outdated_volumes(
         || !(has_spare || is_complete && cluster.voter_count() == desired.size)
     {
         return PlannerRuleOutcome::Settled;
+    }
+    if let Some(why) = observed.spare_obstacle.clone().filter(|_| !has_spare) {
+        return PlannerRuleOutcome::Wait(Waiting::NoRoomForSpare { why });
     }
     match rollout::describe_wait_before_disruption(cluster) {
         Some(why) => postpone_volume_replacement(cluster, why),

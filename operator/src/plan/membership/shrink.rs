@@ -11,7 +11,7 @@ use crate::{
     observe::{ClaimView, DroppedMemberDataRetention, PodView, VolumeReachability},
     plan::{
         Action, ClusterWithKnownMembers, RemovalReason, Waiting, cluster::DEAD_MEMBER_TIMEOUT,
-        drain, outcome::PlannerRuleOutcome, pods::fence, quorum_size, recovery::recover,
+        drain, outcome::PlannerRuleOutcome, placement, pods::fence, quorum_size, recovery::recover,
         storage::outdated_volumes,
     },
     validate::Desired,
@@ -97,7 +97,7 @@ fn reason_to_wait_for_another_ready_pod(
     Some(Waiting::OnlyEndpoint { member: name(leaving), unready: name(ordinal) })
 }
 
-/// Chooses the member to remove in a scale-down, by default the one with the highest ordinal.
+/// Chooses the member to remove in a scale-down, by default with [`placement::choose_leaving_voter`].
 ///
 /// An unreachable member is chosen instead in two cases:
 /// 1. The scale-down would remove its ordinal anyway, and at least the desired number of voters respond.
@@ -119,7 +119,10 @@ fn choose_member_to_remove<'a>(
     };
     let silent: Vec<_> = cluster.voters().filter(|it| is_silent(it.0, it.1)).collect();
     let highest = cluster.voters().last();
-    let Some(last) = silent.last().copied() else { return Ok(highest) };
+    let Some(last) = silent.last().copied() else {
+        let leaving = placement::choose_leaving_voter(cluster);
+        return Ok(cluster.voters().find(|it| Some(it.0) == leaving));
+    };
     if last.0 >= desired.size {
         let responding = cluster.voters().count() - silent.len();
         if u32::try_from(responding).is_ok_and(|it| it >= desired.size) {

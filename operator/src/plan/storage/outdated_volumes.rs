@@ -95,7 +95,8 @@ fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
 /// margin leaves the database room to grow.
 const MAX_QUOTA_USAGE_PERCENT_AFTER_SHRINK: i128 = 80;
 
-/// If the largest database would not fit on the smaller volumes that the spec asks for, returns its size in bytes.
+/// If the largest database would not fit on the smaller volumes that the spec asks for, or did not when the user
+/// asked, returns its size in bytes.
 pub(in crate::plan) fn database_size_if_too_large_to_shrink(
     desired: &Desired,
     observed: &Observed,
@@ -106,7 +107,23 @@ pub(in crate::plan) fn database_size_if_too_large_to_shrink(
     // etcd needs room for a second copy when it defragments or receives a snapshot.
     let quota = database_capacity_bytes(volume - extra_wal_disk_bytes(&options.flags)) / 2;
     let fits = i128::from(largest) * 100 <= quota * MAX_QUOTA_USAGE_PERCENT_AFTER_SHRINK;
-    (!fits && has_oversized_claim(desired, observed)).then_some(largest)
+    let is_refused = !fits || is_size_refused(desired, observed);
+    (is_refused && has_oversized_claim(desired, observed)).then_some(largest)
+}
+
+fn is_size_refused(desired: &Desired, observed: &Observed) -> bool {
+    observed.status.refused_volume_size.as_ref() == Some(&desired.storage_size.0)
+}
+
+/// Returns `status.refusedVolumeSize`. Without it, a compaction could start the replacement weeks after its refusal.
+pub(crate) fn refused_volume_size(desired: &Desired, observed: &Observed) -> Option<String> {
+    let is_refused = is_size_refused(desired, observed)
+        || database_size_if_too_large_to_shrink(desired, observed).is_some();
+    is_refused.then(|| desired.storage_size.0.clone())
+}
+
+pub(crate) fn has_outdated_volumes(desired: &Desired, observed: &Observed) -> bool {
+    observed.claims.values().any(|it| needs_pvc_replacement(desired, it))
 }
 
 /// Whether the user has lowered `spec.storage.size` and the database fits, so that new PVCs get the smaller size.

@@ -150,6 +150,35 @@ impl Waiting {
                      once enough voters are healthy"
                 ),
             ),
+            Self::DataDiffers { groups, commands } => (
+                "DataCorrupt",
+                Fault,
+                message!(
+                    "the members' data differs, so the operator adds and removes no member. Equal \
+                     data is on: {groups}. {}. For details, run `kubectl etcd manual DataCorrupt`",
+                    commands.as_ref().map_or("No majority shows which copy is intact, so delete none".to_owned(), |it| {
+                        format!("To replace the member that differs from the majority, save a snapshot of it, then run {it}")
+                    })
+                ),
+            ),
+            Self::NoRoomForSpare { why } => (
+                "NoRoomForSpare",
+                Refused,
+                message!(
+                    "replacing the volumes needs one spare member, but {why}. Make room for one \
+                     more pod and PVC, or undo the change of spec.storage"
+                ),
+            ),
+            Self::Misplaced { member, id, place } => (
+                "MemberMisplaced",
+                Fault,
+                message!(
+                    "the operator does not promote {member}, because it shares {place} with other \
+                     members, so the cluster would survive fewer failures than before. Make room \
+                     for the pod elsewhere; the operator recreates it every 5 minutes. To accept \
+                     this placement, run `etcdctl member promote {id:x}`"
+                ),
+            ),
             Self::CorruptAlarm => (
                 "DataCorrupt",
                 Fault,
@@ -244,10 +273,10 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "volumes of {wanted} are too small for the database of about {} MiB. A volume \
+                    "volumes of {wanted} were too small for the database, now about {} MiB. A volume \
                      also needs room for the WAL and for defragmentation. Set spec.storage.size \
-                     back to {has}. Alternatively, shrink the database: delete keys, compact and \
-                     defragment",
+                     back to {has}. To shrink the volumes after all, then delete keys, compact \
+                     and defragment, and lower the size again",
                     round_down_to_one_significant_digit(bytes.unsigned_abs() >> 20)
                 ),
             ),

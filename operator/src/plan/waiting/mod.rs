@@ -217,6 +217,23 @@ pub enum Waiting {
     },
     /// Members are not added or removed while etcd has a `CORRUPT` alarm.
     CorruptAlarm,
+    /// A comparison before a planned change found that the voters' data differs. `groups` names the members with equal
+    /// data. `commands` replace the one member that differs from a majority, if there is one.
+    DataDiffers {
+        groups: String,
+        commands: Option<String>,
+    },
+    /// The spare member that a volume replacement needs cannot run.
+    NoRoomForSpare {
+        why: String,
+    },
+    /// A replacement is not promoted, because the cluster could then lose fewer nodes or zones than before.
+    Misplaced {
+        member: String,
+        id: u64,
+        /// The node or zone that it shares with other members, such as `zone eu-west-1a`.
+        place: String,
+    },
     /// The external members lost their data and bootstrapped a new cluster with the same ID.
     ExternalClusterRecreated,
     /// The removal of `member` must wait, because its pod is the only endpoint of the client Service. `unready` names

@@ -1,0 +1,40 @@
+//! Adds to an observation what the planner needs in order to place members and to remove them safely.
+
+use std::collections::BTreeSet;
+
+use super::reconcile_state::ReconcileRound;
+use crate::{
+    observe::{Observed, read_zone_of_node, why_anti_affinity_leaves_no_room},
+    plan::has_outdated_volumes,
+};
+
+impl ReconcileRound<'_> {
+    pub(super) async fn observe_placement(&self, observed: &mut Observed) {
+        let (kube, memory) = (&self.context.backend.kube, &self.context.memory);
+        let nodes = observed.pods.values().filter(|_| self.desired.size >= 3);
+        let nodes: BTreeSet<String> = nodes.filter_map(|it| it.node.clone()).collect();
+        for node in nodes {
+            let (mut zone, is_fresh) = memory.zone_of_node(&node);
+            // After an error, the next reconcile asks again.
+            if !is_fresh && let Ok(read) = read_zone_of_node(kube, &node).await {
+                memory.record_zone_of_node(&node, read.clone());
+                zone = read;
+            }
+            observed.zones.extend(zone.map(|zone| (node, zone)));
+        }
+        if has_outdated_volumes(self.desired, observed) {
+            observed.spare_obstacle = match memory.why_spare_was_withdrawn(self.cluster) {
+                None if observed.pods.contains_key(&self.desired.size) => None,
+                None => why_anti_affinity_leaves_no_room(kube, self.desired).await,
+                withdrawn => withdrawn,
+            };
+        }
+    }
+
+    pub(super) fn recall_data_comparison(&self, observed: &mut Observed) {
+        let Some(members) = observed.membership.members() else { return };
+        let is_member = |id: &u64| members.iter().any(|it| it.id == *id);
+        let groups = self.context.memory.voters_by_equal_data(self.cluster, is_member);
+        observed.diverged_voters = if groups.len() > 1 { groups } else { Vec::new() };
+    }
+}

@@ -1,0 +1,132 @@
+//! Keeps the members spread over nodes and zones while the operator replaces or removes some.
+//!
+//! Pods have consecutive ordinals, so the members below `spec.size` stay, and those above leave. The scheduler counts
+//! both. The operator therefore steers a new member to the place that a leaving one will free, and checks the result.
+//!
+//! Invariants: these rules never start a change, and never delay a member that is needed for `spec.size` voters.
+
+use std::collections::BTreeMap;
+
+use super::{ClusterWithKnownMembers, PreferredPlace, Waiting, quorum_size};
+use crate::{api::FailureTolerance, etcd::Member, observe::Observed};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FailureDomain {
+    Zone,
+    Node,
+}
+
+impl FailureDomain {
+    /// The larger domain comes first.
+    pub(crate) const ALL: [Self; 2] = [Self::Zone, Self::Node];
+
+    pub(crate) fn noun(self) -> &'static str {
+        match self {
+            Self::Zone => "zone",
+            Self::Node => "node",
+        }
+    }
+
+    /// Returns the name of the node or zone of the pod with this ordinal, if it is known.
+    pub(crate) fn of_pod(self, observed: &Observed, ordinal: u32) -> Option<&str> {
+        let node = observed.pods.get(&ordinal)?.node.as_ref()?;
+        match self {
+            Self::Zone => observed.zones.get(node).map(String::as_str),
+            Self::Node => Some(node),
+        }
+    }
+
+    /// Returns how many of these domains can fail, the fullest first, while a quorum of the voters with these ordinals
+    /// is left. A voter in an unknown place counts as being alone there.
+    pub(crate) fn tolerance(self, observed: &Observed, voters: &[u32]) -> u32 {
+        let mut counts: BTreeMap<Result<&str, u32>, usize> = BTreeMap::new();
+        for ordinal in voters {
+            *counts.entry(self.of_pod(observed, *ordinal).ok_or(*ordinal)).or_default() += 1;
+        }
+        let mut counts: Vec<usize> = counts.into_values().collect();
+        counts.sort_unstable();
+        let quorum = quorum_size(voters.len());
+        let survives = |failed: &usize| counts.iter().rev().skip(*failed).sum::<usize>() >= quorum;
+        (1..counts.len()).take_while(survives).map(|_| 1).sum()
+    }
+
+    fn recorded_in(self, tolerance: FailureTolerance) -> u32 {
+        match self {
+            Self::Zone => tolerance.zones.unwrap_or(0),
+            Self::Node => tolerance.nodes,
+        }
+    }
+}
+
+/// Stands for a member that has no pod yet. `index` tells several of them apart.
+fn future_member(index: u32) -> u32 {
+    u32::MAX - index
+}
+
+/// Returns the zone and the node of the first leaving voter, while its successor is missing, and as far as no staying
+/// voter is there too.
+pub(super) fn place_of_leaving_voter(cluster: &ClusterWithKnownMembers<'_>) -> PreferredPlace {
+    let (observed, size) = (cluster.observed, cluster.desired.size);
+    let (staying, leaving): (Vec<u32>, Vec<u32>) =
+        cluster.voters().map(|it| it.0).partition(|it| *it < size);
+    let [zone, node] = FailureDomain::ALL.map(|domain| {
+        let is_free =
+            |place: &&str| staying.iter().all(|it| domain.of_pod(observed, *it) != Some(place));
+        let mut places = leaving.iter().filter_map(|it| domain.of_pod(observed, *it));
+        places
+            .find(is_free)
+            .filter(|_| size >= 3 && staying.len() < size as usize)
+            .map(str::to_owned)
+    });
+    PreferredPlace { zone, node }
+}
+
+/// Returns a reason not to promote a replacement whose place would make the cluster less tolerant than it was.
+pub(super) fn why_learner_is_misplaced(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+    learner: &Member,
+) -> Option<Waiting> {
+    let (observed, size) = (cluster.observed, cluster.desired.size);
+    let before = observed.status.failure_tolerance?;
+    let is_urgent =
+        cluster.voter_count() < size || cluster.gate.unhealthy_voters().next().is_some();
+    if ordinal >= size || is_urgent {
+        return None;
+    }
+    let with = |new: u32| -> Vec<u32> {
+        let other = |it| if cluster.members.contains_key(&it) { it } else { future_member(it) };
+        (0..size).map(|it| if it == ordinal { new } else { other(it) }).collect()
+    };
+    FailureDomain::ALL.into_iter().find_map(|domain| {
+        let possible = domain.tolerance(observed, &with(future_member(ordinal)));
+        let is_weaker =
+            domain.tolerance(observed, &with(ordinal)) < possible.min(domain.recorded_in(before));
+        let place = domain.of_pod(observed, ordinal).filter(|_| is_weaker)?;
+        let (member, place) =
+            (cluster.member_name(learner.id), format!("{} {place}", domain.noun()));
+        Some(Waiting::Misplaced { member, id: learner.id, place })
+    })
+}
+
+/// Chooses the voter that a scale-down removes next: the one with the highest ordinal, unless the remaining voters
+/// would then be less tolerant than others would be. The operator refills the gap that another choice leaves.
+pub(super) fn choose_leaving_voter(cluster: &ClusterWithKnownMembers<'_>) -> Option<u32> {
+    let (observed, size) = (cluster.observed, cluster.desired.size);
+    let voters: Vec<u32> = cluster.voters().map(|it| it.0).collect();
+    // Promoting its successor has decided on the last surplus voter.
+    if size < 3 || voters.iter().copied().eq(0..=size) {
+        return voters.last().copied();
+    }
+    let subsets = (0..1_u32 << voters.len()).filter(|it| it.count_ones() == size).map(|bits| {
+        let chosen = voters.iter().enumerate().filter(|(index, _)| bits >> index & 1 == 1);
+        chosen.map(|it| *it.1).collect::<Vec<u32>>()
+    });
+    let staying = subsets.min_by_key(|subset| {
+        let tolerance = FailureDomain::ALL.map(|it| it.tolerance(observed, subset));
+        (std::cmp::Reverse(tolerance), subset.iter().filter(|it| **it >= size).count())
+    })?;
+    // A gap comes first, or the last step would see consecutive ordinals and remove the highest.
+    let leaving = voters.into_iter().filter(|it| !staying.contains(it));
+    leaving.max_by_key(|it| (*it < size, *it))
+}

@@ -1,0 +1,157 @@
+//! The operator's own changes keep the members spread, need room, and spare the intact copies of the data.
+
+use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time};
+use operator::{
+    api::{EtcdClusterStatus, FailureTolerance},
+    execute::ActionOutcome,
+    observe::Observed,
+    plan::{Action, Precondition, RemovalReason, plan},
+    report::compute_status,
+    validate::Desired,
+};
+
+use super::{
+    sketch::{NOW, read},
+    volume_replacement::{THREE, assert_step, moving},
+};
+
+type Cluster = (Desired, Observed);
+
+/// Puts each pod on a node of its own, in the zone that the letter at its ordinal names.
+fn in_zones(mut cluster: Cluster, zones: &str) -> Cluster {
+    for (ordinal, zone) in (0..).zip(zones.chars()) {
+        if let Some(pod) = cluster.1.pods.get_mut(&ordinal) {
+            pod.node = Some(format!("node-{ordinal}"));
+            cluster.1.zones.insert(format!("node-{ordinal}"), zone.to_string());
+        }
+    }
+    cluster
+}
+
+fn status((desired, observed): &Cluster) -> EtcdClusterStatus {
+    compute_status(desired, observed, &plan(desired, observed, NOW), &ActionOutcome::Nothing, NOW)
+}
+
+fn tolerance_in(zones: &str) -> Option<FailureTolerance> {
+    status(&in_zones(read(THREE), zones)).failure_tolerance
+}
+
+#[test]
+fn the_status_names_the_node_or_zone_that_holds_a_majority() {
+    let describe = |cluster: &Cluster| {
+        let found = status(cluster).conditions.into_iter().find(|it| it.type_ == "MembersSpread");
+        found.map(|it| format!("{} {}: {}", it.status, it.reason, it.message)).unwrap_or_default()
+    };
+    assert!(describe(&in_zones(read(THREE), "abc")).starts_with("True Spread"));
+    let mut crowded = in_zones(read(THREE), "aba");
+    let expected = "False MajorityInOneZone: the cluster loses quorum if zone a fails, because it runs demo-0, demo-2.";
+    assert!(describe(&crowded).starts_with(expected), "{}", describe(&crowded));
+    assert_eq!(plan(&crowded.0, &crowded.1, NOW).action, None, "the operator moves no member");
+    crowded.1.pods.get_mut(&2).expect("a pod").node = Some("node-0".to_owned());
+    assert!(describe(&crowded).starts_with("False MajorityOnOneNode"));
+}
+
+#[test]
+fn the_last_new_member_is_steered_to_the_zone_of_the_spare() {
+    let without_first =
+        "want 3 on 3.5.21 bootstrapped\n demo-1 voter\n demo-2 leader\n demo-3 voter";
+    let zone = |zones| {
+        let (desired, observed) = in_zones(moving(without_first, &[1, 2, 3]), zones);
+        plan(&desired, &observed, NOW).preferred_place.zone
+    };
+    assert_eq!(zone("-bca").as_deref(), Some("a"));
+    assert_eq!(zone("-bcb"), None, "the scheduler finds the empty zone by itself");
+}
+
+#[test]
+fn a_replacement_in_an_occupied_zone_is_not_promoted() {
+    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter\n demo-2 leader\n demo-3 voter";
+    for (before, now, step) in [
+        ("abc", "abca", "promote member 0"),
+        ("abc", "bbca", "waits: MemberMisplaced"),
+        ("aab", "bbca", "promote member 0"),
+    ] {
+        let mut cluster = in_zones(moving(sketch, &[0, 1, 2, 3]), now);
+        cluster.1.status.failure_tolerance = tolerance_in(before);
+        assert_step(&cluster, step);
+        assert_eq!(status(&cluster).failure_tolerance, tolerance_in(before));
+    }
+}
+
+#[test]
+fn a_member_that_the_cluster_needs_is_promoted_wherever_it_is() {
+    let sketch =
+        "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter\n demo-2 leader";
+    let mut cluster = in_zones(read(sketch), "bbc");
+    cluster.1.status.failure_tolerance = tolerance_in("abc");
+    assert_step(&cluster, "promote member 0");
+}
+
+#[test]
+fn a_scale_down_keeps_a_voter_in_each_zone() {
+    let five = format!("{THREE}\n demo-3 voter\n demo-4 voter");
+    assert_step(&in_zones(read(&five), "abcab"), "remove member 4");
+    assert_step(&in_zones(read(&five), "aabbc"), "remove member 1");
+    assert_step(&in_zones(read(&five.replace("\n demo-1 voter", "")), "a-bbc"), "remove member 3");
+}
+
+#[test]
+fn no_spare_is_added_without_room() {
+    let mut cluster = moving(THREE, &[]);
+    cluster.1.spare_obstacle = Some("all nodes are taken".to_owned());
+    assert_step(&cluster, "nothing to do; waits: NoRoomForSpare");
+}
+
+#[test]
+fn a_spare_is_withdrawn_if_it_stays_unschedulable_or_displaces_a_voter() {
+    let withdraws = |(desired, observed): &Cluster| {
+        let action = plan(desired, observed, NOW).action;
+        matches!(
+            action,
+            Some(Action::RemoveMember { ordinal: 3, why: RemovalReason::LearnerLate, .. })
+        )
+    };
+    let mut pending = moving(&format!("{THREE}\n demo-3 learner down pending no-node"), &[3]);
+    pending.1.status = status(&pending);
+    assert!(!withdraws(&pending));
+    pending.1.status.members[3].learner_since = Some(Time(NOW - SignedDuration::from_mins(6)));
+    assert!(withdraws(&pending));
+
+    let displaced = THREE.replace("demo-1 voter", "demo-1 voter down pending no-node");
+    let mut cluster = moving(&format!("{displaced}\n demo-3 learner started"), &[3]);
+    cluster.1.pods.get_mut(&1).expect("a pod").created = Some(NOW);
+    assert!(withdraws(&cluster));
+}
+
+#[test]
+fn no_voter_is_removed_while_the_data_differs() {
+    let mut cluster = moving(&format!("{THREE}\n demo-3 voter"), &[3]);
+    let removal = plan(&cluster.0, &cluster.1, NOW).action.expect("a removal");
+    assert!(removal.preconditions(&cluster.1).contains(&Precondition::HaveSameData));
+
+    let ids: Vec<u64> = cluster.1.reports.values().flatten().map(|it| it.member_id).collect();
+    cluster.1.diverged_voters = vec![[ids[0], ids[1], ids[3]].into(), [ids[2]].into()];
+    assert_step(&cluster, "nothing to do; waits: DataCorrupt");
+    let message = plan(&cluster.0, &cluster.1, NOW).waiting.expect("a wait").to_string();
+    assert!(message.contains("`kubectl delete pod demo-2 "), "{message}");
+}
+
+#[test]
+fn a_refused_shrink_does_not_start_once_the_database_fits() {
+    let mut cluster = moving(THREE, &[0, 1, 2]);
+    let annotations = &mut cluster.0.claims.annotations;
+    annotations.insert("etcd.etcd.io/largest-spec-size".to_owned(), "8Gi".to_owned());
+    cluster.0.storage_size = Quantity("1Gi".to_owned());
+    for claim in cluster.1.claims.values_mut() {
+        claim.requested = Some(Quantity("8Gi".to_owned()));
+        (claim.capacity, claim.created_for) = (claim.requested.clone(), None);
+    }
+    assert_step(&cluster, "add member 3 as learner");
+    let mut large = cluster.clone();
+    large.1.reports.values_mut().flatten().for_each(|it| it.db_size = 1 << 30);
+    cluster.1.status.refused_volume_size = status(&large).refused_volume_size;
+    assert_step(&cluster, "nothing to do; waits: VolumeShrinkRefused");
+    cluster.0.storage_size = Quantity("2Gi".to_owned());
+    assert_eq!(status(&cluster).refused_volume_size, None);
+}
