@@ -169,6 +169,12 @@ impl World {
         });
     }
 
+    /// Makes a service mesh answer the operator's HTTP requests to `port` of any pod with 403. The kubelets' probes
+    /// still pass.
+    pub fn deny_operator_requests_to_port(&self, port: u16) {
+        *self.inner.port_denied_by_mesh.lock() = Some(port);
+    }
+
     /// Adds a new node in the same zone as the node `removed_node`.
     pub fn replace_node(&self, removed_node: &str) {
         self.with_control_plane(|plane, api, _, now| plane.replace_node(api, now, removed_node));

@@ -136,6 +136,8 @@ struct WorldState {
     frozen: watch::Sender<bool>,
     /// A channel that closes when the task that runs the control plane ends. Used to detect a crash.
     control_plane_alive: watch::Receiver<()>,
+    /// The port of the pods on which a service mesh answers the operator's HTTP requests with 403.
+    port_denied_by_mesh: Mutex<Option<u16>>,
 }
 
 impl Drop for WorldState {
@@ -201,6 +203,7 @@ impl World {
             driver,
             frozen,
             control_plane_alive,
+            port_denied_by_mesh: Mutex::default(),
         };
         let world = Self { inner: Arc::new(inner) };
         world.start_api_server().await?;

@@ -242,6 +242,9 @@ impl Dial for OperatorEtcdDialer {
         Box::pin(async move {
             let stream = connector.connect(&host, port).await;
             let stream = stream.map_err(HttpGetError::Connect)?;
+            if *self.world.inner.port_denied_by_mesh.lock() == Some(port) {
+                return get_from_denying_mesh(&host, &path).await;
+            }
             http_get::http_get(TokioIo::new(stream), &host, &path).await
         })
     }
@@ -270,4 +273,18 @@ impl operator::Clock for SimulatedOperatorClock {
     fn now(&self) -> Timestamp {
         self.0.now()
     }
+}
+
+/// Sends the request to a stand-in for a sidecar proxy that denies it.
+async fn get_from_denying_mesh(host: &str, path: &str) -> Result<String, HttpGetError> {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    const DENIAL: &[u8] =
+        b"HTTP/1.1 403 Forbidden\r\ncontent-length: 19\r\n\r\nRBAC: access denied";
+    let (client, mut proxy) = tokio::io::duplex(4096);
+    let answer = async {
+        proxy.read_u8().await?;
+        proxy.write_all(DENIAL).await
+    };
+    // If the answer fails, so does the request.
+    tokio::join!(biased; http_get::http_get(TokioIo::new(client), host, path), answer).0
 }

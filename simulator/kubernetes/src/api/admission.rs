@@ -5,6 +5,7 @@
 pub(super) mod add_ons;
 pub(super) mod limits;
 pub(super) mod outage;
+pub(super) mod policies;
 pub(super) mod priority;
 mod quota;
 pub(super) mod usage;
@@ -33,6 +34,7 @@ impl ApiServer {
         if live.is_none() {
             self.check_pod_has_owner_if_required(resource, object)?;
         }
+        self.check_policies(resource, object, live.is_none())?;
         self.add_object_usage_to_quotas(writer, resource, object, live)
     }
 }

@@ -30,6 +30,7 @@ pub(crate) use admission::namespace_quota_usage;
 pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
     outage::WriteOutageCause,
+    policies::AdmissionPolicy,
 };
 pub(crate) use error::ApiResult;
 pub use error::{ApiError, StatusCause};

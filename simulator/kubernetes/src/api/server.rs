@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::{
     ApiError, ApiResult, Resource,
-    admission::{add_ons::AdmissionAddOns, outage::WriteOutageCause},
+    admission::{add_ons::AdmissionAddOns, outage::WriteOutageCause, policies::AdmissionPolicy},
     crds::queue::CrdQueue,
     kinds::system_priority_classes,
     rbac::RbacState,
@@ -40,6 +40,7 @@ pub struct ApiServer {
     pub(super) logs: Option<LogSource>,
     pub(super) crd_queue: CrdQueue,
     pub(super) add_ons: AdmissionAddOns,
+    pub(super) policies: Vec<AdmissionPolicy>,
     pub(super) outages: Vec<WriteOutageCause>,
     pub(super) rbac: RbacState,
     calls: BTreeMap<(String, String), u64>,
@@ -63,6 +64,7 @@ impl ApiServer {
             logs: None,
             crd_queue: CrdQueue::default(),
             add_ons: AdmissionAddOns::default(),
+            policies: Vec::new(),
             outages: Vec::new(),
             rbac: RbacState::default(),
             calls: BTreeMap::new(),
@@ -98,6 +100,7 @@ impl ApiServer {
             logs: None,
             crd_queue: CrdQueue::default(),
             add_ons: self.add_ons,
+            policies: self.policies.clone(),
             outages: Vec::new(),
             rbac: self.rbac.clone(),
             calls: BTreeMap::new(),

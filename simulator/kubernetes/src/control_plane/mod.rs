@@ -10,7 +10,7 @@ mod nodes;
 #[cfg(test)]
 #[allow(deprecated)]
 mod tests;
-mod topology;
+pub(crate) mod topology;
 
 use std::{
     collections::BTreeMap,
@@ -352,7 +352,7 @@ fn build_control_loops(
     let instance = "default-scheduler-simulated";
     let format = EventTimeAndCountFormat::Series;
     loops.push(ControlLoop {
-        controller: Box::new(Scheduler::default()),
+        controller: Box::new(Scheduler::new(options.seed.wrapping_add(2))),
         queue: WorkQueue::default(),
         recorder: EventRecorder::new("default-scheduler", instance, format),
         manager: "kube-scheduler",

@@ -43,6 +43,9 @@ pub struct Timings {
     pub garbage: DelayRange,
     /// Delay until the kubelet processes a change to one of its pods.
     pub kubelet: DelayRange,
+    /// Time to attach a ReadWriteOnce volume to a node, and again to detach it. Zero by default, as for a shared file
+    /// system, which several nodes can mount at once.
+    pub attach: SignedDuration,
     /// Time to mount a pod's volumes. The kubelet polls for them every 300 ms.
     pub mount: DelayRange,
     /// Time to create a pod sandbox and its network.
@@ -82,6 +85,7 @@ impl Default for Timings {
             endpoints: DelayRange::millis(20, 60),
             garbage: DelayRange::millis(20, 80),
             kubelet: DelayRange::millis(5, 25),
+            attach: SignedDuration::ZERO,
             mount: DelayRange::millis(300, 320),
             sandbox: DelayRange::millis(120, 220),
             container_start: DelayRange::millis(60, 140),

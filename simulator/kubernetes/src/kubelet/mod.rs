@@ -7,6 +7,7 @@
 //! Reading order: `backoff`, `probe`, `status` and `environment` are pure; `container` and `pod` combine them; this
 //! file drives all pods of all nodes.
 
+mod attachments;
 pub mod backoff;
 mod container;
 pub mod container_status;
@@ -89,6 +90,7 @@ pub struct Kubelets {
     nodes: BTreeMap<String, Kubelet>,
     syncs: DelayQueue<PodWorkerKey>,
     running: BTreeMap<ContainerId, PodWorkerKey>,
+    attachments: attachments::VolumeAttachments,
     token: u64,
 }
 
@@ -110,6 +112,7 @@ impl Kubelets {
             nodes: BTreeMap::new(),
             syncs: DelayQueue::default(),
             running: BTreeMap::new(),
+            attachments: attachments::VolumeAttachments::default(),
             token: 1,
         }
     }
@@ -342,6 +345,7 @@ impl Kubelets {
             draw: &mut self.draw,
             node: &kubelet.node,
             old_files: kubelet.power == NodePowerState::OldFiles,
+            attachments: &mut self.attachments,
             token: &mut self.token,
         };
         let uid = &location.pod_uid;

@@ -166,6 +166,11 @@ impl PodWorker {
     }
 
     fn mount_volumes(&mut self, context: &mut PodSyncContext, previous_failures: u32) {
+        self.stage_at =
+            context.attachments.attach(context.cluster, &self.pod, context.timings.attach);
+        if self.stage_at.is_some() {
+            return;
+        }
         let pod = simplify_for_stub_runtime(&self.pod, context.runtime);
         let addresses = self.pod_and_host_ips(context);
         match volumes::resolve_volumes(context.cluster.api(), &pod, &addresses) {

@@ -2,6 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::attachments::VolumeAttachments;
 use crate::{
     controllers::{
         client::ControllerClient,
@@ -16,6 +17,7 @@ pub(super) struct PodSyncContext<'a, 'b> {
     pub(super) timings: &'a Timings,
     pub(super) draw: &'a mut DelaySampler,
     pub(super) node: &'a NodeInfo,
+    pub(super) attachments: &'a mut VolumeAttachments,
     /// Whether the kubelet has stopped updating mounted ConfigMap and Secret files (an injected fault).
     pub(super) old_files: bool,
     /// The ID of the next probe attempt.

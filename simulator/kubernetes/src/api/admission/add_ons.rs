@@ -5,8 +5,9 @@
 
 use serde_json::{Value, json};
 
+use super::policies::denied_by_policy;
 use crate::{
-    api::{ApiError, ApiResult, ApiServer, Resource, resource::PODS},
+    api::{ApiResult, ApiServer, Resource, resource::PODS},
     object::Meta,
 };
 
@@ -60,11 +61,8 @@ impl ApiServer {
         if !self.add_ons.owned_pods_only || resource.id != PODS.id || has_owner {
             return Ok(());
         }
-        let why = "ValidatingAdmissionPolicy 'prevent-bare-pods' with binding 'prevent-bare-pods' denied request: \
-                   Bare Pods are not allowed. They must be managed by Pod controllers.";
-        let mut error = ApiError::forbidden(resource, object.name(), why);
-        (error.code, error.reason) = (422, "Invalid");
-        Err(error)
+        let why = "Bare Pods are not allowed. They must be managed by Pod controllers.";
+        Err(denied_by_policy(resource, object, "prevent-bare-pods", why))
     }
 }
 
@@ -78,6 +76,7 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
+    use crate::api::ApiError;
 
     fn create_pod(add_ons: AdmissionAddOns, metadata: Value) -> Result<Value, ApiError> {
         let mut api = ApiServer::new(1);

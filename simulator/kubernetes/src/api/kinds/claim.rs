@@ -58,19 +58,25 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&Ki
 const ACCESS_MODES: [&str; 4] =
     ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
 
-/// Assigns the default StorageClass to a PVC that names none, and adds the protection finalizer.
-fn admit_pvc(api: &mut ApiServer, claim: &mut Value) -> ApiResult<()> {
-    let spec = ensure_object(&mut claim["spec"]);
-    if !spec.contains_key("storageClassName") {
-        let classes = api.store.list(&STORAGE_CLASSES.id, None);
+impl ApiServer {
+    /// Returns the name of the default StorageClass. The newest one wins, and ties are broken by name.
+    pub(crate) fn default_storage_class(&self) -> Option<String> {
+        let classes = self.store.list(&STORAGE_CLASSES.id, None);
         let defaults = classes.filter(|class| storage_class::is_default_storage_class(class));
-        // The newest default class wins; ties are broken by name.
         let default = defaults.max_by_key(|class| {
             (class.text("/metadata/creationTimestamp"), std::cmp::Reverse(class.name()))
         });
-        if let Some(class) = default {
-            spec.insert("storageClassName".to_owned(), class.name().into());
-        }
+        default.map(|class| class.name().to_owned())
+    }
+}
+
+/// Assigns the default StorageClass to a PVC that names none, and adds the protection finalizer.
+fn admit_pvc(api: &mut ApiServer, claim: &mut Value) -> ApiResult<()> {
+    let spec = ensure_object(&mut claim["spec"]);
+    if !spec.contains_key("storageClassName")
+        && let Some(class) = api.default_storage_class()
+    {
+        spec.insert("storageClassName".to_owned(), class.into());
     }
     add_finalizer(claim, "kubernetes.io/pvc-protection");
     Ok(())
@@ -106,6 +112,10 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<StatusCause> {
             spec["resources"]["requests"] = Value::Null;
         }
         spec["volumeAttributesClassName"] = Value::Null;
+        // A PVC without a class may get one later.
+        if live["spec"]["storageClassName"].is_null() {
+            spec["storageClassName"] = Value::Null;
+        }
         // The PV controller may set `volumeName` once.
         if live["spec"]["volumeName"].as_str().is_none_or(str::is_empty) {
             spec["volumeName"] = Value::Null;

@@ -5,6 +5,7 @@ mod faults;
 mod places;
 mod pods;
 mod quotas;
+mod scheduling;
 mod services;
 mod sets;
 mod storage;

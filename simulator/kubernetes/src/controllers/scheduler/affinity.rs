@@ -72,24 +72,47 @@ pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[PodWit
     })
 }
 
-pub(super) fn affinity_score(pod: &Value, node: &Value, placed: &[PodWithNode]) -> i64 {
-    let affinity = &pod["spec"]["affinity"];
-    let preferred = |kind: &str| {
-        affinity[kind].items("/preferredDuringSchedulingIgnoredDuringExecution").iter()
+pub(super) fn node_affinity_score(pod: &Value, node: &Value) -> i64 {
+    let terms = preferred_affinity_terms(pod, "nodeAffinity");
+    terms.filter(|(_, it)| node_matches_term(&it["preference"], node)).map(|it| it.0).sum()
+}
+
+/// A preference for or against the topology domain of a scheduled pod, as (weight, term, that pod's node).
+pub(super) type PodPreference<'a> = (i64, &'a Value, &'a Value);
+
+/// Returns the preferences between `pod` and the scheduled pods, `placed`. The terms of both sides count.
+pub(super) fn pod_preferences<'a>(
+    pod: &'a Value,
+    placed: &'a [PodWithNode],
+) -> Vec<PodPreference<'a>> {
+    let signed_terms = |pod: &'a Value| {
+        let kinds = [(1, "podAffinity"), (-1, "podAntiAffinity")].into_iter();
+        kinds.flat_map(move |(sign, kind)| {
+            let terms = preferred_affinity_terms(pod, kind);
+            terms.map(move |(weight, it)| (sign * weight, &it["podAffinityTerm"]))
+        })
     };
-    let weight = |term: &Value| term["weight"].as_i64().unwrap_or(0);
-    let matches_node = |term: &&Value| node_matches_term(&term["preference"], node);
-    let by_node: i64 = preferred("nodeAffinity").filter(matches_node).map(weight).sum();
-    let score = |entry: &Value| {
-        let term = &entry["podAffinityTerm"];
-        let here = placed.iter().filter(|near| {
-            in_same_topology_domain(term, node, &near.node)
-                && term_selects_pod(term, pod, &near.pod)
-        });
-        weight(entry) * i64::try_from(here.count()).unwrap_or(0)
+    let with = |near: &'a PodWithNode| {
+        let own = signed_terms(pod).filter(|(_, term)| term_selects_pod(term, pod, &near.pod));
+        let theirs =
+            signed_terms(&near.pod).filter(|(_, term)| term_selects_pod(term, &near.pod, pod));
+        own.chain(theirs).map(|(weight, term)| (weight, term, &*near.node))
     };
-    let near = |kind: &str| preferred(kind).map(score).sum::<i64>();
-    by_node + near("podAffinity") - near("podAntiAffinity")
+    placed.iter().flat_map(with).collect()
+}
+
+pub(super) fn pod_affinity_score(node: &Value, preferences: &[PodPreference]) -> i64 {
+    let here = preferences.iter().filter(|(_, term, it)| in_same_topology_domain(term, node, it));
+    here.map(|(weight, ..)| weight).sum()
+}
+
+fn preferred_affinity_terms<'a>(
+    pod: &'a Value,
+    affinity_field: &str,
+) -> impl Iterator<Item = (i64, &'a Value)> + use<'a> {
+    let affinity = &pod["spec"]["affinity"][affinity_field];
+    let terms = affinity.items("/preferredDuringSchedulingIgnoredDuringExecution").iter();
+    terms.map(|it| (it["weight"].as_i64().unwrap_or(0), it))
 }
 
 fn required_affinity_terms<'a>(pod: &'a Value, affinity_field: &str) -> &'a [Value] {
@@ -97,13 +120,20 @@ fn required_affinity_terms<'a>(pod: &'a Value, affinity_field: &str) -> &'a [Val
 }
 
 /// Whether the affinity `term` of the pod `declared_by` selects the pod `other`, by namespace and labels.
-fn term_selects_pod(term: &Value, declared_by: &Value, other: &Value) -> bool {
+pub(super) fn term_selects_pod(term: &Value, declared_by: &Value, other: &Value) -> bool {
     let listed = term.items("/namespaces");
     let all = term["namespaceSelector"].as_object().is_some_and(serde_json::Map::is_empty);
     let namespace = other.namespace();
     let here = listed.is_empty() && !all && namespace == declared_by.namespace();
+    // A key that the declaring pod lacks is ignored.
+    let compare = |field| {
+        let keys = term.items(field).iter().filter_map(Value::as_str);
+        keys.filter_map(|key| Some(other.label(key) == Some(declared_by.label(key)?)))
+    };
     (here || all || listed.iter().any(|name| name == namespace))
         && selects(&term["labelSelector"], &other["metadata"]["labels"])
+        && compare("/matchLabelKeys").all(|is_same| is_same)
+        && compare("/mismatchLabelKeys").all(|is_same| !is_same)
 }
 
 fn in_same_topology_domain(term: &Value, node: &Value, other_node: &Value) -> bool {

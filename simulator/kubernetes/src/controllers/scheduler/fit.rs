@@ -6,7 +6,12 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use serde_json::{Value, json};
 
-use super::{SELECTED_NODE_ANNOTATION, affinity, affinity::PodWithNode, tolerations};
+use super::{
+    SELECTED_NODE_ANNOTATION,
+    affinity::{self, PodWithNode},
+    spread::{self, SpreadConstraint},
+    tolerations,
+};
 use crate::{
     api::{
         quantity,
@@ -25,6 +30,7 @@ pub(super) enum NodeFilterFailure {
     PodAntiAffinity,
     VolumeAffinity,
     VolumeElsewhere,
+    TopologySpread,
     Insufficient(&'static str),
     TooManyPods,
 }
@@ -39,6 +45,7 @@ impl fmt::Display for NodeFilterFailure {
             Self::PodAntiAffinity => "node(s) didn't match pod anti-affinity rules",
             Self::VolumeAffinity => "node(s) didn't match PersistentVolume's node affinity",
             Self::VolumeElsewhere => "node(s) didn't find available persistent volumes to bind",
+            Self::TopologySpread => "node(s) didn't match pod topology spread constraints",
             Self::Insufficient(what) => return write!(f, "Insufficient {what}"),
             Self::TooManyPods => "Too many pods",
         };
@@ -50,17 +57,24 @@ impl fmt::Display for NodeFilterFailure {
 /// and reused for every candidate node, because rebuilding it would be slow with thousands of pods.
 pub(super) struct ScheduledPods<'a> {
     pub(super) placed: &'a [PodWithNode],
+    pub(super) spread: Vec<SpreadConstraint<'a>>,
     by_node: BTreeMap<&'a str, Vec<&'a PodWithNode>>,
     conflicts: Vec<(&'a Value, &'a Value)>,
 }
 
 impl<'a> ScheduledPods<'a> {
-    pub(super) fn new(pod: &'a Value, placed: &'a [PodWithNode]) -> Self {
+    pub(super) fn new(pod: &'a Value, nodes: &'a [Arc<Value>], placed: &'a [PodWithNode]) -> Self {
         let mut by_node: BTreeMap<&str, Vec<&PodWithNode>> = BTreeMap::new();
         for near in placed {
             by_node.entry(near.node.name()).or_default().push(near);
         }
-        Self { placed, by_node, conflicts: affinity::find_anti_affinity_conflicts(pod, placed) }
+        let spread = spread::constraints_of_pod(pod, nodes, placed);
+        Self {
+            placed,
+            spread,
+            by_node,
+            conflicts: affinity::find_anti_affinity_conflicts(pod, placed),
+        }
     }
 
     pub(super) fn pods_on_node(&self, node: &Value) -> &[&'a PodWithNode] {
@@ -105,8 +119,7 @@ pub(super) fn look_up_pod_pvcs(
 }
 
 fn uses_delayed_binding(cluster: &ControllerClient, claim: &Value) -> bool {
-    let class = claim["spec"]["storageClassName"].as_str().unwrap_or("standard");
-    let class = cluster.get(&STORAGE_CLASSES, "", class);
+    let class = cluster.get(&STORAGE_CLASSES, "", claim.text("/spec/storageClassName"));
     class.is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer")
 }
 
@@ -137,6 +150,9 @@ pub(super) fn run_filters(
     }
     if !can_provision_volumes(node, claims) {
         return Some(NodeFilterFailure::VolumeElsewhere);
+    }
+    if !scheduled.spread.iter().all(|it| it.allows(node)) {
+        return Some(NodeFilterFailure::TopologySpread);
     }
     if !affinity::satisfies_pod_affinity(pod, node, scheduled.placed) {
         return Some(NodeFilterFailure::PodAffinity);
@@ -183,7 +199,7 @@ fn check_resources(
     })
 }
 
-fn total_resource_request(pod: &Value, resource_name: &str) -> i128 {
+pub(super) fn total_resource_request(pod: &Value, resource_name: &str) -> i128 {
     let amount = |container: &Value| {
         let resources = &container["resources"];
         let amounts = [&resources["requests"][resource_name], &resources["limits"][resource_name]];

@@ -1,15 +1,17 @@
 //! The scheduler: binds each pod to a node, or reports why it is unschedulable.
 //!
-//! Nodes are ranked by affinity score, then by fewest pods of the same owner, then by fewest pods, then by name.
-//! Preemption, priorities, topology spread constraints and storage capacity are not modelled.
+//! The seed chooses among the nodes with the best score. Preemption, priorities and storage capacity are not modelled.
 
 mod affinity;
 mod fit;
+mod score;
+mod spread;
 pub mod tolerations;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
+use rand::{SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 use self::{
@@ -32,9 +34,22 @@ pub(super) const SELECTED_NODE_ANNOTATION: &str = "volume.kubernetes.io/selected
 const MAX_BACKOFF_SECONDS: i64 = 10;
 
 /// The simulated `kube-scheduler`. It counts each pod's failed attempts for backoff.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Scheduler {
     backoffs: BTreeMap<String, (Timestamp, u32)>,
+    tie_breaker: SmallRng,
+}
+
+impl Scheduler {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self { backoffs: BTreeMap::new(), tie_breaker: SmallRng::seed_from_u64(seed) }
+    }
+}
+
+impl Default for Scheduler {
+    fn default() -> Self {
+        Self::new(0)
+    }
 }
 
 impl Controller for Scheduler {
@@ -78,7 +93,7 @@ impl Controller for Scheduler {
                 return Ok(Requeue::At(earliest));
             }
         }
-        match choose_node(cluster, &pod) {
+        match choose_node(cluster, &pod, &mut self.tie_breaker) {
             Ok(choice) => bind_pod_or_select_pvc_node(cluster, &pod, &choice),
             Err(failure) => {
                 let backoff =
@@ -103,7 +118,11 @@ struct SchedulingDecision {
     unbound: Vec<Arc<Value>>,
 }
 
-fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<SchedulingDecision, String> {
+fn choose_node(
+    cluster: &ControllerClient,
+    pod: &Value,
+    tie_breaker: &mut SmallRng,
+) -> Result<SchedulingDecision, String> {
     let nodes = cluster.list(&NODES, None);
     let total = nodes.len();
     let refused = |why: &str| {
@@ -116,32 +135,22 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<SchedulingDeci
     }
     let claims = fit::look_up_pod_pvcs(cluster, pod).map_err(|why| refused(&why))?;
     let placed = pods_occupying_nodes(cluster, &nodes, pod);
-    let near = ScheduledPods::new(pod, &placed);
+    let near = ScheduledPods::new(pod, &nodes, &placed);
     let mut failures: BTreeMap<NodeFilterFailure, usize> = BTreeMap::new();
-    let mut best: Option<(i64, usize, usize, &str)> = None;
+    let mut feasible: Vec<&Value> = Vec::new();
     for node in &nodes {
-        if let Some(failure) = fit::run_filters(cluster, pod, node, &claims, &near) {
-            *failures.entry(failure).or_insert(0) += 1;
-            continue;
-        }
-        let here = near.pods_on_node(node);
-        let owner = pod.controller_uid();
-        let is_sibling =
-            |near: &&&PodWithNode| owner.is_some() && near.pod.controller_uid() == owner;
-        let siblings = here.iter().filter(is_sibling);
-        let penalty = -affinity::affinity_score(pod, node, &placed);
-        let rank = (penalty, siblings.count(), here.len(), node.name());
-        if best.is_none_or(|best| rank < best) {
-            best = Some(rank);
+        match fit::run_filters(cluster, pod, node, &claims, &near) {
+            Some(failure) => *failures.entry(failure).or_insert(0) += 1,
+            None => feasible.push(node),
         }
     }
-    let Some((.., node)) = best else {
+    let Some(node) = score::best_nodes(pod, &feasible, &near).choose(tie_breaker).copied() else {
         let mut reasons: Vec<String> =
             failures.iter().map(|(failure, count)| format!("{count} {failure}")).collect();
         reasons.sort();
         return Err(refused(&reasons.join(", ")));
     };
-    Ok(SchedulingDecision { node: node.to_owned(), unbound: claims.unbound })
+    Ok(SchedulingDecision { node: node.name().to_owned(), unbound: claims.unbound })
 }
 
 /// Returns every unfinished pod that is assigned to a node, with that node. The pod given as `except` is left out. An

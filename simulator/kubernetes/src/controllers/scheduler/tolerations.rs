@@ -25,15 +25,20 @@ pub enum TolerationPeriod {
 #[must_use]
 pub fn no_execute_toleration_period(pod: &Value, taint: &Value) -> TolerationPeriod {
     use TolerationPeriod::{Forever, Never, Seconds};
-    let tolerations = pod.items("/spec/tolerations").iter();
-    let matching: Vec<&Value> = tolerations.filter(|it| tolerates(it, taint)).collect();
-    if matching.is_empty() {
-        let node_failed =
-            taint["key"].as_str().is_some_and(|key| NODE_FAILURE_TAINTS.contains(&key));
-        return if node_failed { Seconds(DEFAULT_TOLERATION_SECONDS) } else { Never };
+    let node_failed = taint["key"].as_str().is_some_and(|key| NODE_FAILURE_TAINTS.contains(&key));
+    // Only the first match counts (`GetMatchingTolerations` in Kubernetes).
+    match pod.items("/spec/tolerations").iter().find(|it| tolerates(it, taint)) {
+        Some(it) => it["tolerationSeconds"].as_i64().map_or(Forever, |it| Seconds(it.max(0))),
+        None if node_failed => Seconds(DEFAULT_TOLERATION_SECONDS),
+        None => Never,
     }
-    let seconds = matching.iter().filter_map(|toleration| toleration["tolerationSeconds"].as_i64());
-    seconds.min().map_or(Forever, |seconds| Seconds(seconds.max(0)))
+}
+
+/// Counts the node's `PreferNoSchedule` taints that the pod does not tolerate.
+pub(super) fn count_discouraging_taints(pod: &Value, node: &Value) -> i64 {
+    let is_tolerated = |taint| pod.items("/spec/tolerations").iter().any(|it| tolerates(it, taint));
+    let taints = node.items("/spec/taints").iter();
+    taints.map(|it| i64::from(it["effect"] == "PreferNoSchedule" && !is_tolerated(it))).sum()
 }
 
 #[must_use]
@@ -76,6 +81,15 @@ mod tests {
         assert_eq!(no_execute_toleration_period(&tolerates_all, &taint), Forever);
         let other = json!({"key": "gpu", "effect": "NoExecute"});
         assert_eq!(no_execute_toleration_period(&pod(json!([])), &other), Never);
+    }
+
+    #[test]
+    fn the_first_matching_toleration_wins() {
+        let taint = json!({"key": NODE_FAILURE_TAINTS[0], "effect": "NoExecute"});
+        let (all, short) =
+            (json!({"operator": "Exists"}), json!({"operator": "Exists", "tolerationSeconds": 5}));
+        assert_eq!(no_execute_toleration_period(&pod(json!([all, short])), &taint), Forever);
+        assert_eq!(no_execute_toleration_period(&pod(json!([short, all])), &taint), Seconds(5));
     }
 
     #[test]

@@ -67,8 +67,13 @@ impl Controller for VolumeBinder {
         "persistentvolume-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<ObjectKey> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
+        if change.is_for_resource(&STORAGE_CLASSES) {
+            let claims = api.list(&PERSISTENT_VOLUME_CLAIMS, None);
+            let unbound = claims.iter().filter(|it| it.text("/spec/volumeName").is_empty());
+            return unbound.map(|it| ObjectKey::from_object(it)).collect();
+        }
         if change.is_for_resource(&PERSISTENT_VOLUMES) {
             if change.deleted && object.text("/spec/persistentVolumeReclaimPolicy") == "Delete" {
                 self.deletes.lock().push(object.name().to_owned());
@@ -123,6 +128,9 @@ impl VolumeBinder {
         claim: &Value,
     ) -> ApiResult<Requeue> {
         let class_name = storage_class_name(claim);
+        if class_name.is_empty() {
+            return assign_default_class(cluster, claim);
+        }
         let Some(class) = cluster.get(&STORAGE_CLASSES, "", class_name) else {
             let message = format!("storageclass.storage.k8s.io \"{class_name}\" not found");
             cluster.record_warning(claim, "ProvisioningFailed", &message);
@@ -198,8 +206,22 @@ fn clear_selected_node(cluster: &mut ControllerClient, claim: &Value) -> ApiResu
     Ok(Requeue::No)
 }
 
+/// Gives the default StorageClass to a PVC that was created while there was none. Otherwise the PVC stays Pending.
+fn assign_default_class(cluster: &mut ControllerClient, claim: &Value) -> ApiResult<Requeue> {
+    let is_unset = claim["spec"]["storageClassName"].is_null();
+    if let Some(class) = cluster.api().default_storage_class().filter(|_| is_unset) {
+        let mut assigned = claim.clone();
+        assigned["spec"]["storageClassName"] = class.into();
+        cluster.update(&PERSISTENT_VOLUME_CLAIMS, assigned)?;
+    } else {
+        let message = "no persistent volumes available for this claim and no storage class is set";
+        cluster.record_event(claim, "FailedBinding", message);
+    }
+    Ok(Requeue::No)
+}
+
 fn storage_class_name(claim: &Value) -> &str {
-    claim["spec"]["storageClassName"].as_str().unwrap_or("standard")
+    claim.text("/spec/storageClassName")
 }
 
 fn new_volume(name: &str, claim: &Value, class: &Value) -> Value {
