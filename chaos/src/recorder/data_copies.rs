@@ -193,14 +193,10 @@ impl EtcdClusterObjects {
     }
 
     fn inspect_volumes(&self, runtime: &dyn Containers) -> Vec<VolumeWithMemberData> {
-        // Until etcd raises an alarm, the operator cannot know that a database is corrupt.
-        let has_alarm = self.pods.iter().any(|pod| runtime.knows_corrupt_alarm(object_name(pod)));
-        let as_known =
-            |disk: Arc<dyn Volume>| if has_alarm { disk } else { disk.ignoring_bit_flips() };
         let disks = self
             .volumes
             .iter()
-            .filter_map(|volume| Some((&**volume, as_known(runtime.volume(object_name(volume))?))));
+            .filter_map(|volume| Some((&**volume, runtime.volume(object_name(volume))?)));
         let disks: Vec<(&Value, Arc<dyn Volume>)> = disks.collect();
         let others_with = |claim: &str, contents: &DataDirSummary| {
             let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);

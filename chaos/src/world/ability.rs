@@ -47,6 +47,7 @@ pub enum Ability {
     NodeLocalVolumes,
     ZonalVolumes,
     TaintedControlPlane,
+    DenyRequestsInMesh,
     RunEtcd(Version),
 }
 
@@ -84,6 +85,7 @@ impl fmt::Display for Ability {
             Self::NodeLocalVolumes => "provide node-local volumes",
             Self::ZonalVolumes => "provide zonal volumes in several zones",
             Self::TaintedControlPlane => "provide a tainted control plane node",
+            Self::DenyRequestsInMesh => "deny requests in a service mesh",
             Self::RunEtcd(version) => return write!(f, "run etcd {version}"),
         })
     }

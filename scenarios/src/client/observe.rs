@@ -18,10 +18,14 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use simulator::{
     etcd::StatusSnapshot,
-    kubernetes::api::resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
+    kubernetes::api::resource::{
+        CONFIG_MAPS, NODES, PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE_QUOTAS, SECRETS, SERVICES,
+        STATEFUL_SETS,
+    },
 };
 
 use super::{ClusterAndPods, KubeErrorContext, User, UserResult};
+use crate::oracles::facts::KubernetesObjects;
 
 /// A cluster's objects as stored in the simulated API server.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +37,26 @@ pub(super) struct UnparsedClusterObjects {
 }
 
 impl User {
+    /// Reads the objects that the status is compared with. Returns `None` unless this project's operator runs on a
+    /// simulated Kubernetes, and the cluster exists.
+    pub(crate) fn read_objects_for_fact_checks(&self, cluster: &str) -> Option<KubernetesObjects> {
+        let kubernetes = self.world.kubernetes().filter(|_| self.world.adapter().is_none())?;
+        kubernetes.with_api_server_state(|api| {
+            let (api_version, kind) = cluster_kind(None);
+            let list = |resource| api.list(resource, Some(NAMESPACE));
+            Some(KubernetesObjects {
+                cluster: api.get(&*api.resource_of_kind(api_version, kind)?, NAMESPACE, cluster)?,
+                stateful_set: api.get(&STATEFUL_SETS, NAMESPACE, cluster).unwrap_or_default(),
+                pods: list(&PODS),
+                services: list(&SERVICES),
+                secrets: list(&SECRETS),
+                config_maps: list(&CONFIG_MAPS),
+                quotas: list(&RESOURCE_QUOTAS),
+                nodes: api.list(&NODES, None),
+            })
+        })
+    }
+
     /// Reads a cluster's objects directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
     pub(super) fn read_simulated_objects(&self, cluster: &str) -> Option<UnparsedClusterObjects> {
         self.world.kubernetes()?.with_api_server_state(|api| {

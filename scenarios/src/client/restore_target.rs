@@ -112,7 +112,6 @@ impl User {
     pub(crate) async fn why_restore_target_not_archived(
         &self,
         cluster: &str,
-        last_fault_end: Option<Duration>,
     ) -> UserResult<Option<String>> {
         let recorded = self.restore_target.lock().as_ref().map(|it| (it.at, it.then));
         let Some((at, then)) = recorded else {
@@ -137,13 +136,11 @@ impl User {
                 status["since"].as_str().unwrap_or("not set")
             )));
         }
-        // A fault may have stopped the archiver before the upload, without any change in the status yet.
-        let age = self.elapsed().saturating_sub(at.max(last_fault_end.unwrap_or_default()));
+        let age = self.elapsed().saturating_sub(at);
         Ok((age < ASSUMED_ARCHIVING_DELAY).then(|| {
             format!(
                 "the scenario's timeout is too short. This check gives the continuous backup {} s \
-                 after `record a restore target` and the end of the last fault to store the \
-                 writes. Raise the timeout",
+                 after `record a restore target` to store the writes. Raise the timeout",
                 ASSUMED_ARCHIVING_DELAY.as_secs()
             )
         }))

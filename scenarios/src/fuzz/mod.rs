@@ -73,6 +73,9 @@ pub struct FuzzRunResult {
     /// How many faults were injected in each situation. A situation is a fault kind plus the cluster state or operator
     /// API call during which the fault hit.
     pub situations: BTreeMap<String, u64>,
+    /// See [`RunOutcome::dead_end`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_end: Option<String>,
     /// The number of write requests that the operator sent during the run.
     pub writes: u64,
     /// The simulated duration of the run, in milliseconds.
@@ -114,6 +117,7 @@ impl FuzzRunResult {
             reason,
             explanation: explain_failure(&outcome.violations, &outcome.said),
             situations: outcome.situations.clone(),
+            dead_end: outcome.dead_end.clone(),
             writes,
             world_ms: u64::try_from(outcome.took.as_millis()).unwrap_or(u64::MAX),
             object_counts: outcome.object_counts.clone(),

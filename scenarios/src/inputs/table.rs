@@ -61,6 +61,8 @@ pub(crate) struct TestValuesForSpecField {
     pub(crate) opaque: bool,
     /// Whether setting this field to any of its valid values gives the pods a toleration for tainted nodes.
     pub(crate) tolerates: bool,
+    /// Whether the nodes may be unable to satisfy the field, so that the user removes it before the final checks.
+    pub(crate) blocks: bool,
     /// Whether this setting selects a backup store that the simulator does not provide.
     pub(crate) unreachable: bool,
 }
@@ -111,7 +113,7 @@ pub(crate) struct ActionOnNonClusterObject {
     pub(crate) odds: f64,
     /// Spec paths that must be set for the action to be possible.
     pub(crate) needs: Vec<String>,
-    /// Whether the action changes etcd's data for good, so that a soak run must leave it out.
+    /// Whether the action has a lasting effect, so that a soak run must leave it out.
     pub(crate) irreversible: bool,
 }
 

@@ -16,7 +16,7 @@ fields:
 
   storage.size: {valid: [1Gi, 2Gi, 8Gi], invalid: ["0"], odds: 0.15, required: true}
   storage.retentionPolicy: {valid: [Retain, Delete, Delete], invalid: [Archive], odds: 0.2, required: true, latent: true}
-  storage.storageClassName: {valid: [standard, standard, fast], prepare: [storage-class], latent: true}
+  storage.storageClassName: {valid: [standard, standard, fast], invalid: [fsat], prepare: [storage-class], odds: 0.1, latent: true}
   storage.metadata.labels: {valid: [{cost-center: "42"}, {cost-center: "7"}], latent: true}
   storage.metadata.annotations:
     valid: [{example.org/owner: platform}]
@@ -83,9 +83,20 @@ fields:
     valid: [{team: shop}, {team: billing, tier: data}]
     invalid: [{app.kubernetes.io/instance: other}]
   podTemplate.metadata.annotations: {valid: [{example.org/scrape: "true"}, {example.org/scrape: "false"}]}
-  podTemplate.affinity:
+  podTemplate.affinity.nodeAffinity:
     valid:
-      - {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: In, values: [linux]}]}]}}}
+      - {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: In, values: [linux]}]}]}}
+    opaque: true
+  podTemplate.affinity.podAntiAffinity:
+    valid:
+      - {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}}]}
+    odds: 0.15
+    opaque: true
+    blocks: true
+  podTemplate.affinity.podAffinity:
+    valid:
+      - {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 10, podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: {app: shop}}}}]}
+    odds: 0.01
     opaque: true
   podTemplate.imagePullSecrets: {valid: [[{name: registry}]]}
   podTemplate.nodeSelector: {valid: [{beta.kubernetes.io/os: linux}, {kubernetes.io/arch: amd64}]}
@@ -95,6 +106,8 @@ fields:
     valid:
       - [{key: dedicated, operator: Equal, value: etcd, effect: NoSchedule}]
       - [{key: dedicated, operator: Exists}, {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}]
+      - [{operator: Exists}]
+    odds: 0.15
     tolerates: true
   podTemplate.topologySpreadConstraints:
     valid: [[{maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app.kubernetes.io/name: etcd}}}]]
@@ -277,6 +290,10 @@ actions:
   - {lines: [fill the database with 60 MiB, delete what fills the database], odds: 0.05, irreversible: true}
   - {lines: [delete the external members], needs: [bootstrap.join], odds: 0.7}
   - {lines: [delete all volume claims], odds: 0.05, irreversible: true}
+  # Unrelated pods, whose requests change the scheduler's choice among equal nodes.
+  - lines: ['apply {apiVersion: apps/v1, kind: Deployment, metadata: {name: "web-${unique}"}, spec: {selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: "mesh-proxy:v1", resources: {requests: {cpu: 200m}}}]}}}}']
+    odds: 0.15
+    irreversible: true
 
 # Scenario prefixes that reach the planner rules and actions that random operations hit less than once in 500 seeds. One seed
 # in ten starts with a prefix. A test runs each and checks that it reaches its targets.

@@ -41,10 +41,8 @@ impl ScenarioRun<'_> {
             }
             Expectation::MomentStored { within } => {
                 let cluster = self.scenario.cluster.clone();
-                let fault_end = self.faults.last_fault_end();
-                let lacks = async |user: &User| {
-                    user.why_restore_target_not_archived(&cluster.name, fault_end).await
-                };
+                let lacks =
+                    async |user: &User| user.why_restore_target_not_archived(&cluster.name).await;
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupReadable => {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use chaos::{Violation, world::WorldOperationError};
 
+use crate::oracles::facts::FACT_RULES_WITH_DEADLINE;
 use crate::report::{ScoreCardFailureCategory, Verdict};
 
 pub(super) type StepResult = Result<(), RunFailure>;
@@ -30,7 +31,7 @@ impl RunFailure {
     }
 
     pub(super) fn caused_by(self, violation: &Violation) -> Self {
-        Self { is_timing: violation.is_missed_deadline(), ..self }
+        Self { is_timing: is_missed_deadline(violation), ..self }
     }
 }
 
@@ -52,7 +53,11 @@ pub(super) fn timeout_failure(after: Duration) -> RunFailure {
 pub(super) fn can_slow_host_explain(violations: &[Violation], run_result: &StepResult) -> bool {
     let is_end_explained =
         run_result.as_ref().map_or_else(|it| it.is_timing, |()| !violations.is_empty());
-    is_end_explained && violations.iter().all(Violation::is_missed_deadline)
+    is_end_explained && violations.iter().all(is_missed_deadline)
+}
+
+fn is_missed_deadline(violation: &Violation) -> bool {
+    violation.is_missed_deadline() || FACT_RULES_WITH_DEADLINE.contains(&violation.invariant)
 }
 
 #[cfg(test)]

@@ -238,6 +238,8 @@ impl ScenarioRun<'_> {
 
     /// Tells the checks which damage `fault` is about to cause, so that they do not blame the operator for it.
     fn record_expected_fault_damage(&mut self, fault: &Fault) {
+        self.has_damaged_store |=
+            fault.definition().damage == Some(chaos::targeting::FaultDamageKind::StoreObject);
         if self.is_unscripted {
             self.notify_oracles_of_fault(fault);
         }

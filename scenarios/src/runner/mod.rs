@@ -6,6 +6,7 @@ mod adapter_notes;
 mod clients;
 mod data;
 mod expect;
+mod facts;
 mod failure;
 mod faults;
 mod histories;
@@ -40,6 +41,7 @@ pub use crate::compat::runner::*;
 pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
     client::User,
+    oracles::facts::FactChecks,
     report::{
         RUN_TIME_AFTER_VIOLATION, StepReport, TimelineEntry, TimelineEntrySource, UntestedFault,
         Verdict,
@@ -84,6 +86,8 @@ pub async fn run_requested_scenario(
         scenario,
         emit,
         monitor: InvariantMonitor::default(),
+        facts: FactChecks::default(),
+        has_damaged_store: false,
         traffic: None,
         watcher: None,
         bootstraps_from_backup: false,
@@ -150,6 +154,9 @@ struct ScenarioRun<'a> {
     scenario: &'a Scenario,
     emit: &'a mut dyn FnMut(RunEvent),
     monitor: InvariantMonitor,
+    facts: FactChecks,
+    /// Whether a fault has deleted or hidden a file in the backup store.
+    has_damaged_store: bool,
     traffic: Option<Traffic>,
     /// A watch client that stays connected across restores.
     watcher: Option<Watcher>,
@@ -345,13 +352,12 @@ impl ScenarioRun<'_> {
         self.last_call_counts = calls.unwrap_or_default();
         (self.emit)(RunEvent::Looked(Box::new(snapshot)));
         let mut violations = self.monitor.check_observation(&observed);
-        let watched = self.user.member_connections.watch_violation();
-        violations.extend(watched.filter(|it| self.monitor.record_violation_if_new(it)));
+        let mut found = self.check_facts(&observed);
+        found.extend(self.user.member_connections.watch_violation());
         if self.is_unscripted {
-            let found = self.check_oracles(&observed).await?;
-            violations
-                .extend(found.into_iter().filter(|it| self.monitor.record_violation_if_new(it)));
+            found.extend(self.check_oracles(&observed).await?);
         }
+        violations.extend(found.into_iter().filter(|it| self.monitor.record_violation_if_new(it)));
         for violation in violations {
             self.emit_diagram_marker(DiagramMarkerKind::Violation, violation.to_string(), None);
             let what = format!("VIOLATION {violation}");
@@ -474,6 +480,7 @@ impl ScenarioRun<'_> {
             said,
             remarks,
             situations: self.situations,
+            dead_end: self.oracles.dead_end.map(|it| it.to_string()),
             object_counts: self.user.object_create_delete_counts(),
             untested,
             ignored_lines: Vec::new(),

@@ -6,6 +6,11 @@ use super::Span;
 
 const DEFAULT_NODE_COUNT: u32 = 3;
 
+pub(super) const REQUIRED_PROBES_SENTENCE: &str = "an admission policy requires probes";
+pub(super) const UNIQUE_SELECTORS_SENTENCE: &str =
+    "an admission policy requires unique Service selectors";
+pub(super) const METRICS_DENIED_SENTENCE: &str = "a service mesh denies requests for metrics";
+
 /// The infrastructure that a scenario runs on. The default has three worker nodes, one operator replica, and no added
 /// delays or clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +30,14 @@ pub struct ScenarioInfrastructure {
     pub snapshot_transfer: Option<Span>,
     /// Whether two operator replicas run, and elect a leader through a Lease.
     pub two_operators: bool,
+    /// How long after the start the last worker node joins.
+    pub late_node: Option<Span>,
+    /// How long a volume takes to attach to a node, or to detach from it.
+    pub volume_attachment: Option<Span>,
+    pub requires_probes: bool,
+    pub requires_unique_selectors: bool,
+    /// Whether a service mesh answers the operator's requests for the members' metrics with 403.
+    pub denies_metrics: bool,
 }
 
 impl Default for ScenarioInfrastructure {
@@ -38,6 +51,11 @@ impl Default for ScenarioInfrastructure {
             clock_skew: None,
             snapshot_transfer: None,
             two_operators: false,
+            late_node: None,
+            volume_attachment: None,
+            requires_probes: false,
+            requires_unique_selectors: false,
+            denies_metrics: false,
         }
     }
 }
@@ -53,6 +71,11 @@ pub enum EnvironmentSetting {
     ClockSkew(Span),
     SnapshotTransfer(Span),
     TwoOperators,
+    LateNode(Span),
+    VolumeAttachment(Span),
+    RequiredProbes,
+    UniqueServiceSelectors,
+    MetricsDenied,
 }
 
 impl ScenarioInfrastructure {
@@ -68,6 +91,11 @@ impl ScenarioInfrastructure {
             self.latency.map(EnvironmentSetting::Latency),
             self.snapshot_transfer.map(EnvironmentSetting::SnapshotTransfer),
             self.two_operators.then_some(EnvironmentSetting::TwoOperators),
+            self.late_node.map(EnvironmentSetting::LateNode),
+            self.volume_attachment.map(EnvironmentSetting::VolumeAttachment),
+            self.requires_probes.then_some(EnvironmentSetting::RequiredProbes),
+            self.requires_unique_selectors.then_some(EnvironmentSetting::UniqueServiceSelectors),
+            self.denies_metrics.then_some(EnvironmentSetting::MetricsDenied),
         ];
         settings.into_iter().flatten()
     }
@@ -88,6 +116,11 @@ impl ScenarioInfrastructure {
             EnvironmentSetting::ClockSkew(span) => self.clock_skew = Some(span),
             EnvironmentSetting::SnapshotTransfer(span) => self.snapshot_transfer = Some(span),
             EnvironmentSetting::TwoOperators => self.two_operators = true,
+            EnvironmentSetting::LateNode(span) => self.late_node = Some(span),
+            EnvironmentSetting::VolumeAttachment(span) => self.volume_attachment = Some(span),
+            EnvironmentSetting::RequiredProbes => self.requires_probes = true,
+            EnvironmentSetting::UniqueServiceSelectors => self.requires_unique_selectors = true,
+            EnvironmentSetting::MetricsDenied => self.denies_metrics = true,
         }
         replaced
     }
@@ -106,6 +139,11 @@ impl fmt::Display for EnvironmentSetting {
                 write!(f, "the backup store takes {span} per snapshot")
             }
             Self::TwoOperators => f.write_str("two operators share a Lease"),
+            Self::LateNode(span) => write!(f, "one worker node joins {span} late"),
+            Self::VolumeAttachment(span) => write!(f, "volumes take {span} to attach or detach"),
+            Self::RequiredProbes => f.write_str(REQUIRED_PROBES_SENTENCE),
+            Self::UniqueServiceSelectors => f.write_str(UNIQUE_SELECTORS_SENTENCE),
+            Self::MetricsDenied => f.write_str(METRICS_DENIED_SENTENCE),
         }
     }
 }

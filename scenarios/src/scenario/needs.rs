@@ -143,7 +143,12 @@ impl EnvironmentSetting {
             | Self::DnsCache(_)
             | Self::Nodes(_)
             | Self::Tainted
-            | Self::ClockSkew(_) => &[Ability::ControlKubernetes],
+            | Self::ClockSkew(_)
+            | Self::LateNode(_)
+            | Self::VolumeAttachment(_)
+            | Self::RequiredProbes
+            | Self::UniqueServiceSelectors => &[Ability::ControlKubernetes],
+            Self::MetricsDenied => &[Ability::DenyRequestsInMesh, Ability::OwnOperator],
             Self::Latency(_) => &[Ability::SetLatency],
             Self::SnapshotTransfer(_) => &[Ability::ImpairBackupStore],
             Self::TwoOperators => &[Ability::ControlKubernetes, Ability::OwnOperator],
@@ -152,7 +157,15 @@ impl EnvironmentSetting {
 
     /// Whether a scenario means the same without this line, so that an environment may ignore it.
     pub(crate) fn only_tunes_timing(self) -> bool {
-        !matches!(self, Self::Nodes(_) | Self::Tainted | Self::TwoOperators)
+        matches!(
+            self,
+            Self::KubernetesSlowdown(_)
+                | Self::DnsCache(_)
+                | Self::Latency(_)
+                | Self::ClockSkew(_)
+                | Self::SnapshotTransfer(_)
+                | Self::VolumeAttachment(_)
+        )
     }
 }
 

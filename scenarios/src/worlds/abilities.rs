@@ -70,7 +70,7 @@ impl WorldAbilities {
     }
 
     fn of_sim() -> Self {
-        let only_here = [SetLatency, InterceptBackupPods, ServeS3];
+        let only_here = [SetLatency, InterceptBackupPods, ServeS3, DenyRequestsInMesh];
         let all = [&OF_SIMULATED_KUBERNETES[..], &OF_SIMULATED_PODS, &OF_OWN_OPERATOR, &only_here];
         Self::new(WorldKind::Sim, &all)
     }
@@ -206,6 +206,7 @@ impl WorldAbilities {
         let mut checks = inactive_invariants(|it| self.has(it));
         if !self.has_all(&[ControlKubernetes, OwnOperator]) {
             checks.push(NO_ERROR_LOGGED_INVARIANT.to_owned());
+            checks.extend(crate::oracles::facts::FACT_RULES.map(str::to_owned));
         }
         checks
     }

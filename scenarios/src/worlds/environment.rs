@@ -1,11 +1,14 @@
 //! Converts a scenario's Kubernetes setup to simulator options.
 
 use jiff::SignedDuration;
+use operator::cluster::identity::METRICS_PORT;
 use simulator::{
     determinism::Seed,
-    kubernetes::{control_plane::WorkerNodeOptions, controllers::timings::Timings},
+    kubernetes::{
+        api::AdmissionPolicy, control_plane::WorkerNodeOptions, controllers::timings::Timings,
+    },
     net::Latency,
-    world::WorldOptions,
+    world::{World, WorldOptions},
 };
 
 use crate::scenario::{KubernetesSetup, ScenarioInfrastructure, Span};
@@ -19,6 +22,7 @@ pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions
     let timings = Timings {
         dns_cache: signed(environment.dns_cache),
         dns_negative_cache: signed(environment.dns_cache),
+        attach: signed(environment.volume_attachment),
         ..Timings::default().slowed_by(slowdown)
     };
     let workers = WorkerNodeOptions {
@@ -27,6 +31,37 @@ pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions
     };
     let nodes = environment.nodes as usize;
     WorldOptions { seed, nodes, timings, places: setup.places, workers }
+}
+
+/// Applies the settings that are not options of the simulator.
+pub(super) fn configure_kubernetes(kubernetes: &World, setup: &KubernetesSetup) {
+    let environment = &setup.environment;
+    kubernetes.with_api_server_state(|api| {
+        api.set_admission_add_ons(setup.installed);
+        if environment.requires_probes {
+            api.enforce_admission_policy(AdmissionPolicy::RequiredProbes);
+        }
+        if environment.requires_unique_selectors {
+            api.enforce_admission_policy(AdmissionPolicy::UniqueServiceSelectors);
+        }
+    });
+    if environment.denies_metrics {
+        kubernetes.deny_operator_requests_to_port(METRICS_PORT);
+    }
+}
+
+/// Removes a worker node if one joins late, and returns the task that adds it.
+pub(super) fn delay_late_node(
+    kubernetes: &World,
+    environment: &ScenarioInfrastructure,
+) -> Option<impl Future<Output = ()> + use<>> {
+    let (delay, kubernetes) = (environment.late_node?.duration(), kubernetes.clone());
+    let node = format!("node-{}", environment.nodes);
+    kubernetes.remove_node(&node);
+    Some(async move {
+        tokio::time::sleep(delay).await;
+        kubernetes.replace_node(&node);
+    })
 }
 
 pub(super) fn simulated_latency_range(environment: &ScenarioInfrastructure) -> Latency {

@@ -123,8 +123,8 @@ impl SimulatedWorld {
         start_operator: impl AsyncFnOnce(Arc<dyn OutgoingCallInterceptor>) -> OperatorStartResult,
         request: &RunRequest,
     ) -> Result<Self, WorldSetupError> {
-        let add_ons = request.scenario.surroundings.installed;
-        kubernetes.with_api_server_state(|api| api.set_admission_add_ons(add_ons));
+        let setup = &request.scenario.surroundings;
+        super::environment::configure_kubernetes(&kubernetes, setup);
         let interceptor = Arc::new(OperatorInterceptor::default());
         let inner: Arc<dyn OutgoingCallInterceptor> = match request.planted {
             Some(bug) => Arc::new(PlantedBugInterceptor::new(interceptor.clone(), bug)),
@@ -142,6 +142,10 @@ impl SimulatedWorld {
         let kube = kubernetes.start_extra_api_server_and_connect(host, "user", &counter).await;
         let kube =
             kube.map_err(|error| world_setup_error("create the test's Kubernetes client", error))?;
+        if let Some(add_node) = super::environment::delay_late_node(&kubernetes, &setup.environment)
+        {
+            tokio::spawn(add_node);
+        }
         Ok(Self {
             kubernetes,
             seed: Seed(request.seed),

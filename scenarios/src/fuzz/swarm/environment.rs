@@ -13,6 +13,7 @@ pub(crate) fn random_environment(seed: Seed) -> ScenarioInfrastructure {
     let span = |dimension, millis: &[u64]| {
         maybe_choose(seed, dimension, millis).and_then(Span::from_millis)
     };
+    let is_drawn = |dimension, odds| seed.derive("rare").stream(dimension).random_bool(odds);
     let default = ScenarioInfrastructure::default();
     ScenarioInfrastructure {
         // Large factors are rare, because they make a run several times as expensive.
@@ -26,6 +27,13 @@ pub(crate) fn random_environment(seed: Seed) -> ScenarioInfrastructure {
         clock_skew: span("clock skew", &[1_000, 5_000, 30_000, 120_000]),
         snapshot_transfer: span("store", &[1_000, 5_000, 20_000, 90_000]),
         two_operators: maybe_choose(seed, "operators", &[true]).unwrap_or(default.two_operators),
+        late_node: span("late node", &[5_000, 25_000, 90_000])
+            .filter(|_| is_drawn("late node", 0.4)),
+        volume_attachment: span("attachment", &[1_000, 5_000, 15_000])
+            .filter(|_| is_drawn("attachment", 0.4)),
+        requires_probes: is_drawn("probes", 0.08),
+        requires_unique_selectors: is_drawn("selectors", 0.08),
+        denies_metrics: is_drawn("mesh", 0.05),
     }
 }
 
@@ -46,6 +54,7 @@ impl ScenarioInfrastructure {
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());
         let per_start = u64::from(self.kubernetes_slowdown.saturating_sub(1)) * 2
             + seconds(self.dns_cache)
+            + seconds(self.volume_attachment) * 2
             + seconds(self.snapshot_transfer) / 3;
         u32::try_from(1 + per_start.div_ceil(POD_START_DELAY_SECS_PER_TIMEOUT_FACTOR))
             .unwrap_or(u32::MAX)
@@ -78,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn taints_vary_in_one_seed_in_six_and_the_other_dimensions_in_half() {
+    fn timings_vary_in_half_of_the_seeds_and_the_other_dimensions_in_fewer() {
         let mut settings: Vec<_> = (0..400)
             .flat_map(|seed| random_environment(Seed(seed)).non_default_settings())
             .collect();
@@ -86,10 +95,10 @@ mod tests {
         while let Some(kind) = settings.first().map(discriminant) {
             counts.push(settings.extract_if(.., |it| discriminant(it) == kind).count());
         }
-        assert_eq!(counts.len(), 8);
+        assert_eq!(counts.len(), 13);
         counts.sort_unstable();
-        assert!((45..90).contains(&counts[0]), "{counts:?}");
-        assert!(counts[1..].iter().all(|count| (160..240).contains(count)), "{counts:?}");
+        assert!(counts[..6].iter().all(|count| (10..110).contains(count)), "{counts:?}");
+        assert!(counts[6..].iter().all(|count| (160..240).contains(count)), "{counts:?}");
     }
 
     #[test]

@@ -121,6 +121,12 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
             return Err("the scenario checks the cluster while a fault, a quota or an annotation \
              still blocks the operator");
         }
+        if INPUT_TABLE.fields_set_in_spec(&self.spec).any(|(_, field)| field.blocks) {
+            return Err(
+                "the scenario expects a running cluster, but the nodes may not satisfy its \
+                spec. Remove the fields that scenarios/src/inputs/table.yaml marks with `blocks`",
+            );
+        }
         if self.spec["size"] == 0 {
             return Err("the scenario expects a running cluster, but spec.size is 0. Increase it");
         }

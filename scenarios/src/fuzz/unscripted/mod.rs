@@ -46,6 +46,9 @@ const SKIP_FINAL_CHECKS_PROBABILITY: f64 = 0.25;
 /// likely it is that a third operation comes in between.
 const FEW_OPERATION_KINDS_PROBABILITY: f64 = 0.5;
 
+/// The probability of zonal volumes in place of the drawn topology. They are the rule in a cloud.
+const EXTRA_ZONES_PROBABILITY: f64 = 0.2;
+
 /// The probability of each action that adds or pins clients.
 const CLIENT_ACTION_PROBABILITY: f64 = 0.15;
 
@@ -56,6 +59,9 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
     let environment = environment::random_environment(seed);
     let mut surroundings =
         KubernetesSetup { environment, ..generate::random_kubernetes_setup(seed, false) };
+    if seed.stream("zones").random_bool(EXTRA_ZONES_PROBABILITY) {
+        surroundings.places.volumes = VolumeTopology::Zone;
+    }
     let mut generator = UnscriptedGenerator::new(seed, kinds, &surroundings);
     let mut steps = vec![
         generator.build_step("create", UnscriptedGenerator::push_cluster_creation_phase),
@@ -66,6 +72,8 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
     if !generator.is_safety_only {
         steps.push(generator.build_step("converge", UnscriptedGenerator::append_convergence_steps));
     }
+    // The external members have no probes.
+    surroundings.environment.requires_probes &= !generator.spec.has_field("bootstrap.join");
     // A restore pod mounts the backup volume and a member's, so both have to be on one node.
     if generator.spec.has_field("backup.store.volume") {
         surroundings.places.volumes = VolumeTopology::Everywhere;

@@ -235,6 +235,7 @@ impl SpecGenerator {
                 && nested.any(|(path, field)| field.latent && self.has_field(path));
             let is_visible = !replaces_section
                 && !row.1.permanent
+                && !row.1.blocks
                 && candidate["size"] != 0
                 && self.is_change_allowed(&candidate, Always);
             is_visible.then(|| self.edit_as_patch(|spec| spec.valid = candidate))?
@@ -248,6 +249,9 @@ impl SpecGenerator {
         self.edit_as_patch(|spec| {
             if spec.cluster_size() == 0 {
                 spec.valid["size"] = json!(3);
+            }
+            for (path, _) in INPUT_TABLE.fields.iter().filter(|(_, it)| it.blocks) {
+                json_path::remove(&mut spec.valid, path);
             }
             let is_edited = spec.rows.iter().any(|it| it.0 == "storage.size");
             let sizes =

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use self::ExpectationProgress::{DeadEnd, Done, Waiting};
 use super::{
     RunFailure, ScenarioRun, StepResult,
+    dead_end::DeadEndKind::{self, *},
     state::{degraded_reason, parse_major_minor},
 };
 use crate::{
@@ -39,7 +40,7 @@ enum ExpectationProgress {
     /// The expectation is not met yet. The text says what is still missing.
     Waiting(String),
     /// The expectation is impossible to meet and the operator is not to blame, as when all copies of the data are lost.
-    DeadEnd(String),
+    DeadEnd(DeadEndKind, String),
 }
 
 impl ScenarioRun<'_> {
@@ -49,7 +50,7 @@ impl ScenarioRun<'_> {
         oracle: &Oracle,
     ) -> StepResult {
         match oracle {
-            _ if self.oracles.is_at_dead_end => {
+            _ if self.oracles.dead_end.is_some() => {
                 let why = "an earlier check was skipped, so this one cannot run either. For the \
                      cause, see the earlier `skipped` lines";
                 self.record_skipped_line(expectation, why);
@@ -82,12 +83,12 @@ impl ScenarioRun<'_> {
             let now = self.user.elapsed();
             match progress(self).await? {
                 Done => return Ok(()),
-                DeadEnd(why) => {
+                DeadEnd(kind, why) => {
                     let since = *dead_end_since.get_or_insert(now);
                     if now >= since + UNMEETABLE_EXPECTATION_GRACE_PERIOD {
                         let why = format!("{why}. The check counts as untested, not as failed");
                         self.record_skipped_line(expectation, &why);
-                        self.oracles.is_at_dead_end = true;
+                        self.oracles.dead_end = Some(kind);
                         return Ok(());
                     }
                 }
@@ -136,8 +137,7 @@ impl ScenarioRun<'_> {
                 && run.user.can_new_client_read().await;
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
-                (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(format!(
-                    "the operator cannot finish joining the external cluster until {}",
+                (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(ImpossibleJoin, format!( "the operator cannot finish joining the external cluster until {}",
                     if join_waits {
                         "it has rolled out a spec change. That rollout waits for the maintenance \
                          window"
@@ -147,7 +147,7 @@ impl ScenarioRun<'_> {
                 )),
                 (true, _) => waiting_on_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
-                    DeadEnd("all PVCs are terminating, and there is no backup".to_owned())
+                    DeadEnd(ManualRecovery, "all PVCs are terminating, and there is no backup".to_owned())
                 }
                 (false, _) => Waiting(
                     "client requests fail, although all members report the same member list"
@@ -192,7 +192,7 @@ impl ScenarioRun<'_> {
         let (larger, smaller) = (intact.max(corrupt), intact.min(corrupt));
         let is_conclusive = larger == voters.len() || larger > voters.len() / 2 && smaller == 1;
         let why = "the members' data differs, and no majority shows which is correct";
-        (!is_conclusive).then(|| DeadEnd(why.to_owned()))
+        (!is_conclusive).then(|| DeadEnd(InconclusiveCorruption, why.to_owned()))
     }
 
     /// Whether the user requested a restore that the backup store may be unable to satisfy.
@@ -226,6 +226,24 @@ impl ScenarioRun<'_> {
             && advice::mentions_manual_step(resource, "spec.tls.clientCertificates")
     }
 
+    fn why_join_is_impossible(&self, observed: &Observation) -> Option<&'static str> {
+        let spec = &self.oracles.object["spec"];
+        let minor = spec["version"].as_str().and_then(parse_major_minor);
+        let mut external = observed.others.iter().map(|it| it.member.as_ref());
+        let uses_tls = spec["tls"].is_object() && spec["tls"]["mode"] != "Disabled";
+        if observed.others.is_empty() || external.clone().any(|it| it.is_none()) {
+            Some("an external member is down")
+        } else if external.any(|it| it.is_some_and(|it| parse_major_minor(&it.version) != minor)) {
+            Some("the spec asks for another minor version than the external members run")
+        } else if uses_tls != spec["bootstrap"]["join"]["secretRef"].is_object() {
+            Some("the TLS settings differ from those of the external members")
+        } else if self.scenario.surroundings.environment.denies_metrics {
+            Some("the operator cannot read the external members' metrics")
+        } else {
+            None
+        }
+    }
+
     fn find_unrecoverable_state(
         &self,
         observed: &Observation,
@@ -233,20 +251,16 @@ impl ScenarioRun<'_> {
     ) -> Option<ExpectationProgress> {
         let (oracles, reason) = (&self.oracles, fault_reason_besides_corruption(resource)?);
         let cause = match reason {
-            "Restoring" | "RestorePending" if self.has_restore_that_may_fail(resource) => Some(
-                "the scenario requested a restore from a backup that may be missing, \
-                 incomplete or incompatible with the spec. The restore has not finished",
-            ),
-            "JoinRefused" => Some("the operator cannot join the existing etcd cluster"),
-            "EarlierClusterKept" => Some(
-                "a deleted cluster with the same name left PVCs behind. The operator waits \
-                 for the user to reuse or delete them",
-            ),
+            "Restoring" | "RestorePending" if self.has_restore_that_may_fail(resource) => Some((
+                ImpossibleRestore,
+                "the scenario requested a restore from a backup that may be missing, incomplete or \
+                 incompatible with the spec. The restore has not finished",
+            )),
+            "JoinRefused" => self.why_join_is_impossible(observed).map(|it| (ImpossibleJoin, it)),
             _ => None,
         };
-        if let Some(cause) = cause {
-            let why = format!("{cause}. See the condition with reason {reason}");
-            return Some(DeadEnd(why));
+        if let Some((kind, cause)) = cause {
+            return Some(DeadEnd(kind, format!("{cause}. See the condition with reason {reason}")));
         }
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
         if (reason == "QuorumLost" || reason == "MembershipUnknown" && oracles.is_damaged)
@@ -255,7 +269,7 @@ impl ScenarioRun<'_> {
         {
             let why = "quorum recovery needs the user to stop the external members, which this \
                        test does not do";
-            return Some(DeadEnd(why.to_owned()));
+            return Some(DeadEnd(ManualRecovery, why.to_owned()));
         }
         let copies = || observed.pods.iter().filter(|pod| self.user.pod_has_etcd_data(pod));
         if reason == "MemberUnhealthy"
@@ -268,7 +282,7 @@ impl ScenarioRun<'_> {
             let why = "all PVCs that hold the data are terminating, and there is no backup. Only \
                  a manual `etcdctl snapshot save` can rescue the data, and this test does not run \
                  it";
-            return Some(DeadEnd(why.to_owned()));
+            return Some(DeadEnd(ManualRecovery, why.to_owned()));
         }
         let has_lost_quorum = NO_QUORUM_REASONS.contains(&reason);
         let of_this_cluster = format!("/{}", resource.uid);
@@ -277,7 +291,7 @@ impl ScenarioRun<'_> {
         if !oracles.is_damaged || has_own_backup || !has_lost_quorum {
             return None;
         }
-        self.why_unrecoverable(observed, resource).map(DeadEnd)
+        self.why_unrecoverable(observed, resource)
     }
 
     /// Returns why the data cannot be recovered from the members' volumes, or `None` if it can. The reasons are:
@@ -288,12 +302,12 @@ impl ScenarioRun<'_> {
         &self,
         observed: &Observation,
         resource: &ObservedCluster,
-    ) -> Option<String> {
+    ) -> Option<ExpectationProgress> {
         let lasting = observed.pods.iter().filter(|pod| !pod.volume_going);
         let copies: Vec<_> = lasting.filter(|pod| self.user.pod_has_etcd_data(pod)).collect();
         if copies.is_empty() {
             let why = "no volume or backup holds the cluster's data";
-            return (!self.has_completed_backup()).then(|| why.to_owned());
+            return (!self.has_completed_backup()).then(|| DeadEnd(DataLost, why.to_owned()));
         }
         let recorded = || self.oracles.object["status"]["members"].as_array().into_iter().flatten();
         let has_no_voter = copies.iter().all(|pod| match &pod.member {
@@ -305,10 +319,13 @@ impl ScenarioRun<'_> {
             has_no_voter
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
-        Some(format!(
-            "no voter has data left. The status recommends a manual restore from the database \
+        Some(DeadEnd(
+            ManualRecovery,
+            format!(
+                "no voter has data left. The status recommends a manual restore from the database \
              file in pod {}, which the simulator cannot perform",
-            named.name
+                named.name
+            ),
         ))
     }
 
@@ -319,13 +336,12 @@ impl ScenarioRun<'_> {
                 && resource.condition_status("Progressing") == Some(false);
             let rejection = spec::spec_rejection(&run.oracles.object);
             Ok(match (rejection, observed.check_converged(resource.wanted)) {
-                (Some((reason, _)), _) => DeadEnd(format!(
-                    "the operator rejected the spec ({reason}), so the cluster cannot converge to \
+                (Some((reason, _)), _) => DeadEnd(RejectedSpec, format!( "the operator rejected the spec ({reason}), so the cluster cannot converge to \
                      it"
                 )),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_version_change_blocked_by_store(&run.oracles.object) => {
-                    DeadEnd(NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned())
+                    DeadEnd(UnreachableStore, NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned())
                 }
                 (None, Err(missing)) if is_ready => {
                     Waiting(format!("the cluster is Ready, but {missing}"))
@@ -399,7 +415,10 @@ impl ScenarioRun<'_> {
                 return Ok(Done);
             }
             if is_version_change_blocked_by_store(&run.oracles.object) {
-                return Ok(DeadEnd(NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned()));
+                return Ok(DeadEnd(
+                    UnreachableStore,
+                    NO_BACKUP_STORE_FOR_VERSION_CHANGE_ERROR.to_owned(),
+                ));
             }
             let field = json_path::first_leaf_path(patch.value());
             Ok(Waiting(format!("the operator neither applied nor rejected the change to {field}")))
@@ -423,6 +442,7 @@ impl ScenarioRun<'_> {
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
                 return Ok(DeadEnd(
+                    NodesTooSmall,
                     "the nodes lack the resources for the second EtcdCluster that this check \
                      needs for comparison"
                         .to_owned(),

@@ -7,6 +7,7 @@
 //! (see `oracles::ledger`).
 
 mod checks;
+mod dead_end;
 mod requests;
 mod state;
 
@@ -44,7 +45,7 @@ impl ScenarioRun<'_> {
         self.is_unscripted = true;
         self.run_step(index, step).await?;
         self.is_unscripted = false;
-        if std::mem::take(&mut self.oracles).is_at_dead_end {
+        if std::mem::take(&mut self.oracles).dead_end.is_some() {
             let why = "the soak run cannot continue, because an episode has left the cluster in a \
                        state that the operator cannot repair. See the `skipped` lines";
             return Err(RunFailure::new(Verdict::Undecided, why.to_owned()));

@@ -43,7 +43,10 @@ impl ScenarioRun<'_> {
         if let Some((kind, floor)) = request {
             if kind == Restore {
                 let names_backup = floor.is_some() && !value.contains('@');
-                self.oracles.is_in_place_restore_possible = is_recommended || names_backup;
+                let is_promised =
+                    value.split_once('@').is_some_and(|it| self.is_promised_time(it.1));
+                self.oracles.is_in_place_restore_possible =
+                    is_recommended || names_backup || is_promised;
             }
             self.track_recovery_request(kind, value.to_owned(), floor).await;
         }
@@ -89,13 +92,20 @@ impl ScenarioRun<'_> {
             }),
             to => self.floor_for_restore_to(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
+        let is_promised =
+            !is_named && restore["to"].as_str().is_some_and(|it| self.is_promised_time(it));
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
             restore["cluster"].as_str().is_some_and(|it| it.ends_with(&self.oracles.lineage.uid));
         self.oracles.is_bootstrap_restore_possible =
-            is_unique && restore["to"].is_null() && floor.is_some();
+            is_unique && (restore["to"].is_null() && floor.is_some() || is_promised);
         self.track_recovery_request(NewCluster, "spec.bootstrap".to_owned(), floor).await;
         Ok(())
+    }
+
+    fn is_promised_time(&self, target: &str) -> bool {
+        let promised = self.oracles.restorable_times.as_ref();
+        target.parse().is_ok_and(|time| promised.is_some_and(|it| it.contains(&time)))
     }
 
     fn revisions_in_backup_store(&self) -> Option<BackedUpRevisions> {

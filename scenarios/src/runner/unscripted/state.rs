@@ -1,6 +1,6 @@
 //! The state that the general checks (oracles) keep while a randomly generated ("unscripted") scenario runs.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use chaos::{Observation, Violation, observation::ObservedCluster};
 use jiff::Timestamp;
@@ -8,8 +8,10 @@ use operator::{api::PAUSED_ANNOTATION, cluster::identity::RESTORE_ANNOTATION};
 use parking_lot::Mutex;
 use serde_json::Value;
 
+use super::dead_end::DeadEndKind;
 use crate::oracles::{
     durability::{DataHistoryId, PendingRecoveryRequests, RecoveryOutcomeEvidence},
+    facts::restorable_times,
     ledger::ClientWriteLedger,
     spec::SpecComplianceOracle,
 };
@@ -36,7 +38,7 @@ pub(in crate::runner) struct UnscriptedOracleState {
     /// Whether a fault has permanently removed an object from the backup store.
     pub(super) has_lost_backup: bool,
     /// Whether the in-place restore requested by the latest `restore` annotation is expected to succeed. True if the
-    /// annotation names a backup, or if the cluster's status recommended the annotation.
+    /// annotation names a backup or a time that the status promised, or if the cluster's status recommended the annotation.
     pub(super) is_in_place_restore_possible: bool,
     /// Whether `spec.bootstrap.restore` must succeed, because it selects data that is in the backup store.
     pub(super) is_bootstrap_restore_possible: bool,
@@ -46,8 +48,10 @@ pub(in crate::runner) struct UnscriptedOracleState {
     /// The newest etcd `(major, minor)` version that any member has run. An older etcd cannot restore a backup that was
     /// taken with this version.
     pub(super) newest_release: Option<(u16, u16)>,
-    /// Whether the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
-    pub(super) is_at_dead_end: bool,
+    /// Set if the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
+    pub(in crate::runner) dead_end: Option<DeadEndKind>,
+    /// The times to which the status promised a restore at the last observation without a fault.
+    pub(super) restorable_times: Option<RangeInclusive<Timestamp>>,
     /// Whether the last attempt to create the cluster failed after an outdated CRD, installed by a fault, had pruned
     /// fields from the spec. If so, the runner skips expectations while the cluster does not exist.
     pub(super) is_creation_rejected: bool,
@@ -115,6 +119,9 @@ impl UnscriptedOracleState {
             it.condition_status("Available") == Some(true)
                 && !it.annotations.contains_key(PAUSED_ANNOTATION)
         };
+        if resource.is_some() && self.object["status"]["clusterID"].is_string() {
+            self.restorable_times = restorable_times(&self.object, now).filter(|_| !has_fault);
+        }
         let rejects_restore = self.is_restore_rejected(observed, now);
         let last_write =
             self.last_acked_write_sent_at_for_cluster(lineage.as_ref().unwrap_or(&self.lineage));

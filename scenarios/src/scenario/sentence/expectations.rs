@@ -76,7 +76,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect the restore target is archived within <duration>",
         "the continuous backup is running, and covers the point in time that the line `record a \
          restore target` saved. To allow for the upload, this check passes no sooner than 45 s \
-         after that line, or after a fault that ended before the check",
+         after that line",
         |values| sole_duration(values).map(|within| Expectation::MomentStored { within }),
     ),
     with_args(

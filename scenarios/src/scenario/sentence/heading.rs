@@ -7,7 +7,7 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{ScenarioFileSection::Heading, Sentence, Statement, StatementBuilder, sole_duration};
 use crate::scenario::{
-    Cluster, EnvironmentSetting, Span, Traffic, VolumeRetention, kubernetes_setup,
+    Cluster, EnvironmentSetting, Span, Traffic, VolumeRetention, environment, kubernetes_setup,
     slot::SlotValue::{self, Number, Seed, Text, Version},
 };
 
@@ -133,6 +133,34 @@ pub(super) static HEADER_SENTENCES: &[Sentence] = &[
         "runs two operator replicas with leader election. Faults that kill or pause the operator \
          target the replica that holds the Lease",
         Statement::Environment(EnvironmentSetting::TwoOperators),
+    ),
+    with_args(
+        "one worker node joins <duration> late",
+        "the cluster starts without one of its worker nodes, as while an autoscaler adds them",
+        |values| duration_setting(values, EnvironmentSetting::LateNode),
+    ),
+    with_args(
+        "volumes take <duration> to attach or detach",
+        "like a cloud disk, a ReadWriteOnce volume is attached to one node at a time. A pod on \
+         another node waits until the volume has moved",
+        |values| duration_setting(values, EnvironmentSetting::VolumeAttachment),
+    ),
+    without_args(
+        environment::REQUIRED_PROBES_SENTENCE,
+        "rejects a pod with a container that lacks a readiness or a liveness probe, as \
+         Gatekeeper's K8sRequiredProbes does",
+        Statement::Environment(EnvironmentSetting::RequiredProbes),
+    ),
+    without_args(
+        environment::UNIQUE_SELECTORS_SENTENCE,
+        "rejects a Service that has the same selector as another one, as AKS Automatic does",
+        Statement::Environment(EnvironmentSetting::UniqueServiceSelectors),
+    ),
+    without_args(
+        environment::METRICS_DENIED_SENTENCE,
+        "answers the operator's requests to port 2381 with HTTP 403, as a default-deny mesh does. \
+         Probes still pass",
+        Statement::Environment(EnvironmentSetting::MetricsDenied),
     ),
 ];
 

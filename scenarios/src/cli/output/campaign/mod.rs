@@ -86,6 +86,9 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
         .chain(findings::format_coverage_section(tally))
         .chain(campaign.campaign_level_errors());
     text.extend(notes.map(|note| note + "\n"));
+    for (dead_end, runs) in &tally.dead_ends {
+        text += &format!("{runs} of {} runs ended in a dead end: {dead_end}\n", tally.runs);
+    }
     let (reached, all) =
         (tally.coverage_target_count() - missing.len(), tally.coverage_target_count());
     let listed = if options.situations {
@@ -139,6 +142,7 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
         "wall_s": wall.as_secs_f64(),
         "runs_per_core_minute": campaign.runs_per_core_minute().round(),
         "situations": tally.situations,
+    "dead_ends": tally.dead_ends,
         "to_reach": tally.coverage_target_count(),
         "not_reached": campaign.unreached_coverage_targets(),
         "failed": found,
