@@ -4,8 +4,12 @@
 
 use std::fmt;
 
+use jiff::Timestamp;
+use x509_parser::x509::X509Version;
+
 use super::{
     CertKeyPair, TlsClient,
+    ca::CertificateSubject,
     certificate::{inspect_leaf_certificate, is_chain_signed_by},
     read_bundle,
 };
@@ -83,6 +87,17 @@ pub(crate) enum InvalidJoinSecret {
          encrypted. Supported key types are RSA (2048 bits or more), ECDSA (P-256 or P-384) and Ed25519"
     )]
     KeyMismatch { key: &'static str, certificate: &'static str },
+    #[error(
+        "has an X.509 version 1 certificate in {0}, which the operator's TLS library cannot use \
+         with a key. Reissue it as version 3, for example with `openssl x509 -req -extfile`"
+    )]
+    CertificateVersion1(&'static str),
+    #[error(
+        "has a peer-ca.key for a CA whose name the operator cannot copy into certificates, for \
+         example because it repeats an attribute such as DC or OU. Remove peer-ca.key, and make the \
+         old members trust this cluster's peer CA instead"
+    )]
+    UnsupportedPeerCaName,
 }
 
 impl JoinCredentials {
@@ -114,6 +129,9 @@ impl JoinCredentials {
         let signer = text("peer-ca.key")
             .map(|key| find_cert_for_key(&peers, &key, "peer-ca.key", "peer-ca.crt"));
         let (client, peer_signer) = (client.transpose()?, signer.transpose()?);
+        if peer_signer.as_ref().is_some_and(is_name_altered_in_issued_certificates) {
+            return Err(InvalidJoinSecret::UnsupportedPeerCaName);
+        }
         // A CA that only signs server certificates must not gain the power to admit clients.
         let signs_client = |ca: &&String| client.as_ref().is_some_and(|it| it.is_signed_by(ca));
         let clients: Vec<String> = server_cas.iter().filter(signs_client).cloned().collect();
@@ -200,7 +218,24 @@ fn find_cert_for_key(
 ) -> Result<CertKeyPair, InvalidJoinSecret> {
     let pair = |it: &String| CertKeyPair { certificate: it.clone(), key: key_pem.to_owned() };
     let found = certificates.iter().map(pair).find(CertKeyPair::is_well_formed);
-    found.ok_or(InvalidJoinSecret::KeyMismatch { key: key_file_name, certificate: cert_file_name })
+    let is_version_1 = |certificate: &String| {
+        inspect_leaf_certificate(certificate, |it| it.version() == X509Version::V1).unwrap_or(false)
+    };
+    found.ok_or_else(|| match certificates.iter().any(is_version_1) {
+        true => InvalidJoinSecret::CertificateVersion1(cert_file_name),
+        false => InvalidJoinSecret::KeyMismatch { key: key_file_name, certificate: cert_file_name },
+    })
+}
+
+/// Whether the issuer in a certificate from `ca` differs from the subject of `ca`. etcd compares their bytes, and rcgen
+/// keeps only one value per attribute.
+fn is_name_altered_in_issued_certificates(ca: &CertKeyPair) -> bool {
+    let Ok(issued) = ca.issue(&CertificateSubject::Nameless, Timestamp::UNIX_EPOCH) else {
+        return false;
+    };
+    let issuer = inspect_leaf_certificate(&issued.certificate, |it| it.issuer().as_raw().to_vec());
+    let subject = inspect_leaf_certificate(&ca.certificate, |it| it.subject().as_raw().to_vec());
+    issuer.ok() != subject.ok()
 }
 
 /// If `signer` is an intermediate CA, appends its certificate to the chain of `leaf`. Without it, an external member

@@ -62,6 +62,20 @@ fn only_the_ca_of_the_client_certificate_admits_clients() {
 }
 
 #[test]
+fn certificates_that_only_etcd_accepts_are_rejected_with_the_real_cause() {
+    let ca = kubeadm_ca();
+    // Both certificates are for the key of that CA.
+    let (version_1, two_dcs) =
+        (include_str!("test-version-1.crt"), include_str!("test-two-dcs.crt"));
+    let client =
+        parse(&[("ca.crt", &ca.certificate), ("tls.crt", version_1), ("tls.key", &ca.key)]);
+    assert_eq!(client, Err(InvalidJoinSecret::CertificateVersion1("tls.crt")));
+    let signer = parse(&[("peer-ca.crt", two_dcs), ("peer-ca.key", &ca.key)]);
+    assert_eq!(signer, Err(InvalidJoinSecret::UnsupportedPeerCaName));
+    assert!(parse(&[("peer-ca.crt", two_dcs)]).is_ok(), "the advice must work");
+}
+
+#[test]
 fn a_defective_secret_is_rejected_with_the_key_to_fix() {
     let ca = kubeadm_ca();
     let other = ClusterCas::new("company", now()).expect("CAs").peers.current;
