@@ -290,14 +290,17 @@ pub(crate) fn ca_secret(desired: &Desired, cas: &ClusterCas) -> Value {
     render_secret(desired, &desired.identity.ca_secret_name(), &pairs, [])
 }
 
-/// Reads the cluster's CAs from their Secret. Returns `None` if it is incomplete or damaged.
-pub(crate) fn read_cluster_cas(secret: &Secret) -> Option<ClusterCas> {
-    let read = |current: &str, next: &str| {
-        let (current, next) = (read_key_pair(secret, current)?, read_key_pair(secret, next)?);
-        Some(RotatingCa { current, next })
+/// Reads the cluster's CAs from their Secret. The error names the first entries that are missing or damaged.
+pub(crate) fn read_cluster_cas(secret: &Secret) -> Result<ClusterCas, String> {
+    let read = |name: &str| match read_key_pair(secret, name) {
+        Some(pair) if pair.is_well_formed() => Ok(pair),
+        Some(_) => Err(format!("{name}.crt and {name}.key are not a certificate and its key")),
+        None => Err(format!("{name}.crt or {name}.key is missing")),
     };
-    let cas = ClusterCas { clients: read("tls", "next")?, peers: read("peer", "next-peer")? };
-    cas.is_well_formed().then_some(cas)
+    Ok(ClusterCas {
+        clients: RotatingCa { current: read("tls")?, next: read("next")? },
+        peers: RotatingCa { current: read("peer")?, next: read("next-peer")? },
+    })
 }
 
 /// Reads a user-provided server certificate and its CA bundle from a Secret.

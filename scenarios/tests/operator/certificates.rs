@@ -285,3 +285,26 @@ fn dns_names_stay_while_an_etcd_user_keeps_tls_enabled() {
     });
     run.expect("a simulation");
 }
+
+#[test]
+fn a_damaged_ca_secret_is_reported_and_left_unchanged() {
+    let run = simulate(73, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let _operator = stage.operator("only");
+        stage.create("demo", 1).await;
+        stage.edit(json!({"tls": {}})).await;
+        stage.wait_for_certificates_condition("True", "valid").await;
+        stage.until_ready(1).await;
+        let secrets: Api<Secret> = Api::default_namespaced(stage.user.clone());
+        let data = secrets.get("demo-ca").await.expect("a Secret").data.expect("data");
+        let mix_up = Patch::Merge(json!({"data": {"tls.crt": data["peer.crt"]}}));
+        let damaged = secrets.patch("demo-ca", &PatchParams::default(), &mix_up).await;
+        stage.wait_for_certificates_condition("False", "tls.crt and tls.key are not").await;
+        stage.scale(3).await;
+        stage.until_ready(3).await;
+        assert!(secrets.get("demo-ca").await.expect("a Secret") == damaged.expect("a Secret"));
+        secrets.delete("demo-ca", &DeleteParams::default()).await.expect("it was there");
+        stage.wait_for_certificates_condition("True", "valid").await;
+    });
+    run.expect("a simulation");
+}

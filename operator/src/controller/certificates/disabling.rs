@@ -47,7 +47,7 @@ impl CertificateReconciler<'_> {
             return Ok((in_use.clone(), None));
         }
         let cas = self.get_object_owned_by_cluster::<Secret>(&identity.ca_secret_name()).await?;
-        let signers = cas.as_ref().and_then(render::read_cluster_cas);
+        let signers = cas.as_ref().and_then(|it| render::read_cluster_cas(it).ok());
         let mut next =
             in_use.renew_from_same_cas(signers.as_ref(), joined.cas.peer_signer.as_ref(), now)?;
         // The client certificate is renewed last, in a pass of its own. Otherwise a rejected write to either Secret would

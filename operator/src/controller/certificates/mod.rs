@@ -5,6 +5,7 @@
 
 mod cache;
 mod cert_manager;
+mod damaged_ca;
 mod disabling;
 mod external;
 mod join;
@@ -119,14 +120,16 @@ async fn reconcile_certs_unless_cached(
     };
     let result = match desired.paused {
         true => reconciler.read_certs_without_rotating().await,
-        false => reconciler.advance_rotation().await,
+        false => reconciler.advance_rotation_unless_ca_is_damaged().await,
     };
-    use CertificateError::{Awaited, Changed, Refused, Retry};
+    use CertificateError::{Awaited, Changed, DamagedCa, Refused, Retry};
     let (found, stability) = match result {
         Ok(found) => found,
         Err(Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
         Err(Changed(object)) => return Err(ReconcileFailed::ChangedMeanwhile(object)),
-        Err(Refused(why)) => (Certificates::unavailable(why), CertRecheckUrgency::Unsettled),
+        Err(Refused(why) | DamagedCa(why)) => {
+            (Certificates::unavailable(why), CertRecheckUrgency::Unsettled)
+        }
         Err(Awaited(why)) => {
             let awaited = Certificates { is_awaited: true, ..Certificates::unavailable(why) };
             (awaited, CertRecheckUrgency::Unsettled)
@@ -148,6 +151,8 @@ enum CertificateError {
     Changed(String),
     /// A certificate problem that only the user can fix. Holds the message for the user.
     Refused(String),
+    /// The CA Secret has an unusable entry. Holds the message for the user.
+    DamagedCa(String),
     /// The certificate does not exist yet, but cert-manager is expected to issue it soon.
     Awaited(String),
 }
@@ -501,21 +506,21 @@ impl CertificateReconciler<'_> {
         self.context.backend.clock.now()
     }
 
-    /// Loads the cluster's CAs and rotates those that are due. Creates new CAs if the CA Secret is missing.
+    /// Loads the cluster's CAs and rotates those that are due. Creates new CAs if the CA Secret is missing or empty.
     async fn ensure_cluster_cas(&self) -> Result<ClusterCas, CertificateError> {
         let (identity, now) = (&self.desired.identity, self.now());
         let kept = self.get_object_owned_by_cluster::<Secret>(&identity.ca_secret_name()).await?;
-        let known = kept.as_ref().and_then(render::read_cluster_cas);
-        let next = match &known {
-            Some(known) => known.rotate_if_due(&identity.name, now).unwrap_or(None),
-            None => Some(ClusterCas::new(&identity.name, now)?),
+        let filled = kept.as_ref().filter(|it| it.data.as_ref().is_some_and(|it| !it.is_empty()));
+        let next = match filled.map(render::read_cluster_cas) {
+            Some(Ok(known)) => match known.rotate_if_due(&identity.name, now) {
+                Ok(Some(rotated)) => rotated,
+                _ => return Ok(known),
+            },
+            Some(Err(cause)) => return Err(self.damaged_ca_error(&cause)),
+            None => ClusterCas::new(&identity.name, now)?,
         };
-        if let Some(next) = &next {
-            let target = render::ca_secret(self.desired, next);
-            self.create_or_patch_object(kept.as_ref(), target).await?;
-        }
-        let damaged = || format!("the CA Secret {} is damaged", identity.ca_secret_name());
-        next.or(known).ok_or_else(|| CertificateError::Refused(damaged()))
+        self.create_or_patch_object(kept.as_ref(), render::ca_secret(self.desired, &next)).await?;
+        Ok(next)
     }
 }
 
