@@ -17,8 +17,9 @@ use super::{
     data_copies::{list_clusters, object_name},
 };
 
-pub(super) const CONFLICT_PRONE_RESOURCES: [&str; 7] = [
+pub(super) const CONFLICT_PRONE_RESOURCES: [&str; 8] = [
     "configmaps",
+    "networkpolicies",
     "services",
     "poddisruptionbudgets",
     "statefulsets",
@@ -92,6 +93,16 @@ mod tests {
     use simulator::kubernetes::api::resource::{CONFIG_MAPS, PERSISTENT_VOLUME_CLAIMS};
 
     use super::*;
+
+    #[test]
+    fn a_restored_object_is_ours_only_after_its_cluster_was_approved() {
+        let object = json!({"metadata": {"labels": {CLUSTER_UID_LABEL: "old"}}});
+        for (approval, expected) in [(None, false), (Some("older"), false), (Some("old"), true)] {
+            let annotations = json!({USE_VOLUMES_ANNOTATION: approval});
+            let cluster = json!({"metadata": {"uid": "new", "annotations": annotations}});
+            assert_eq!(has_cluster_uid_label(&object, &cluster), expected, "{approval:?}");
+        }
+    }
 
     #[test]
     fn distinguishes_unowned_from_cluster_objects() {

@@ -97,7 +97,9 @@ async fn prepare_and_run_reconcile_round(
     let (setup, known) = (&progress.setup, certificates.as_deref());
     let (desired, objects) =
         load_desired_state(kube, stores, indexes, valid_spec, setup, known, refresh_pods).await?;
-    let Some(certificates) = certificates else {
+    // New CAs would take the place of Secrets that are being restored, and no pod needs certificates yet.
+    let can_wait = objects.observed.is_adoption_pending() && progress.written.cluster_id.is_none();
+    let Some(certificates) = certificates.or_else(|| can_wait.then(Arc::default)) else {
         let (peers, pods) = (progress.setup.peers, &objects.observed.pods);
         let found =
             certificates::reconcile_certificates(cluster, context, &desired, peers, pods).await?;

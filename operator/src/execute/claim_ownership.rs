@@ -15,7 +15,8 @@ use crate::{
     resources::{
         member_annotation::{
             AUTH_ALREADY_ENABLED_ANNOTATION, DROPPED_BY_QUORUM_RECOVERY_ANNOTATION,
-            PVC_MEMBER_IDENTITY_ANNOTATION, PvcMemberAnnotation,
+            PVC_MEMBER_IDENTITY_ANNOTATION, PVC_ORIGIN_ANNOTATION, PvcMemberAnnotation,
+            format_origin,
         },
         member_config,
         pod::ETCD_CONTAINER,
@@ -81,8 +82,16 @@ impl Executor<'_> {
             let was_dropped =
                 claim.annotations().contains_key(DROPPED_BY_QUORUM_RECOVERY_ANNOTATION);
             let is_dropped = is_member_dropped_by_recovery(live, member.as_deref(), was_dropped);
+            let origin = member.as_ref().and_then(|_| format_origin(claim));
+            let notes = [
+                (AUTH_ALREADY_ENABLED_ANNOTATION, has_auth.then_some("true")),
+                (DROPPED_BY_QUORUM_RECOVERY_ANNOTATION, is_dropped.then_some("true")),
+                (PVC_ORIGIN_ANNOTATION, origin.as_deref()),
+            ];
+            let has_origin = origin.is_none()
+                || claim.annotations().get(PVC_ORIGIN_ANNOTATION) == origin.as_ref();
             let is_noted = member == recorded && has_auth == had_auth && is_dropped == was_dropped;
-            let as_is = is_owned == delete && is_marked && is_noted;
+            let as_is = is_owned == delete && is_marked && is_noted && has_origin;
             // For a paused cluster, only remove owner references so that volumes are retained.
             let is_left_alone = self.desired.paused && (delete || !is_owned);
             let is_skipped = as_is || may_wait || terminating || is_left_alone;
@@ -95,13 +104,8 @@ impl Executor<'_> {
                 let name = identity.pvc_name(*ordinal);
                 let mut rendered =
                     patch_to_set_pvc_owner_and_member(self.desired, &name, member.as_deref());
-                if has_auth {
-                    rendered["metadata"]["annotations"][AUTH_ALREADY_ENABLED_ANNOTATION] =
-                        json!("true");
-                }
-                if is_dropped {
-                    rendered["metadata"]["annotations"][DROPPED_BY_QUORUM_RECOVERY_ANNOTATION] =
-                        json!("true");
+                for (key, value) in notes.into_iter().filter(|(_, value)| value.is_some()) {
+                    rendered["metadata"]["annotations"][key] = json!(value);
                 }
                 self.server_side_apply(Some(claim), &rendered).await
             };

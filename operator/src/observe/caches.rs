@@ -25,6 +25,7 @@ use super::{
     AgentPod, AgentState, CompressedObject, LatestBackupTracker, LiveObjects, LogArchiverPodView,
     Observed, PodView, agent_pod_view,
     indexes::{ClusterIndexes, PvcIndex, cluster_name_of_pvc, cluster_name_of_user},
+    predecessor::is_restored_by_velero,
     retained_claims::{belongs_to_other_cluster, pvc_name_prefix_for_cluster_uid},
     seeds::seed_pod_views,
     unowned, views,
@@ -136,7 +137,9 @@ impl ObjectCaches {
         let is_new = !cluster.is_bootstrapped();
         let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
         let live = self.cached_objects_of_cluster(claims, identity, given);
-        let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION);
+        let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION).map(|it| it.trim());
+        // Unlike the UID of an earlier cluster, this value cannot have been restored along with the EtcdCluster.
+        let starts_empty = start_empty == Some(&identity.uid);
         let earlier = unowned::find_deleted_clusters_with_same_name;
         let earlier = if is_new { earlier(claims, identity) } else { Vec::new() };
         let mut earlier = earlier.into_iter();
@@ -152,7 +155,12 @@ impl ObjectCaches {
         let newest = earlier.next();
         let get_pod = |name: &str| get_cached_arc(&self.pods, name, &identity.namespace);
         let observed = Observed {
-            earlier: newest.filter(|it| !given && start_empty.map(|it| it.trim()) != Some(&it.uid)),
+            earlier: newest.filter(|it| !given && !starts_empty && start_empty != Some(&it.uid)),
+            awaits_restored_pvcs: is_new
+                && is_restored_by_velero(cluster)
+                && !starts_empty
+                && live.claims.is_empty()
+                && live.left.is_empty(),
             still_earlier: earlier.collect(),
             pods: self.member_pods(identity),
             seeds: seed_pod_views(identity, get_pod),
@@ -337,7 +345,7 @@ fn clone_cached_object<K: NamespacedResource + Send + Sync + 'static>(
     get_cached_arc(store, name, namespace).map(Arc::unwrap_or_clone)
 }
 
-fn get_cached_arc<K: NamespacedResource + Send + Sync + 'static>(
+pub(super) fn get_cached_arc<K: NamespacedResource + Send + Sync + 'static>(
     store: &Store<CompressedObject<K>>,
     name: &str,
     namespace: &str,

@@ -12,10 +12,11 @@ use kube::{
 
 use super::{
     backups::restores::reject_restore_request_from_before_adoption,
-    live_claims::refresh_possibly_stale_pvcs, volume_topology::verify_volume_retention,
+    live_claims::refresh_possibly_stale_pvcs, predecessor::observe_objects_of_predecessor,
+    retained_claims::claims_of_last_members, volume_topology::verify_volume_retention,
 };
 use crate::{
-    api::{EtcdCluster, MemberStatus, PeerConnections, version::EtcdVersion},
+    api::{EtcdCluster, MemberStatus, PeerConnections, TlsStatus, version::EtcdVersion},
     backend::Backend,
     cluster::{
         desired::Desired,
@@ -28,11 +29,7 @@ use crate::{
         members_receiving_snapshot, observe_volume_reachability,
     },
     resources::{
-        backup::agent_pod::restore_pod_name,
-        member_annotation::{
-            AUTH_ALREADY_ENABLED_ANNOTATION, DROPPED_BY_QUORUM_RECOVERY_ANNOTATION,
-            PvcMemberAnnotation,
-        },
+        backup::agent_pod::restore_pod_name, member_annotation::AUTH_ALREADY_ENABLED_ANNOTATION,
         seed_pod::seed_pod_name,
     },
 };
@@ -109,6 +106,7 @@ impl KubernetesObserver<'_> {
             }
             false => find_unowned_objects(kube, self.desired, live, self.is_ours).await?,
         };
+        observe_objects_of_predecessor(stores, cluster, identity, live, observed);
         let missing = overdue_pod_ordinals(live, observed, now);
         if !missing.is_empty() {
             let found = find_unowned_pods(kube, identity, &missing).await;
@@ -182,32 +180,28 @@ fn rebuild_member_statuses_from_pvcs(
     if !observed.left.is_empty() {
         return;
     }
-    let claims = observed.claims.iter().filter(|(_, claim)| !claim.terminating);
-    let noted =
-        claims.filter_map(|(ordinal, claim)| Some((ordinal, claim, claim.data_of.as_ref()?)));
-    // Members that a quorum recovery dropped could form a second quorum. They start only if no other data is left.
-    let (dropped, current): (Vec<_>, Vec<_>) = noted.partition(|(ordinal, ..)| {
-        let claim = live.claims.get(*ordinal);
-        claim.is_some_and(|it| it.annotations().contains_key(DROPPED_BY_QUORUM_RECOVERY_ANNOTATION))
-    });
-    let noted = if current.is_empty() { dropped } else { current };
-    for (ordinal, claim, PvcMemberAnnotation { cluster, member, version, over_tls, .. }) in noted {
-        // Ignore PVCs with the data of a different etcd cluster.
-        if observed.status.cluster_id.get_or_insert_with(|| cluster.clone()) == cluster {
-            observed.status.members.push(MemberStatus {
-                name: identity.member_name(*ordinal),
-                id: member.clone(),
-                volume: Some(claim.uid.clone()),
-                version: Some(version.clone()),
-                ..MemberStatus::default()
-            });
-            let annotations = live.claims.get(ordinal).map(ResourceExt::annotations);
-            observed.status.join.authentication |=
-                annotations.is_some_and(|it| it.contains_key(AUTH_ALREADY_ENABLED_ANNOTATION));
-            // So far the status describes a new cluster, but these members keep the peer URLs that they had.
-            if let Some(tls) = &mut observed.status.tls {
-                tls.peers =
-                    if *over_tls { PeerConnections::Secure } else { PeerConnections::Plain };
+    for (ordinal, claim, data) in claims_of_last_members(&observed.claims) {
+        observed.status.cluster_id.get_or_insert_with(|| data.cluster.clone());
+        observed.status.members.push(MemberStatus {
+            name: identity.member_name(ordinal),
+            id: data.member.clone(),
+            volume: Some(claim.uid.clone()),
+            version: Some(data.version.clone()),
+            ..MemberStatus::default()
+        });
+        let annotations = live.claims.get(&ordinal).map(ResourceExt::annotations);
+        observed.status.join.authentication |=
+            annotations.is_some_and(|it| it.contains_key(AUTH_ALREADY_ENABLED_ANNOTATION));
+        // So far the status describes a new cluster, but these members keep the peer URLs that they had.
+        let peers = if data.over_tls { PeerConnections::Secure } else { PeerConnections::Plain };
+        match &mut observed.status.tls {
+            Some(tls) => tls.peers = peers,
+            none => {
+                *none = data.over_tls.then_some(TlsStatus {
+                    client_secret_name: None,
+                    not_after: None,
+                    peers,
+                })
             }
         }
     }
@@ -237,6 +231,7 @@ fn overdue_pod_ordinals(live: &LiveObjects, observed: &Observed, now: Timestamp)
 /// Whether bootstrap has created PVCs for a cluster whose status has no cluster ID yet.
 fn has_pvcs_but_no_cluster_id(observed: &Observed) -> bool {
     observed.status.cluster_id.is_none()
+        && observed.left.is_empty()
         && observed.restore.is_none()
         && observed.others.host.is_none()
         && observed.claims.values().any(|claim| claim.first_seed.is_some())

@@ -21,6 +21,7 @@ mod live_claims;
 mod live_pods;
 mod members;
 mod packed;
+mod predecessor;
 mod queries;
 mod retained_claims;
 mod seeds;
@@ -93,6 +94,8 @@ pub(crate) use leader_connections::is_leader_connected_to_all_voters;
 pub use live_pods::list_live_pods;
 pub use members::{members_receiving_snapshot, observe_etcd_members};
 pub use packed::{CompressedObject, ObjectCompressor};
+pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
+pub(crate) use retained_claims::claims_of_last_members;
 pub use seeds::DataDirSeedPodView;
 pub use unowned::{
     DeletedClusterWithRetainedPvcs, UnownedObject, find_unowned_objects, find_unowned_pods,
@@ -165,6 +168,10 @@ pub struct Observed {
     /// The older deleted EtcdClusters that had this cluster's name and left PVCs behind. Excludes the most recently
     /// deleted one, which is in the `earlier` field.
     pub still_earlier: Vec<DeletedClusterWithRetainedPvcs>,
+    /// Whether Velero restored this EtcdCluster, which has no PVCs yet, and the user has not chosen to start without them.
+    pub awaits_restored_pvcs: bool,
+    /// Member pods of the cluster whose PVCs are being adopted that have no owner and are not running, by ordinal.
+    pub left_pods: BTreeMap<u32, PodView>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
     /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
@@ -320,6 +327,12 @@ pub struct ClaimView {
     pub owned: bool,
     /// The cluster and member whose data the PVC holds, according to its annotation.
     pub data_of: Option<PvcMemberAnnotation>,
+    /// The namespace in which the operator annotated the PVC. `None` if an earlier operator release did.
+    pub origin_namespace: Option<String>,
+    /// Whether a quorum recovery dropped the member whose data the PVC holds.
+    pub is_dropped: bool,
+    /// The ID of the member that must never start from this PVC, because it was adopted beyond a quorum.
+    pub held_back_member: Option<u64>,
     /// The annotation that records the cluster size and pod template hash at bootstrap. Only the PVCs of the initial
     /// members have it.
     pub first_seed: Option<String>,

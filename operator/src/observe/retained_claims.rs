@@ -3,15 +3,17 @@
 //! Invariants: even an unbound PVC is assumed to hold data if it names a volume or a data source. Tools that restore a
 //! namespace create such PVCs from snapshots, and the PVCs stay unbound until a pod uses them.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{ResourceExt, runtime::reflector::Lookup};
 
-use super::indexes::PvcIndex;
+use super::{ClaimView, indexes::PvcIndex};
 use crate::{
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity},
     resources::{
-        member_annotation::PVC_MEMBER_IDENTITY_ANNOTATION,
+        member_annotation::{PVC_MEMBER_IDENTITY_ANNOTATION, PvcMemberAnnotation, read_origin},
         stateful_set::{ADOPTED_AT_ANNOTATION, RESTORE_IN_PROGRESS_ANNOTATION},
     },
 };
@@ -54,9 +56,14 @@ pub(super) fn belongs_to_other_cluster(
     claim.labels().get(CLUSTER_UID_LABEL).is_some_and(|uid| *uid != identity.uid)
 }
 
+/// Returns when a cluster began to use `claim`. The creation time of a recreated PVC does not tell that.
 pub(super) fn adoption_or_creation_time(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
     let taken = claim.annotations().get(ADOPTED_AT_ANNOTATION).and_then(|it| it.parse().ok());
-    taken.or_else(|| claim.creation_timestamp().map(|created| created.0))
+    let data = claim.annotations().get(PVC_MEMBER_IDENTITY_ANNOTATION);
+    let data = data.and_then(|it| it.parse::<PvcMemberAnnotation>().ok());
+    let is_original = data.is_none_or(|it| Some(it.claim) == claim.metadata.uid);
+    let created = claim.creation_timestamp().filter(|_| is_original).map(|created| created.0);
+    taken.or(created).or_else(|| Some(read_origin(claim)?.1))
 }
 
 /// Whether another cluster left this PVC behind with data on it. The PVC must have no owner, must not be terminating,
@@ -73,6 +80,21 @@ pub(super) fn is_left_by_deleted_cluster(
         && claim.metadata.deletion_timestamp.is_none()
         && claim.owner_references().is_empty()
         && belongs_to_other_cluster(claim, identity)
+}
+
+/// Returns the PVCs that make up the last membership according to their annotations, by ascending ordinal.
+pub(crate) fn claims_of_last_members(
+    claims: &BTreeMap<u32, ClaimView>,
+) -> Vec<(u32, &ClaimView, &PvcMemberAnnotation)> {
+    let claims = claims.iter().filter(|(_, claim)| !claim.terminating);
+    let noted = claims.filter_map(|(ordinal, it)| Some((*ordinal, it, it.data_of.as_ref()?)));
+    // Members that a quorum recovery dropped could form a second quorum. They start only if no other data is left.
+    let (dropped, current): (Vec<_>, Vec<_>) = noted.partition(|(_, claim, _)| claim.is_dropped);
+    let mut noted = if current.is_empty() { dropped } else { current };
+    // Ignore PVCs with the data of a different etcd cluster.
+    let cluster = noted.first().map(|(.., data)| data.cluster.clone());
+    noted.retain(|(.., data)| Some(&data.cluster) == cluster.as_ref());
+    noted
 }
 
 fn may_have_data(claim: &PersistentVolumeClaim) -> bool {
@@ -99,6 +121,21 @@ mod tests {
             "status": {"phase": phase},
         });
         is_left_by_deleted_cluster(&serde_json::from_value(claim).expect("a claim"), &identity)
+    }
+
+    #[test]
+    fn a_recreated_claim_keeps_the_age_of_its_original() {
+        let year = |uid: &str, origin: &str| {
+            let claim = json!({"metadata": {
+                "uid": uid, "creationTimestamp": "2030-01-01T00:00:00Z",
+                "annotations": {PVC_MEMBER_IDENTITY_ANNOTATION: "c/1/u/3.6.17", "etcd.etcd.io/origin": origin},
+            }});
+            let time = adoption_or_creation_time(&serde_json::from_value(claim).expect("a claim"));
+            time.map(|it| it.strftime("%Y").to_string())
+        };
+        assert_eq!(year("u", "").as_deref(), Some("2030"));
+        assert_eq!(year("new", "n/2020-01-01T00:00:00Z").as_deref(), Some("2020"));
+        assert_eq!(year("new", ""), None);
     }
 
     #[test]

@@ -214,7 +214,7 @@ impl ObjectOwnershipChecker<'_> {
     }
 }
 
-fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
+pub(super) fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
     identity: &ClusterIdentity,
     object: &K,
     name: &str,
@@ -226,9 +226,11 @@ fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
-            "an earlier EtcdCluster {} (UID {uid}). Its members may still be running, and their \
-             data carries over only through spec.bootstrap.join or spec.bootstrap.restore",
-            identity.name
+            "an earlier EtcdCluster {} (UID {uid}). Its members may still be running. If they \
+             must keep running, join them from an EtcdCluster with another name \
+             (spec.bootstrap.join). Otherwise delete this {}, which keeps the PVCs",
+            identity.name,
+            K::kind(&())
         ),
         (None, None) => "no known owner (it has no owner reference)".to_owned(),
     };

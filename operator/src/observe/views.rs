@@ -18,14 +18,17 @@ use kube::{Resource, ResourceExt};
 
 use super::{
     ClaimView, ContainerExit, DroppedMemberDataRetention, PodView, StatefulSetView,
-    VolumeReachability,
+    VolumeReachability, parse_member_id,
 };
 use crate::{
     api::MAX_CLUSTER_SIZE,
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity, RESTART_ANNOTATION},
     k8s::quantity,
     resources::{
-        member_annotation::PVC_MEMBER_IDENTITY_ANNOTATION,
+        member_annotation::{
+            DROPPED_BY_QUORUM_RECOVERY_ANNOTATION, HELD_BACK_MEMBER_ANNOTATION,
+            PVC_MEMBER_IDENTITY_ANNOTATION, read_origin,
+        },
         pod::{
             CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, IN_CLIENT_SERVICE_LABEL,
             TEMPLATE_HASH_ANNOTATION, TRIGGER_KUBELET_RETRY_ANNOTATION,
@@ -169,6 +172,11 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         replaced_bytes: annotations.get(REPLACED_BYTES_ANNOTATION).and_then(|it| it.parse().ok()),
         backed_up: annotations.get(BACKED_UP_DATA_DIR_ANNOTATION).cloned(),
         data_of: annotations.get(PVC_MEMBER_IDENTITY_ANNOTATION).and_then(|it| it.parse().ok()),
+        origin_namespace: read_origin(claim).map(|(namespace, _)| namespace.to_owned()),
+        is_dropped: annotations.contains_key(DROPPED_BY_QUORUM_RECOVERY_ANNOTATION),
+        held_back_member: annotations
+            .get(HELD_BACK_MEMBER_ANNOTATION)
+            .and_then(|it| parse_member_id(it)),
         first_seed: annotations.get(SPEC_AT_PVC_CREATION_ANNOTATION).cloned(),
         seed_limit: annotations.get(INITIAL_MEMBER_LIMIT_ANNOTATION).cloned(),
         created_for: annotations.get(ORIGINAL_STORAGE_REQUEST_ANNOTATION).cloned(),

@@ -126,6 +126,7 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
         return plan(desired, &Observed { restore: None, ..observed.clone() }, now);
     }
     let mut plan = plan_next_step_for_members(desired, observed, now);
+    bootstrap::adopt_volumes::remove_config_of_held_back_members(&mut plan, observed);
     if !bootstrap::needs_pods_to_seed_data_dirs(&plan, observed) {
         plan.seeding = bootstrap::seed::delete_all_seed_pods(observed);
     }

@@ -3,6 +3,10 @@
 
 use std::{fmt, str::FromStr};
 
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt;
+
 pub(crate) const PVC_MEMBER_IDENTITY_ANNOTATION: &str = "etcd.etcd.io/member";
 
 /// The PVC annotation that holds a copy of `status.join.authentication`. The value is not part of
@@ -12,6 +16,24 @@ pub(crate) const AUTH_ALREADY_ENABLED_ANNOTATION: &str = "etcd.etcd.io/joined-au
 /// The annotation on the PVC of a member that was removed in a recovery from quorum loss. If a new cluster adopts the
 /// PVCs, it starts such members only if no other member has data, because they could form a second quorum.
 pub(crate) const DROPPED_BY_QUORUM_RECOVERY_ANNOTATION: &str = "etcd.etcd.io/dropped-member";
+
+/// The annotation on a recreated PVC that was adopted beyond a quorum. The value is the ID of the member that must never
+/// start from it: see `plan/bootstrap/adopt_volumes.rs`.
+pub(crate) const HELD_BACK_MEMBER_ANNOTATION: &str = "etcd.etcd.io/held-back-member";
+
+/// The PVC annotation `NAMESPACE/CREATION_TIME`. A tool that recreates the PVC changes both, but keeps annotations.
+pub(crate) const PVC_ORIGIN_ANNOTATION: &str = "etcd.etcd.io/origin";
+
+/// Returns the value of [`PVC_ORIGIN_ANNOTATION`] that describes `claim` itself.
+pub(crate) fn format_origin(claim: &PersistentVolumeClaim) -> Option<String> {
+    Some(format!("{}/{}", claim.namespace()?, claim.creation_timestamp()?.0))
+}
+
+/// Returns the namespace and the creation time in the [`PVC_ORIGIN_ANNOTATION`] of `claim`.
+pub(crate) fn read_origin(claim: &PersistentVolumeClaim) -> Option<(&str, Timestamp)> {
+    let (namespace, created) = claim.annotations().get(PVC_ORIGIN_ANNOTATION)?.split_once('/')?;
+    Some((namespace, created.parse().ok()?))
+}
 
 /// The last `/`-separated part of a [`PvcMemberAnnotation`] value. Present only if the cluster uses peer TLS.
 const PEER_TLS_SUFFIX: &str = "tls";

@@ -16,8 +16,9 @@ use serde_json::{Value, json};
 pub use super::rendering::{POD_TEMPLATE_RENDERER_VERSION, pod_template_renderer_version};
 use super::{
     LAST_VALID_SPEC_ANNOTATION, add_user_labels_and_annotations, annotation_patch,
-    member_annotation::PVC_MEMBER_IDENTITY_ANNOTATION, metadata_with_velero_exclude_label,
-    owner_reference, pod, rendering::POD_TEMPLATE_CODE_VERSION_ANNOTATION,
+    member_annotation::{HELD_BACK_MEMBER_ANNOTATION, PVC_MEMBER_IDENTITY_ANNOTATION},
+    metadata_with_velero_exclude_label, owner_reference, pod,
+    rendering::POD_TEMPLATE_CODE_VERSION_ANNOTATION,
 };
 pub use crate::compat::resources_stateful_set::*;
 use crate::{
@@ -118,13 +119,18 @@ pub(crate) fn patch_to_adopt_claim(
     uid: &str,
     resource_version: &str,
     cluster_uid: &str,
+    held_back_member: Option<&str>,
     now: Timestamp,
 ) -> Value {
+    let mut annotations = json!({ADOPTED_AT_ANNOTATION: now.to_string()});
+    if let Some(member) = held_back_member {
+        annotations[HELD_BACK_MEMBER_ANNOTATION] = json!(member);
+    }
     json!({"metadata": {
         "uid": uid,
         "resourceVersion": resource_version,
         "labels": {CLUSTER_UID_LABEL: cluster_uid},
-        "annotations": {ADOPTED_AT_ANNOTATION: now.to_string()},
+        "annotations": annotations,
     }})
 }
 

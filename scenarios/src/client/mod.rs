@@ -37,6 +37,7 @@ mod restore_target;
 mod runner_support;
 mod third_party_tools;
 mod user_objects;
+mod velero;
 mod warnings;
 
 use std::{collections::BTreeSet, sync::Arc};

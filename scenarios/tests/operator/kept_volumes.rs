@@ -3,10 +3,13 @@
 use std::{pin::pin, time::Duration};
 
 use futures::TryStreamExt;
-use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service},
+};
 use kube::{
     Api, ResourceExt,
-    api::{DeleteParams, Patch, PatchParams, WatchEvent, WatchParams},
+    api::{DeleteParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams},
 };
 use serde_json::{Value, json};
 use simulator::determinism::simulate;
@@ -69,6 +72,8 @@ fn recreated_cluster_recovers_its_data_from_retained_volumes() {
             stage.until_settled(3).await;
             assert!(began.elapsed() < Duration::from_secs(30), "{:?}", began.elapsed());
             assert_eq!(stage.get(2, "kept").await.as_deref(), Some("october"));
+            let sets = stage.all::<StatefulSet>().await;
+            assert_eq!(sets[0].metadata.generation, Some(1), "the members needed a restart");
             // From here on the cluster behaves like any other, even without the annotation.
             stage.patch(json!({"metadata": {"annotations": {USE_VOLUMES_ANNOTATION: null}}})).await;
             stage.delete_pod_and_volume(1).await;
@@ -219,6 +224,154 @@ fn a_restore_request_from_before_the_adoption_is_rejected() {
         stage
             .until("pending", async || stage.status().await["restore"]["phase"] == "Pending")
             .await;
+    });
+    run.expect("a simulation");
+}
+
+/// Creates the `objects` again, with new UIDs and without owners.
+async fn recreate<K>(stage: &Stage, objects: &[K])
+where
+    K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
+    K: Clone + std::fmt::Debug + serde::Serialize + serde::de::DeserializeOwned,
+{
+    for object in objects {
+        let mut copy = json!(object);
+        copy["metadata"] = json!({
+            "name": object.name_any(), "labels": object.labels(), "annotations": object.annotations(),
+        });
+        copy.as_object_mut().expect("fields").remove("status");
+        let copy: K = serde_json::from_value(copy).expect("an object");
+        stage.objects::<K>().create(&PostParams::default(), &copy).await.expect("created");
+    }
+}
+
+/// Deletes the cluster and its PVCs, and frees their volumes. Returns the PVCs.
+async fn delete_all_but_volumes(stage: &Stage) -> Vec<PersistentVolumeClaim> {
+    let claims = stage.all::<PersistentVolumeClaim>().await;
+    let patch_volumes = async |spec: Value| {
+        let (volumes, patch) =
+            (Api::<PersistentVolume>::all(stage.user.clone()), Patch::Merge(json!({"spec": spec})));
+        for claim in &claims {
+            let patched = volumes.patch(&volume_name(claim), &PatchParams::default(), &patch).await;
+            patched.expect("a volume");
+        }
+    };
+    patch_volumes(json!({"persistentVolumeReclaimPolicy": "Retain"})).await;
+    delete_cluster(stage).await;
+    for claim in &claims {
+        let api = stage.objects::<PersistentVolumeClaim>();
+        api.delete(&claim.name_any(), &DeleteParams::default()).await.expect("it was there");
+    }
+    stage.until("no PVCs", async || stage.all::<PersistentVolumeClaim>().await.is_empty()).await;
+    patch_volumes(json!({"claimRef": null})).await;
+    claims
+}
+
+fn volume_name(claim: &PersistentVolumeClaim) -> String {
+    claim.spec.as_ref().and_then(|it| it.volume_name.clone()).expect("a bound PVC")
+}
+
+#[test]
+fn objects_that_are_restored_after_the_etcd_cluster_are_taken_over_with_their_cas() {
+    let run = simulate(70, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let tls = json!({"tls": {"clientCertificates": false, "mode": "Preferred"}});
+        stage.create_with(cluster_spec(3, &tls)).await;
+        stage.until_settled(3).await;
+        stage.put(0, "kept", "october").await;
+        let (secrets, pods) = (stage.all::<Secret>().await, stage.all::<Pod>().await);
+        let mut services = stage.all::<Service>().await;
+        services.retain(|it| it.name_any() != "kubernetes");
+        let claims = delete_all_but_volumes(&stage).await;
+
+        let cluster = json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+            "metadata": {"name": "demo", "labels": {"velero.io/restore-name": "r"}},
+            "spec": cluster_spec(3, &tls),
+        });
+        let cluster = serde_json::from_value(cluster).expect("a cluster");
+        stage.clusters().create(&PostParams::default(), &cluster).await.expect("created");
+        sleep(Duration::from_secs(30)).await;
+        recreate(&stage, &services).await;
+        recreate(&stage, &secrets).await;
+        recreate(&stage, &pods).await;
+        sleep(Duration::from_secs(30)).await;
+        assert!(stage.all::<PersistentVolumeClaim>().await.is_empty(), "it started empty");
+        recreate(&stage, &claims).await;
+        let is_offered = async || stage.condition("Degraded").await.2.contains("use-volumes");
+        stage.until("offered", is_offered).await;
+        assert!(stage.all::<Secret>().await.iter().all(|it| it.owner_references().is_empty()));
+
+        let approval = suggested_approval(&stage, USE_VOLUMES_ANNOTATION).await;
+        stage.annotate(USE_VOLUMES_ANNOTATION, &approval).await;
+        stage.until_settled(3).await;
+        assert_eq!(stage.get(2, "kept").await.as_deref(), Some("october"));
+        let data = |all: Vec<Secret>| all.into_iter().map(|it| it.data).collect::<Vec<_>>();
+        assert!(data(stage.all().await) == data(secrets), "the certificates changed");
+        delete_cluster(&stage).await;
+        assert!(stage.all::<Secret>().await.is_empty(), "a Secret has no owner");
+        assert_eq!(stage.all::<Service>().await.len(), 1, "only Kubernetes' own Service remains");
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn members_agree_after_a_restore_from_snapshots_of_different_times() {
+    for newest in 0..3 {
+        let run = simulate(71, async |simulation| {
+            let stage = Stage::set(&simulation).await;
+            stage.create(3).await;
+            stage.until_settled(3).await;
+            stage.put(0, "key", "old").await;
+            sleep(Duration::from_secs(1)).await;
+            let disk =
+                |it| stage.sim.pods.persistent_volume_disk(&volume_name(it)).expect("a disk");
+            let claims = stage.all::<PersistentVolumeClaim>().await;
+            let mut older: Vec<_> =
+                claims.iter().map(|it| (disk(it), disk(it).duplicate())).collect();
+            older.remove(newest);
+            stage.put(0, "key", "new").await;
+            sleep(Duration::from_secs(1)).await;
+            let deleted = delete_all_but_volumes(&stage).await;
+            for (disk, snapshot) in older {
+                disk.roll_back_to(&snapshot);
+            }
+            recreate(&stage, &deleted).await;
+            stage.create(3).await;
+            let approval = suggested_approval(&stage, USE_VOLUMES_ANNOTATION).await;
+            stage.annotate(USE_VOLUMES_ANNOTATION, &approval).await;
+            stage.until_settled(3).await;
+            // Members 0 and 1 start.
+            let expected = if newest < 2 { "new" } else { "old" };
+            for ordinal in 0..3 {
+                assert_eq!(stage.get(ordinal, "key").await.as_deref(), Some(expected), "{newest}");
+            }
+        });
+        run.expect("a simulation");
+    }
+}
+
+#[test]
+fn a_running_pod_of_the_earlier_cluster_blocks_the_adoption() {
+    let run = simulate(72, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create(1).await;
+        stage.until_settled(1).await;
+        let uid = stage.clusters().get("demo").await.expect("a cluster").uid().expect("a UID");
+        let sets = stage.objects::<StatefulSet>();
+        stage.patch(json!({"metadata": {"annotations": {"etcd.etcd.io/paused": "true"}}})).await;
+        sleep(Duration::from_secs(5)).await;
+        sets.delete("demo", &DeleteParams::orphan()).await.expect("it was there");
+        sleep(Duration::from_secs(5)).await;
+        stage.clusters().delete("demo", &DeleteParams::default()).await.expect("it was there");
+        sleep(Duration::from_secs(5)).await;
+        stage.create(1).await;
+        stage.annotate(USE_VOLUMES_ANNOTATION, &uid).await;
+        sleep(Duration::from_secs(30)).await;
+        let (_, reason, message) = stage.condition("Progressing").await;
+        assert!(reason == "ObjectNotOwned" && message.contains("delete this Pod"), "{message}");
+        stage.delete_pod(0).await;
+        stage.until_settled(1).await;
     });
     run.expect("a simulation");
 }

@@ -1,7 +1,8 @@
 //! Reads and writes the Kubernetes objects that hold certificates.
 //!
-//! Invariants: objects that the operator does not own are never used or modified. Every update has the observed UID and
-//! `resourceVersion` as preconditions. Nothing is written for an outdated spec.
+//! Invariants: objects that the operator does not own are never used or modified, except to take over those of a cluster
+//! whose PVCs were adopted. Every update has the observed UID and `resourceVersion` as preconditions.
+//! Nothing is written for an outdated spec.
 
 use std::borrow::Cow;
 
@@ -18,8 +19,8 @@ use crate::{
     cluster::identity::ClusterIdentity,
     execute::create_from_json_if_missing,
     k8s::{lookup::find_by_name, object::NamespacedResource},
-    observe::is_owned_by,
-    resources::FIELD_MANAGER,
+    observe::{approved_predecessor_uid, is_owned_by, uid_of_cluster_that_left},
+    resources::{FIELD_MANAGER, owner_reference},
 };
 
 /// Whether `secret` has every entry of the `rendered` Secret. Entries that a user or a tool has added do not count,
@@ -58,6 +59,11 @@ impl CertificateReconciler<'_> {
         if is_owned_by(&found, uid) {
             return Ok(Some(found));
         }
+        let identity = &self.desired.identity;
+        let left_by = uid_of_cluster_that_left(&found, identity);
+        if left_by.is_some() && left_by == approved_predecessor_uid(self.cluster, identity) {
+            return Ok(Some(self.take_over_object(found, &owner_kind, owner, uid).await?));
+        }
         let kind = K::kind(&());
         let mut owners = found.owner_references().iter();
         if owners.any(|it| it.kind == owner_kind && it.name == owner) {
@@ -67,6 +73,33 @@ impl CertificateReconciler<'_> {
         Err(CertificateError::Refused(format!(
             "{kind} {name} already exists and is not owned by the operator. Rename or delete it"
         )))
+    }
+
+    /// Gives `object` the cluster's labels and an owner, and keeps its content, so that clients keep their CA.
+    async fn take_over_object<K: NamespacedResource>(
+        &self,
+        object: K,
+        owner_kind: &str,
+        owner: &str,
+        uid: &str,
+    ) -> kube::Result<K> {
+        if self.desired.paused {
+            return Ok(object);
+        }
+        let mut reference = owner_reference(self.desired);
+        // Setting `blockOwnerDeletion` requires a permission that the operator has only for EtcdClusters.
+        reference["blockOwnerDeletion"] = json!(reference["kind"] == owner_kind);
+        for (field, value) in [("kind", owner_kind), ("name", owner), ("uid", uid)] {
+            reference[field] = json!(value);
+        }
+        let change = Patch::Merge(json!({"metadata": {
+            "uid": object.uid(),
+            "resourceVersion": object.resource_version(),
+            "labels": self.desired.identity.labels(),
+            "ownerReferences": [reference],
+        }}));
+        let params = PatchParams::apply(FIELD_MANAGER);
+        self.namespaced_api::<K>().patch(&object.name_any(), &params, &change).await
     }
 
     /// Creates `rendered` if no object was observed (`seen` is `None`). Otherwise patches the observed version.

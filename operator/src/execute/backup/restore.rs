@@ -43,12 +43,19 @@ impl Executor<'_> {
             return Ok(Err(ActionDeferralReason::Stale("the EtcdCluster")));
         }
         match step {
-            RestoreStep::TakeOver { ordinal, claim } => {
+            RestoreStep::TakeOver { ordinal, claim, held_back_member } => {
                 let version = observed.left.get(ordinal).map(|it| it.revision.as_str());
                 let by = &self.desired.identity.uid;
                 let now = self.backend.clock.now();
-                let change = patch_to_adopt_claim(claim, version.unwrap_or_default(), by, now);
+                let (version, held) = (version.unwrap_or_default(), held_back_member.as_deref());
+                let change = patch_to_adopt_claim(claim, version, by, held, now);
                 self.patch_member_pvc(*ordinal, change).await
+            }
+            RestoreStep::DeleteLeftPod { ordinal, pod } => {
+                let version = observed.left_pods.get(ordinal).map(|it| &it.revision);
+                let name = self.desired.identity.member_name(*ordinal);
+                self.delete_if_unchanged::<Pod>(name, ObservedVersion::new(pod, version), "the pod")
+                    .await
             }
             RestoreStep::Fetch => self.start_restore_pod(observed).await,
             RestoreStep::Accept { claim, backup } => {

@@ -2,11 +2,17 @@
 //!
 //! Invariants: no member starts before all PVCs are adopted. Until the status lists the members, the membership is read
 //! from the PVCs. The user's approval works only once, because an adopted PVC no longer belongs to the deleted cluster.
+//!
+//! Recreated PVCs may hold snapshots from different times. If all members started, older copies could elect a leader, and
+//! a newer copy would diverge unnoticed. So exactly a quorum starts: an election then needs every vote, and the newest
+//! log wins. The other members are held back, and replaced like members that have lost their data.
 
 use crate::{
     api::version::{EtcdVersion, RunningVersionRange},
-    observe::Observed,
-    plan::{Plan, RestoreStep, Waiting},
+    cluster::identity::ClusterIdentity,
+    observe::{ClaimView, Observed, claims_of_last_members, parse_member_id},
+    plan::{Plan, RestoreStep, Waiting, quorum_size},
+    resources::{member_annotation::PvcMemberAnnotation, member_config},
     validate::Desired,
 };
 
@@ -21,9 +27,59 @@ pub(in crate::plan) fn plan_volume_adoption(
     if let Some(why) = why_volumes_cannot_be_adopted(desired, observed) {
         return Some(wait(why));
     }
-    let step = RestoreStep::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
+    // Pods go first, because they would start as soon as the ConfigMap exists.
+    let step = match observed.left_pods.first_key_value() {
+        Some((ordinal, pod)) => {
+            RestoreStep::DeleteLeftPod { ordinal: *ordinal, pod: pod.uid.clone() }
+        }
+        None => RestoreStep::TakeOver {
+            ordinal: *ordinal,
+            claim: next.uid.clone(),
+            held_back_member: member_to_hold_back(desired, observed, *ordinal),
+        },
+    };
     let waiting = wait("The operator is working through them, and you need not act".to_owned());
     Some(Plan { restoring: Some(step), ..waiting })
+}
+
+/// Returns the ID of the member on the PVC `next`, if that PVC was recreated and a quorum starts without it.
+fn member_to_hold_back(desired: &Desired, observed: &Observed, next: u32) -> Option<String> {
+    let mut claims = observed.claims.clone();
+    claims.extend(observed.left.clone());
+    let members = claims_of_last_members(&claims);
+    let (_, claim, data) = members.iter().find(|(ordinal, ..)| *ordinal == next)?;
+    let starting = members.iter().filter(|(ordinal, claim, data)| {
+        let is_decided = observed.claims.contains_key(ordinal) || data.claim == claim.uid;
+        is_decided && claim.held_back_member != parse_member_id(&data.member)
+    });
+    // PVCs can be missing.
+    let voters = members.len().max(usize::try_from(desired.size).unwrap_or(usize::MAX));
+    (data.claim != claim.uid && starting.count() >= quorum_size(voters))
+        .then(|| data.member.clone())
+}
+
+/// Removes the configuration files of held-back members from `plan`. etcd cannot start without its file.
+pub(in crate::plan) fn remove_config_of_held_back_members(plan: &mut Plan, observed: &Observed) {
+    for id in observed.claims.values().filter_map(|claim| claim.held_back_member) {
+        if let Some(files) = &mut plan.config {
+            files.retain(|_, file| member_config::member_id(file) != Some(id));
+        }
+    }
+}
+
+/// Whether `claim` may be a copy whose original runs in another namespace. The data has the original's peer URLs, so a
+/// member that started from the copy would connect to the original's peers.
+fn may_be_copy_from_other_namespace(
+    identity: &ClusterIdentity,
+    claim: &ClaimView,
+    data: &PvcMemberAnnotation,
+) -> bool {
+    data.claim != claim.uid
+        && match &claim.origin_namespace {
+            Some(namespace) => *namespace != identity.namespace,
+            // A provisioner names a volume after the UID of its first PVC.
+            None => claim.volume != Some(format!("pvc-{}", data.claim)),
+        }
 }
 
 fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Option<String> {
@@ -59,10 +115,13 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
                      {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
-            Some(data) if data.claim != claim.uid => {
+            Some(data) if may_be_copy_from_other_namespace(identity, claim, data) => {
+                let origin = claim.origin_namespace.as_ref();
+                let origin = origin
+                    .map_or("an unknown namespace".to_owned(), |it| format!("namespace {it}"));
                 return Some(format!(
-                    "PVC {name} is a copy of the member's original PVC, so its data may not match \
-                     the other PVCs. The adoption is therefore impossible. \
+                    "PVC {name} is a copy of a PVC in {origin}, and its member would connect to \
+                     the members there. The adoption is therefore impossible. \
                      {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }

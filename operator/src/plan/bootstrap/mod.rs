@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Plan, Task, Waiting, describe_first_pod_problem, names};
+use super::{Approval, Plan, Task, Waiting, describe_first_pod_problem, names};
 use crate::{
     api::{AVAILABLE, MAX_CLUSTER_SIZE},
-    cluster::identity::ClusterIdentity,
+    cluster::identity::{ClusterIdentity, START_EMPTY_ANNOTATION},
     observe::Observed,
     resources::member_config,
     validate::Desired,
@@ -43,15 +43,27 @@ pub(super) fn bootstrap_backup_name(observed: &Observed) -> Option<&String> {
     observed.claims.get(&0).filter(|_| is_new)?.restored.as_ref()
 }
 
-/// Returns a reason to delay the bootstrap if a deleted cluster with this name left PVCs behind. Those PVCs may hold
-/// the newest data, so the user must first choose to adopt or ignore them.
+/// Returns a reason to delay the bootstrap if a deleted cluster with this name left PVCs behind, or if Velero may yet
+/// restore them. Those PVCs may hold the newest data, so the user must first choose to adopt or ignore them.
 pub(super) fn wait_reason_for_leftover_pvcs(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Waiting> {
-    let earlier = observed.earlier.clone();
-    let earlier = earlier.filter(|_| observed.stateful_set.is_none())?;
-    let ClusterIdentity { name, namespace, .. } = desired.identity.clone();
+    if observed.stateful_set.is_some() {
+        return None;
+    }
+    let ClusterIdentity { name, namespace, uid, .. } = desired.identity.clone();
+    let Some(earlier) = observed.earlier.clone() else {
+        return observed.awaits_restored_pvcs.then(|| {
+            let approval = Approval { annotation: START_EMPTY_ANNOTATION, value: uid };
+            let why = format!(
+                "Velero restored this EtcdCluster, so the operator waits for its PVCs. To start \
+                 without them, empty or from spec.bootstrap, run {}",
+                approval.kubectl_command(&desired.identity)
+            );
+            Waiting::VolumesNotTaken { name, why }
+        });
+    };
     let others = observed.still_earlier.clone();
     Some(Waiting::EarlierCluster { name, namespace, earlier, others, size: desired.size })
 }

@@ -34,6 +34,8 @@ pub enum DataLossEvidence {
     Corrupt,
     /// The volume was reverted to its state before an etcd downgrade, so its data is too new for the member's etcd.
     NewerFormat,
+    /// The member's PVC was recreated, and the operator started a quorum without it.
+    HeldBack,
     /// The member lost its data and bootstrapped a new, empty cluster.
     #[deprecated = "never reported: members can no longer bootstrap a cluster"]
     BegunAgain,
@@ -48,6 +50,9 @@ impl fmt::Display for DataLossEvidence {
             Self::Said(cause) => return cause.fmt(f),
             Self::Corrupt => "its data differs from that of the other members",
             Self::NewerFormat => "its data is from a newer etcd version than the cluster runs",
+            Self::HeldBack => {
+                "its restored volume is intact but unused, because it may be from another time than the others"
+            }
             #[expect(deprecated)]
             Self::BegunAgain => "it has bootstrapped an empty cluster of its own",
         })
@@ -55,13 +60,13 @@ impl fmt::Display for DataLossEvidence {
 }
 
 impl DataLossEvidence {
-    /// Whether this evidence (a lost or corrupt log, or a corrupt database) proves that the member once had data.
+    /// Whether this evidence (such as a corrupt log or database) proves that the member once had data.
     ///
     /// Such a member has lost log entries that it acknowledged, so it cannot restart under the same ID. It must be
     /// replaced, even if it is a learner or etcd lists it as unstarted.
     pub(in crate::plan) fn proves_member_had_data(self) -> bool {
         let causes = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
-        matches!(self, Self::Said(cause) if causes.contains(&cause))
+        self == Self::HeldBack || matches!(self, Self::Said(cause) if causes.contains(&cause))
     }
 }
 
@@ -75,6 +80,9 @@ pub(in crate::plan) fn detect_data_loss(
         return observed.corruption.is_member_corrupt(id).then_some(DataLossEvidence::Corrupt);
     }
     let claim = observed.claims.get(&ordinal);
+    if claim.is_some_and(|claim| claim.held_back_member == Some(id)) {
+        return Some(DataLossEvidence::HeldBack);
+    }
     let before = observed.member_status_by_id(id);
     let silent = |at_least| {
         let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);

@@ -29,8 +29,10 @@ use crate::{
 /// fields `claim` and `pod` are UIDs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreStep {
-    /// Adopt a PVC of an earlier cluster.
-    TakeOver { ordinal: u32, claim: String },
+    /// Adopt a PVC of an earlier cluster. `held_back_member` is the ID of a member that must never start from it.
+    TakeOver { ordinal: u32, claim: String, held_back_member: Option<String> },
+    /// Delete a member pod of an earlier cluster that has no owner and is not running.
+    DeleteLeftPod { ordinal: u32, pod: String },
     /// Create the restore pod, which writes the backup to the first member's volume.
     Fetch,
     /// Record on the PVC that the restore pod has succeeded.

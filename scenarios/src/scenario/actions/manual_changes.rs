@@ -13,6 +13,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &FORCE_APPLY_ORIGINAL_MANIFEST,
     &FORCE_APPLY_INVALID_MANIFEST,
     &RECREATE_BACKUP_OBJECTS,
+    &RESTORE_NAMESPACE,
     &SET_POD_QUOTA,
     &REMOVE_POD_QUOTA,
     &CREATE_USER_SERVICE,
@@ -106,6 +107,15 @@ pub static FORCE_APPLY_INVALID_MANIFEST: ActionDefinition = ActionDefinition {
         the update, the user deletes the EtcdCluster and tries to recreate it, as `kubectl apply \
         --force` does",
     act: |user, cluster, _| Box::pin(user.force_apply_invalid_version(&cluster.name)),
+    ..ACTION_DEFAULTS
+};
+
+static RESTORE_NAMESPACE: ActionDefinition = ActionDefinition {
+    words: "restore the namespace as Velero does",
+    meaning: "the user deletes the cluster and its objects, and recreates those that Velero backs \
+        up, with new UIDs and without owners or status. The PVCs keep their PersistentVolumes",
+    data: EffectOnClusterData::Moves,
+    act: |user, cluster, _| Box::pin(user.restore_namespace_as_velero(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
