@@ -210,6 +210,9 @@ impl EtcdClusterObjects {
             // A seed or a restored backup has no writes of its own until its member has started. The seed of a single
             // member can elect itself if it runs for long enough.
             let copies = copies.filter(|it| it.has_had_leader() && !it.was_always_isolated);
+            // A recreated PVC may hold a snapshot from another time, which the operator must not start beyond a quorum.
+            let held_back = self.held_back_member(volume);
+            let copies = copies.filter(|it| Some(it.member) != held_back);
             let data = copies.map(|contents| MemberDataDirState {
                 member: contents.member,
                 committed: contents.committed.index,
@@ -223,6 +226,14 @@ impl EtcdClusterObjects {
             }
         };
         disks.iter().map(inspect).collect()
+    }
+
+    /// Returns the member that the operator holds back on `volume`, if the volume's PVC is not its first one.
+    fn held_back_member(&self, volume: &Value) -> Option<u64> {
+        let uid = volume["spec"]["claimRef"]["uid"].as_str()?;
+        let claim = self.claims.iter().find(|it| it["metadata"]["uid"] == uid)?;
+        let id = claim["metadata"]["annotations"]["etcd.etcd.io/held-back-member"].as_str()?;
+        u64::from_str_radix(id, 16).ok().filter(|_| !object_name(volume).ends_with(uid))
     }
 
     /// Returns a unique name for the PersistentVolume `volume`: normally the name of its PVC. If a newer PVC has taken
