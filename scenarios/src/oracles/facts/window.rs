@@ -2,13 +2,17 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use operator::cluster::identity::RESTORE_ANNOTATION;
+use operator::{api::PAUSED_ANNOTATION, cluster::identity::RESTORE_ANNOTATION};
 use serde_json::Value;
 use simulator::kubernetes::object::Meta;
 
 use super::{Facts, Stopwatch};
 
 const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
+const RENDERING_ANNOTATION: &str = "etcd.etcd.io/rendering";
+
+/// How long the pods must match the template before its settings count as the applied ones.
+const SETTLING_PERIOD: Duration = Duration::from_secs(3);
 
 /// What a pod's status can say, and the fields of the pod template that can repair it.
 const REPAIRS: [(&[&str], &[&str]); 3] = [
@@ -48,43 +52,51 @@ struct AppliedSettings {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct WindowCheck(Option<AppliedSettings>);
+pub(super) struct WindowCheck {
+    applied: Option<AppliedSettings>,
+    settled: Stopwatch,
+    /// The hash of a template whose mounted objects were lost. The operator may replace it at any later time.
+    doomed_hash: Option<String>,
+}
 
 impl WindowCheck {
+    fn record_settings_once_settled(&mut self, facts: Facts) {
+        let (set, resource) = (&facts.objects.stateful_set, facts.resource);
+        let hash = template_hash(&set["spec"]["template"]);
+        let is_settled = resource.awaits_approval
+            && hash != self.doomed_hash.as_deref()
+            && !facts.observed.hindered
+            && !resource.annotations.contains_key(PAUSED_ANNOTATION)
+            && facts.is_status_current()
+            && facts.is_converged()
+            && facts.member_pods().all(|pod| template_hash(pod) == hash);
+        if self.settled.has_held_for(is_settled, SETTLING_PERIOD, facts.observed.at) {
+            self.settled = Stopwatch::default();
+            self.applied = Some(AppliedSettings {
+                stateful_set: Arc::clone(set),
+                mounted: uids_of_mountable_objects(facts),
+                repairs: BTreeSet::new(),
+                creating: Stopwatch::default(),
+            });
+        }
+    }
+
     pub(super) fn check(&mut self, facts: Facts) -> Option<String> {
-        let Facts { objects, resource, .. } = facts;
-        let set = &objects.stateful_set;
-        let mountable = || objects.secrets.iter().chain(&objects.config_maps);
-        self.0.take_if(|it| {
-            !resource.awaits_approval
+        let set = &facts.objects.stateful_set;
+        self.applied.take_if(|it| {
+            !facts.resource.awaits_approval
                 || it.stateful_set.uid() != set.uid()
-                || it.stateful_set["metadata"]["annotations"]["etcd.etcd.io/rendering"]
-                    != set["metadata"]["annotations"]["etcd.etcd.io/rendering"]
-                || !it
-                    .mounted
-                    .iter()
-                    .all(|uid| mountable().any(|it| it.uid() == uid && it["data"].is_object()))
+                || it.stateful_set.annotation(RENDERING_ANNOTATION)
+                    != set.annotation(RENDERING_ANNOTATION)
         });
-        let Some(applied) = &mut self.0 else {
-            let is_applied =
-                |pod: &Value| template_hash(pod) == template_hash(&set["spec"]["template"]);
-            if resource.awaits_approval
-                && facts.is_status_current()
-                && facts.is_converged()
-                && facts.member_pods().all(is_applied)
-            {
-                let mounted = mountable()
-                    .filter(|it| it["data"].is_object())
-                    .map(|it| it.uid().to_owned())
-                    .collect();
-                let stateful_set = Arc::clone(set);
-                self.0 = Some(AppliedSettings {
-                    stateful_set,
-                    mounted,
-                    repairs: BTreeSet::new(),
-                    creating: Stopwatch::default(),
-                });
-            }
+        if let Some(lost) =
+            self.applied.take_if(|it| !it.mounted.is_subset(&uids_of_mountable_objects(facts)))
+        {
+            self.doomed_hash =
+                template_hash(&lost.stateful_set["spec"]["template"]).map(str::to_owned);
+        }
+        let Some(applied) = &mut self.applied else {
+            self.record_settings_once_settled(facts);
             return None;
         };
         let mut is_creating = false;
@@ -99,7 +111,7 @@ impl WindowCheck {
         let is_stuck =
             applied.creating.has_held_for(is_creating, CREATION_TIMEOUT, facts.observed.at);
         if found.is_some() || is_stuck || may_need_all_edits(facts) {
-            self.0 = None;
+            self.applied = None;
         }
         found
     }
@@ -132,6 +144,11 @@ impl AppliedSettings {
             pod.name()
         ))
     }
+}
+
+fn uids_of_mountable_objects(facts: Facts) -> BTreeSet<String> {
+    let objects = facts.objects.secrets.iter().chain(&facts.objects.config_maps);
+    objects.filter(|it| it["data"].is_object()).map(|it| it.uid().to_owned()).collect()
 }
 
 /// Whether any setting may be the cause of the cluster's state, or all members start anew anyway.
