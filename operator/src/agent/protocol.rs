@@ -39,6 +39,9 @@ pub const LATEST_BACKUP: &str = "latest";
 /// In a restore request, selects the newest revision in the backup store. The `@` avoids clashes with EtcdBackup names.
 pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";
 
+pub(crate) const ARCHIVER_HTTP_PORT: u16 = 8080;
+/// The path at which the log archiver serves its [`ArchiverReport`].
+pub(crate) const ARCHIVER_REPORT_PATH: &str = "/status";
 pub(crate) const LAST_ARCHIVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
 
 /// The environment variable with the CA bundle that an agent uses to verify etcd's server certificate.
@@ -98,6 +101,18 @@ pub struct AgentOutcome {
     /// The names of the backups that the retention policy deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pruned: Vec<String>,
+}
+
+/// What the log archiver says about its change log. The times come from the clock that dates the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ArchiverReport {
+    /// The time after which writes may not be restorable. Set only while the archiver is behind.
+    pub(crate) stalled_since: Option<Timestamp>,
+    /// The earliest time that the files in the store can restore. `None` until the archiver has listed them.
+    pub(crate) since: Option<Timestamp>,
+    /// The time since which this process has dated the writes closely enough for a restore to any time.
+    pub(crate) uninterrupted_since: Option<Timestamp>,
 }
 
 /// Separates a failure message from its reason code. The code goes last, because the kubelet keeps only the end of a

@@ -22,11 +22,11 @@ use super::{
 ///
 /// The log archiver writes a timestamp at least every five minutes. A longer gap means that the archiver was down and
 /// writes may be missing, so the restore is rejected.
-const MAX_CHANGE_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
+pub(super) const MAX_CHANGE_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
 /// How far a restore may fall short of its target time if the change log cannot date the next writes. The archiver
 /// leaves writes undated during every upload and reconnect, and those brief periods must stay restorable.
-const MAX_UNDATED_PERIOD: SignedDuration = SignedDuration::from_secs(5);
+pub(super) const MAX_UNDATED_PERIOD: SignedDuration = SignedDuration::from_secs(5);
 
 /// Looks up in the change log which revision the cluster had at `time`.
 ///

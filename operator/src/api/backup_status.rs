@@ -42,11 +42,16 @@ pub struct BackupStatus {
 pub struct ContinuousStatus {
     /// Whether continuous backup is up to date: the store has all writes except those of the last few seconds.
     pub following: bool,
-    /// Earliest time available for point-in-time recovery. The actual earliest time may be later, because data older
-    /// than the retention period (`spec.backup.continuous.keep`) may have been deleted.
+    /// Earliest time available for point-in-time recovery, within the retention period (`spec.backup.continuous.keep`).
+    /// Times before `uninterruptedSince` cannot be restored if archiving was interrupted then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub since: Option<Time>,
+    /// End of the last interruption of archiving, such as a restart of the continuous backup pod. While `following` is
+    /// true, every later time within the retention period can be restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
+    pub uninterrupted_since: Option<Time>,
 }
 
 /// Result of the last restore test (drill).

@@ -2,7 +2,7 @@
 //! archiver pod copies every etcd write to the backup store.
 //!
 //! Invariants:
-//! - A long stall of the archiver is reported as a problem. A mere restart is not.
+//! - A long stall of the archiver makes the condition false. A short one, such as a restart, is only in its message.
 //! - The reported point-in-time recovery range never spans a gap in the archive. It starts at a later full backup.
 
 use jiff::{SignedDuration, Timestamp};
@@ -30,54 +30,99 @@ pub(super) fn continuous_backup_status_reason_message(
     now: Timestamp,
 ) -> Option<(bool, &'static str, String)> {
     let options = backups.options.continuous.as_ref()?;
-    let (interval, keep) = (&options.interval, &options.keep);
-    let (log, archiver) = (&backups.log, backups.log.follower.as_ref());
+    let (interval, keep, log) = (&options.interval, &options.keep, &backups.log);
     let failing = backups.latest.as_ref().and_then(|it| it.failing.as_ref());
-    if let Some((_, why)) = failing.filter(|_| archiver.is_none()) {
+    if let Some((_, why)) = failing.filter(|_| log.follower.is_none()) {
         let message = format!("writes are not being archived: {why}");
         return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));
     }
-    if let Some(since) = log.stalled_since.or(archiver.and_then(|it| it.silent_since))
-        && (log.was_behind || now.duration_since(since) >= archiver_stall_timeout(backups))
-    {
-        let latest = backups.latest.as_ref().and_then(|it| Some((it.name.as_ref()?, it.time?)));
+    let is_behind = stall_start(backups).is_some_and(|it| {
+        log.was_behind || now.duration_since(it) >= archiver_stall_timeout(backups)
+    });
+    if is_behind {
+        let latest = backups.usable_backup();
         let latest = latest
             .map(|(name, time)| format!(". The latest full backup, {name}, was taken at {time}"));
-        let why = match archiver.map(|it| it.why.as_deref()) {
-            None => "Reason: the continuous backup pod does not exist".to_owned(),
-            Some(Some(why)) => format!("Reason: {why}"),
-            Some(None) => "Check the log and events of the continuous backup pod, whose name ends \
-                with -follow"
-                .to_owned(),
-        };
-        let message = format!(
-            "the continuous backup stalled at {since}, so new writes are not protected. {why}{}",
-            latest.unwrap_or_default()
-        );
+        let message = format!("{}{}", describe_stall(backups)?, latest.unwrap_or_default());
         return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));
     }
-    // A pod that is only being recreated is not reported.
-    archiver?;
-    let since = continuous_backup_status(backups)?.since?.0;
-    let message = format!(
-        "new writes are archived every {interval}. Point-in-time recovery can restore the cluster \
-         to any time in the last {keep} that is after {since}"
-    );
+    let status = continuous_backup_status(backups)?;
+    let since = status.since?.0;
+    let message = describe_stall(backups).unwrap_or_else(|| {
+        let uninterrupted = status.uninterrupted_since.map_or(since, |it| it.0);
+        let earlier = match uninterrupted > since {
+            true => format!(", and to earlier times back to {since} unless archiving was interrupted then"),
+            false => String::new(),
+        };
+        format!(
+            "new writes are archived every {interval}. Within the last {keep}, point-in-time recovery \
+             can restore the cluster to any time after {uninterrupted}{earlier}"
+        )
+    });
     Some((true, "Continuous", message))
+}
+
+fn stall_start(backups: &ObservedBackupState) -> Option<Timestamp> {
+    backups.log.stalled_since.or(backups.log.follower.as_ref().and_then(|it| it.silent_since))
+}
+
+/// Says since when and why writes are not being stored. Returns `None` if they are, or continuous backup is disabled.
+pub(super) fn describe_stall(backups: &ObservedBackupState) -> Option<String> {
+    backups.options.continuous.as_ref().filter(|_| working_archiver(backups).is_none())?;
+    let state = match stall_start(backups) {
+        Some(since) => format!("stalled at {since}"),
+        None => "is not running".to_owned(),
+    };
+    let why = match backups.log.follower.as_ref().map(|it| it.why.as_deref()) {
+        None => "Reason: the continuous backup pod does not exist".to_owned(),
+        Some(Some(why)) => format!("Reason: {why}"),
+        Some(None) => {
+            "Check that the cluster has quorum, and the log and events of the continuous \
+            backup pod, whose name ends with -follow"
+                .to_owned()
+        }
+    };
+    Some(format!("the continuous backup {state}, so new writes are not protected. {why}"))
+}
+
+/// Returns the archiver if it is adding the cluster's writes to a log that can be restored from the configured store.
+pub(super) fn working_archiver(backups: &ObservedBackupState) -> Option<&LogArchiverPodView> {
+    let log = &backups.log;
+    let archiver = log.follower.as_ref().filter(|it| it.silent_since.is_none())?;
+    // An outdated pod may write to the previous store, or to the log from before a quorum recovery.
+    let is_current = log.made_from.is_none() || archiver.made_from == log.made_from;
+    (is_current || backups.usable_backup().is_some()).then_some(archiver)
 }
 
 pub(super) fn continuous_backup_status(backups: &ObservedBackupState) -> Option<ContinuousStatus> {
     backups.options.continuous.as_ref()?;
-    let archiver = backups.log.follower.as_ref();
-    let following = archiver.is_some_and(|it| it.silent_since.is_none());
+    let (working, known) = (working_archiver(backups), &backups.log.known);
+    let since = working.and_then(|it| it.window_start).or_else(|| estimate_window_start(backups));
+    let reported = working.and_then(|it| it.uninterrupted_since);
+    let last = reported.or(known.uninterrupted_since.as_ref().map(|it| it.0));
+    // The kubelet also sees long interruptions if the operator cannot reach the archiver.
+    let last = last.max(working.and_then(|it| it.ready_since));
+    Some(ContinuousStatus {
+        following: working.is_some(),
+        since: since.map(Time),
+        uninterrupted_since: since.zip(last).map(|(since, last)| Time(since.max(last))),
+    })
+}
+
+/// Returns the start of the recovery window without the archiver's report: the last known one if it still holds, or
+/// else the latest full backup.
+fn estimate_window_start(backups: &ObservedBackupState) -> Option<Timestamp> {
     // A stalled archiver that finds a full backup newer than the end of the log may resume from it, leaving a gap.
     let completed = backups.latest.as_ref().and_then(|it| it.completed);
-    let is_passed_over =
-        |it: &LogArchiverPodView| it.silent_since.is_some_and(|since| completed > Some(since));
-    let has_gap = archiver.is_some_and(|it| it.wants_backup.is_some() || is_passed_over(it));
-    let known = backups.log.known.since.clone().filter(|_| !has_gap);
-    let latest = || backups.latest.as_ref()?.time.filter(|_| following);
-    Some(ContinuousStatus { following, since: known.or_else(|| latest().map(Time)) })
+    let has_gap = backups.log.follower.as_ref().is_some_and(|it| {
+        it.wants_backup.is_some() || it.silent_since.is_some_and(|since| completed > Some(since))
+    });
+    let is_following = working_archiver(backups).is_some();
+    let known = backups.log.known.since.as_ref().map(|it| it.0);
+    let latest = backups.usable_backup().map(|(_, time)| time);
+    known
+        .filter(|_| !has_gap && (is_following || latest.is_some()))
+        .or_else(|| latest.or(backups.latest.as_ref()?.time).filter(|_| is_following))
 }
 
 #[cfg(test)]
@@ -132,7 +177,11 @@ mod tests {
 
     #[test]
     fn after_a_gap_recovery_starts_at_the_next_full_backup() {
-        let known = ContinuousStatus { following: true, since: Some(Time(at("02:00:00"))) };
+        let known = ContinuousStatus {
+            following: true,
+            since: Some(Time(at("02:00:00"))),
+            uninterrupted_since: None,
+        };
         let wants_backup = Some(at("07:00:00"));
         let lost = LogArchiverPodView { wants_backup, ..stalled_archiver("07:00:00") };
         let lost =

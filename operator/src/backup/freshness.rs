@@ -66,7 +66,11 @@ pub fn backed_up_condition(
     };
     let fresh = match continuous::continuous_backup_status_reason_message(backups, now) {
         Some(behind @ (false, ..)) => return Some(behind),
-        continuous => continuous.or(fresh),
+        Some(continuous) => Some(continuous),
+        None => fresh.map(|(holds, reason, message)| match continuous::describe_stall(backups) {
+            Some(stall) => (holds, reason, format!("{message}, but {stall}")),
+            None => (holds, reason, message),
+        }),
     };
     condition_for_failed_drill(backups)
         .or_else(|| Some(with_restore_drill_warning(backups, fresh?)))
@@ -95,16 +99,27 @@ fn condition_for_failed_drill(backups: &ObservedBackupState) -> Option<BackedUpC
 
 fn freshness_condition(backups: &ObservedBackupState, now: Timestamp) -> Option<BackedUpCondition> {
     let latest = backups.latest.clone().unwrap_or_default();
-    let last = latest.time.or(backups.since)?;
+    // A working archiver has found a full backup of the current data in the store.
+    let found = continuous::working_archiver(backups).and(latest.name.as_deref().zip(latest.time));
+    let usable = backups.usable_backup().or(found);
+    let last = usable.map(|(_, time)| time).or(backups.since)?;
     let until = time_when_backup_becomes_stale(backups, last)?;
-    let failing = latest.failing.map(|(_, why)| why);
-    let Some(name) = latest.name else {
+    let failing = latest.failing.as_ref().map(|(_, why)| why);
+    let Some((name, _)) = usable else {
         let note = match failing {
             Some(why) => format!(". Reason: {why}"),
+            None if latest.name.is_some() => ". To take one, run `kubectl etcd backup`".to_owned(),
             None if now < until => ", which is normal for a new cluster".to_owned(),
             None => String::new(),
         };
-        return Some((false, "NeverYet", format!("there is no backup of this cluster yet{note}")));
+        let message = match latest.name {
+            Some(_) => format!(
+                "spec.backup.store has no backup of the current data yet. The existing backups are \
+                 in another store, or from before a restore or quorum recovery{note}"
+            ),
+            None => format!("there is no backup of this cluster yet{note}"),
+        };
+        return Some((false, ObservedBackupState::NO_BACKUP_REASON, message));
     };
     let because = failing
         .map(|why| format!(". A new backup has not completed. Reason: {why}"))

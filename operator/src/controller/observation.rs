@@ -18,8 +18,8 @@ use crate::{
     api::{Defragmentation, RetentionPolicy},
     execute::WriteFailed,
     observe::{
-        ClusterObjects, KubernetesObserver, LiveObjects, Observed, RestoreView, list_live_pods,
-        observe_members_and_authorize_join,
+        ClusterObjects, KubernetesObserver, LiveObjects, LogArchiverPodView, Observed, RestoreView,
+        list_live_pods, observe_members_and_authorize_join,
     },
     plan::{LEARNER_NO_PROGRESS_TIMEOUT, why_database_space_is_unmanaged},
     resources::backup::archiver_pod::read_pod_hash_annotation,
@@ -103,8 +103,14 @@ impl ReconcileRound<'_> {
         let context = self.context;
         let (backend, policy) = (&context.backend, &context.options.policy);
         let (desired, pool) = (self.desired, self.connections);
-        let mut observed =
-            observe_members_and_authorize_join(backend, policy, desired, observed, pool).await;
+        let archiver = observed.backups.as_ref().and_then(|it| it.log.follower.clone());
+        let (mut observed, archiver) = futures::join!(
+            observe_members_and_authorize_join(backend, policy, desired, observed, pool),
+            self.ask_archiver_for_report(archiver),
+        );
+        if let Some((backups, archiver)) = observed.backups.as_mut().zip(archiver) {
+            backups.update_archiver(archiver, &context.stores.latest_backups, &desired.identity);
+        }
         context.memory.store_corruption_verdict(self.cluster, &observed.corruption);
         observed.is_compacting =
             context.memory.track_sizes_and_detect_compaction(self.cluster, &observed.databases);
@@ -117,6 +123,17 @@ impl ReconcileRound<'_> {
             host.found = Err(why.to_owned());
         }
         observed
+    }
+
+    async fn ask_archiver_for_report(
+        &self,
+        pod: Option<LogArchiverPodView>,
+    ) -> Option<LogArchiverPodView> {
+        let (mut pod, memory) = (pod?, &self.context.memory);
+        let mut contact = memory.contact_with_archiver(self.cluster, &pod.uid);
+        pod.ask_for_report(&self.context.backend, &mut contact).await;
+        memory.store_contact_with_archiver(self.cluster, contact);
+        Some(pod)
     }
 
     /// Lets the next observation see the space that a compaction has freed. etcd counts freed pages only after a further

@@ -144,7 +144,9 @@ impl ReconcileRound<'_> {
         }
         let longest = if have_all_etcd_queries_failed(observed) {
             idle.max(MAX_UNREACHABLE_REQUEUE_DELAY)
-        } else if observed.reports.values().any(Result::is_err) {
+        } else if observed.reports.values().any(Result::is_err)
+            || self.has_archiver_stopped_answering(observed)
+        {
             // A repair may be waiting for a timeout, however large the fleet is.
             shortest
         } else {
@@ -152,6 +154,13 @@ impl ReconcileRound<'_> {
         };
         let backup = self.time_until_scheduled_backup(observed);
         backup.map_or(longest, |left| left.max(MIN_BACKUP_START_DELAY).min(longest))
+    }
+
+    fn has_archiver_stopped_answering(&self, observed: &Observed) -> bool {
+        let pod = observed.backups.as_ref().and_then(|it| it.log.follower.as_ref());
+        pod.is_some_and(|it| {
+            self.context.memory.has_archiver_stopped_answering(self.cluster, &it.uid)
+        })
     }
 
     /// Whether a leader election may be in progress, so that it is too early to report a quorum loss. An election is

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`status`] | the last written status, and the latest API server response |
 //! | [`applied`] | recent writes that the caches do not show yet, and the last check without drift |
+//! | [`archiver`] | whether the log archiver answers the operator |
 //! | [`backoff`] | how long the cluster has been waiting for the same thing |
 //! | [`bootstrap`] | `spec.bootstrap` of a cluster that is not bootstrapped yet |
 //! | [`compaction`] | when a database's in-use size last decreased |
@@ -20,6 +21,7 @@
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
 
 mod applied;
+mod archiver;
 mod backoff;
 mod bootstrap;
 mod certificates;
@@ -34,6 +36,7 @@ mod rejected_write;
 mod status;
 mod users;
 
+pub(crate) use archiver::ArchiverContact;
 pub use corruption::CorruptionVerdict;
 pub(crate) use drain::MIN_SERVING_LABEL_REWRITE_INTERVAL;
 pub use fleet_rollout::RolloutLimits;
@@ -68,6 +71,7 @@ pub struct ReconcileMemory {
 struct ClusterReconcileMemory {
     status: status::RememberedStatus,
     applied: applied::RecentKubernetesWrites,
+    archiver: Option<Box<ArchiverContact>>,
     wait: Option<backoff::BackoffState>,
     bootstrap: Option<Box<bootstrap::RememberedBootstrapSpec>>,
     is_rollout_edited: bool,

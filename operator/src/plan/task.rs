@@ -75,6 +75,18 @@ pub enum BackupReason {
     Restore(Box<RestoreSource>),
 }
 
+impl BackupReason {
+    pub(crate) fn label(&self) -> &'static str {
+        match self {
+            Self::Schedule(_) => "Schedule",
+            Self::Log(_) => "ContinuousBackup",
+            Self::Upgrade => "BeforeUpgrade",
+            Self::Removal => "BeforeRemoval",
+            Self::Restore(_) => "BeforeRestore",
+        }
+    }
+}
+
 impl Task {
     pub(super) fn affects_members(&self) -> bool {
         match self {
@@ -97,8 +109,8 @@ impl fmt::Display for Task {
             Self::EndFollower { pod, .. } => {
                 write!(
                     f,
-                    "delete the continuous backup pod {pod}, which is outdated or no longer \
-                     needed"
+                    "delete the continuous backup pod {pod}, which is outdated, unreachable \
+                     or no longer needed"
                 )
             }
             Self::StopRestore { pod, .. } => {

@@ -14,7 +14,7 @@ use operator::{
 use crate::sketch::{NOW, read};
 
 /// Sketch of three healthy, up-to-date members.
-const HEALTHY_CLUSTER: &str = "want 3 on 3.5.21 bootstrapped
+pub const HEALTHY_CLUSTER: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
@@ -125,7 +125,7 @@ fn the_cluster_of_a_drill_is_compared_once_it_serves() {
 }
 
 /// Builds a cluster with continuous backup enabled and the given log archiver pod.
-fn with_continuous_backup(
+pub fn with_continuous_backup(
     sketch: &str,
     follower: Option<LogArchiverPodView>,
 ) -> (Desired, Observed) {
@@ -149,7 +149,7 @@ fn continuous_backup_runs_one_archiver_pod() {
         planned_tasks(&desired, &observed)
     };
     let make = "create pod demo-follow to archive writes for continuous backup";
-    let end = "delete the continuous backup pod demo-follow, which is outdated or no longer needed";
+    let end = "delete the continuous backup pod demo-follow, which is outdated, unreachable or no longer needed";
     assert_eq!(planned(HEALTHY_CLUSTER, None), [make]);
     assert_eq!(planned("want 3 on 3.5.21", None), [""; 0], "the cluster is not bootstrapped yet");
     assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("now"))), [""; 0]);
@@ -183,7 +183,7 @@ fn archiver_that_cannot_resume_gets_one_full_backup() {
     assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
     let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
     (latest.begun, latest.completed) = (None, Some(NOW));
-    let end = "delete the continuous backup pod demo-follow, which is outdated or no longer needed";
+    let end = "delete the continuous backup pod demo-follow, which is outdated, unreachable or no longer needed";
     assert_eq!(planned_tasks(&desired, &observed), [end], "a new pod avoids the restart backoff");
 }
 

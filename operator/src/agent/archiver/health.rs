@@ -1,6 +1,7 @@
-//! The log archiver's `/readyz` and `/metrics` endpoints.
+//! The log archiver's `/readyz`, `/status` and `/metrics` endpoints.
 //!
-//! The archiver is ready while the backup store lags the cluster by at most three upload intervals.
+//! The archiver is ready while the backup store lags the cluster by at most three upload intervals. Its
+//! report to the operator is stricter, because the status promises a shorter delay.
 
 use std::{
     fmt,
@@ -9,6 +10,7 @@ use std::{
 };
 
 use http::StatusCode;
+use jiff::Timestamp;
 use prometheus_client::{
     encoding::prometheus_text,
     metrics::{counter::ConstCounter, gauge::ConstGauge},
@@ -17,7 +19,10 @@ use prometheus_client::{
 use tokio::time::Instant;
 
 use crate::{
-    agent::LAST_ARCHIVED_REVISION_METRIC,
+    agent::{
+        LAST_ARCHIVED_REVISION_METRIC,
+        protocol::{ARCHIVER_REPORT_PATH, ArchiverReport},
+    },
     backend::http_server::{METRICS_PATH, metrics_response},
 };
 
@@ -25,21 +30,41 @@ use crate::{
 /// brief delays from failing the readiness probe.
 const MIN_READINESS_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// How late an upload may be before the archiver reports a stall.
+const LATE_UPLOAD_TIMEOUT: Duration = Duration::from_secs(10);
+
 #[derive(Clone)]
 pub(super) struct ArchiverHealth(Arc<Mutex<ArchiveProgress>>);
 
+#[derive(Clone, Copy)]
 struct ArchiveProgress {
-    /// How long the backup store may lag behind the cluster before the readiness probe fails.
-    timeout: Duration,
+    /// The upload interval.
+    interval: Duration,
     /// When the backup store last had all of the cluster's writes. Initially, when the archiver started.
     at: Instant,
     /// Whether the backup store has caught up with the cluster since the archiver started. Required for readiness.
     has_saved: bool,
     revision: i64,
     bytes: u64,
+    /// The time up to which the store has every write.
+    stored_until: Option<Timestamp>,
+    uninterrupted_since: Option<Timestamp>,
+    /// The earliest restorable time, according to the last check of the store.
+    window_start: Option<Timestamp>,
+    /// Whether that check found that the latest writes cannot be restored.
+    is_window_lost: bool,
 }
 
 impl ArchiveProgress {
+    fn report(&self) -> ArchiverReport {
+        let is_late = self.at.elapsed() > self.interval + LATE_UPLOAD_TIMEOUT;
+        ArchiverReport {
+            stalled_since: self.stored_until.filter(|_| is_late || self.is_window_lost),
+            since: self.window_start,
+            uninterrupted_since: self.uninterrupted_since,
+        }
+    }
+
     fn encode_metrics(&self) -> Result<String, fmt::Error> {
         let mut registry = Registry::default();
         registry.register(
@@ -65,10 +90,28 @@ impl ArchiveProgress {
 
 impl ArchiverHealth {
     pub(super) fn new(interval: Duration) -> Self {
-        let timeout = (interval * 3).max(MIN_READINESS_TIMEOUT);
-        let at = Instant::now();
-        let progress = ArchiveProgress { timeout, at, has_saved: false, revision: 0, bytes: 0 };
-        Self(Arc::new(Mutex::new(progress)))
+        Self(Arc::new(Mutex::new(ArchiveProgress {
+            interval,
+            at: Instant::now(),
+            has_saved: false,
+            revision: 0,
+            bytes: 0,
+            stored_until: None,
+            uninterrupted_since: None,
+            window_start: None,
+            is_window_lost: false,
+        })))
+    }
+
+    pub(super) fn record_log_times(&self, stored_until: Timestamp, since: Option<Timestamp>) {
+        let mut saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        (saved.stored_until, saved.uninterrupted_since) = (Some(stored_until), since);
+    }
+
+    /// Records the result of a check of the store. `None` means that the latest writes cannot be restored.
+    pub(super) fn record_window_start(&self, start: Option<Timestamp>) {
+        let mut saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        (saved.window_start, saved.is_window_lost) = (start, start.is_none());
     }
 
     /// Records that every write up to `revision` is stored. `bytes` is the total uploaded so far.
@@ -85,15 +128,20 @@ impl ArchiverHealth {
     pub(super) fn handle_request(&self, path: &str) -> (StatusCode, String) {
         let saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let unsaved = saved.at.elapsed();
-        let is_ready = saved.has_saved && unsaved <= saved.timeout;
+        let is_ready =
+            saved.has_saved && unsaved <= (saved.interval * 3).max(MIN_READINESS_TIMEOUT);
         match path {
             "/readyz" if is_ready => (StatusCode::OK, "following\n".to_owned()),
             "/readyz" => (
                 StatusCode::SERVICE_UNAVAILABLE,
                 format!("no writes have been backed up for {unsaved:.0?}\n"),
             ),
+            ARCHIVER_REPORT_PATH => (StatusCode::OK, serde_json::json!(saved.report()).to_string()),
             METRICS_PATH => metrics_response(saved.encode_metrics()),
-            _ => (StatusCode::NOT_FOUND, "not found; available paths: /readyz, /metrics\n".into()),
+            _ => (
+                StatusCode::NOT_FOUND,
+                "not found; available paths: /readyz, /status, /metrics\n".into(),
+            ),
         }
     }
 }
@@ -141,5 +189,19 @@ mod tests {
         ] {
             assert!(response.lines().any(|it| it == line), "no `{line}` in {response}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_upload_is_reported_before_the_archiver_is_unready() {
+        let health = ArchiverHealth::new(Duration::from_secs(60));
+        health.record_progress(812, 5000);
+        health.record_log_times(Timestamp::UNIX_EPOCH, None);
+        for (seconds, expected) in [(70, None), (1, Some(Timestamp::UNIX_EPOCH))] {
+            tokio::time::advance(Duration::from_secs(seconds)).await;
+            let report = serde_json::from_str(&health.handle_request(ARCHIVER_REPORT_PATH).1);
+            let report: ArchiverReport = report.expect("a report");
+            assert_eq!(report.stalled_since, expected);
+        }
+        assert_eq!(health.handle_request("/readyz").0, StatusCode::OK);
     }
 }

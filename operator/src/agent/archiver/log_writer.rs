@@ -15,6 +15,7 @@ use tracing::debug;
 
 use super::{
     error::{ArchiverError, ConnectionOrFatalError},
+    interruptions::InterruptionTracker,
     position::ResumePosition,
     watch::WriteEventsInRevision,
 };
@@ -50,6 +51,7 @@ pub(super) struct ChangeLogWriter {
     /// The last revision that etcd wrote while the archiver was not reading its watch. The arrival times of the writes
     /// up to this revision do not show when they happened.
     backlog_end: i64,
+    interruptions: InterruptionTracker,
     /// The writes of the last archived revision, or empty if unknown. After a reconnect, the archiver fetches that
     /// revision again and compares the writes, to detect a cluster that has diverged from the log.
     writes: WriteEventsInRevision,
@@ -85,6 +87,7 @@ impl ChangeLogWriter {
             until,
             stored: until,
             backlog_end: last,
+            interruptions: InterruptionTracker::default(),
             writes: position.writes,
             fingerprint: position.fingerprint,
             recipients,
@@ -100,6 +103,10 @@ impl ChangeLogWriter {
 
     pub(super) fn time_covered_by_uploads(&self) -> Timestamp {
         self.stored
+    }
+
+    pub(super) fn uninterrupted_since(&self) -> Option<Timestamp> {
+        self.interruptions.uninterrupted_since
     }
 
     pub(super) fn uploaded_bytes(&self) -> u64 {
@@ -142,6 +149,7 @@ impl ChangeLogWriter {
         if self.last_revision() < self.backlog_end {
             return Ok(());
         }
+        self.interruptions.record_timestamp(time);
         self.file.append_timestamp_line(time)
     }
 
@@ -226,9 +234,14 @@ impl ChangeLogWriter {
             }
             self.writes.clone_from(&writes);
             self.fingerprint = None;
-            self.file.append_revision(writes, (revision > self.backlog_end).then_some(now))?;
-            if revision == self.backlog_end {
-                self.file.append_timestamp_line(now)?;
+            let received = (revision > self.backlog_end).then_some(now);
+            self.file.append_revision(writes, received)?;
+            match received {
+                Some(now) => self.interruptions.record_timestamp(now),
+                None => {
+                    self.interruptions.record_undated_write();
+                    self.append_timestamp_if_caught_up(now)?;
+                }
             }
             if self.file.is_full() {
                 self.upload_log_file().await?;

@@ -8,6 +8,7 @@
 mod detached;
 mod error;
 mod health;
+mod interruptions;
 mod log_writer;
 mod position;
 mod recovery_window;
@@ -17,6 +18,7 @@ mod watch;
 use std::{sync::Arc, time::Duration};
 
 use etcd_client::Client;
+use jiff::Timestamp;
 use object_store::{ObjectStore, path::Path};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
@@ -83,7 +85,7 @@ pub(super) async fn run_archiver(
         is_log_stuck: false,
         starting_backup: None,
         detached: None,
-        window: RecoveryWindowMonitor::default(),
+        window: RecoveryWindowMonitor::new(health.clone()),
         needs_fragments: false,
         failures: 0,
         confirmed: Instant::now(),
@@ -256,7 +258,7 @@ impl LogArchiver<'_> {
         let mut writer = self.new_log_writer(history, position)?;
         self.starting_backup = (origin == ArchiverResumeMode::Backup).then_some(last);
         self.detached = ChangeLogAwaitingFullBackup::if_log_has_gap(origin, &mut writer).await?;
-        self.window = RecoveryWindowMonitor::default();
+        self.window = RecoveryWindowMonitor::new(self.health.clone());
         info!(%history, log_revision = last, cluster_revision = revision, "archiving new writes");
         Ok(writer)
     }
@@ -282,6 +284,20 @@ impl LogArchiver<'_> {
         let (store, folder) = (Arc::clone(&self.store), self.folder.clone());
         let (recipients, clock) = (self.recipients.clone(), Arc::clone(&self.context.clock));
         ChangeLogWriter::new(store, folder, history, position, recipients, clock)
+    }
+
+    async fn start_pruning(&mut self, history: RevisionHistoryId, now: Timestamp) {
+        let is_first = self.pruned.replace(Instant::now()).is_none();
+        let (store, job) = (Arc::clone(&self.store), self.job.clone());
+        let mut prune =
+            tokio::spawn(
+                async move { retention::prune_change_log(&store, &job, history, now).await },
+            );
+        // Uploads wait for pruning only at startup, when the volume may be full.
+        if is_first {
+            let _ = timeout(STARTUP_LOG_PRUNING_TIMEOUT, &mut prune).await;
+        }
+        self.window.check_again_after(prune);
     }
 
     /// Receives writes for one interval and uploads them. Returns whether the agent was asked to stop.
@@ -314,19 +330,15 @@ impl LogArchiver<'_> {
         writer.mark_writes_received_until(now)?;
         (self.confirmed, self.failures, self.needs_fragments) = (Instant::now(), 0, false);
         if !is_last && self.pruned.is_none_or(|it| it.elapsed() >= PRUNE_INTERVAL) {
-            let is_first = self.pruned.replace(Instant::now()).is_none();
-            let (store, job) = (Arc::clone(&self.store), self.job.clone());
-            let history = writer.history_id();
-            let mut prune = tokio::spawn(async move {
-                retention::prune_change_log(&store, &job, history, now).await
-            });
-            // Uploads wait for pruning only at startup, when the volume may be full.
-            if is_first {
-                let _ = timeout(STARTUP_LOG_PRUNING_TIMEOUT, &mut prune).await;
-            }
+            self.start_pruning(writer.history_id(), now).await;
         }
-        // Before an exit, even a file without writes is needed: its timestamps show that the cluster was idle.
-        if is_last || !writer.is_empty() || writer.time_since_upload() >= IDLE_UPLOAD_INTERVAL {
+        // After a start and before an exit, even a file without writes is needed: a restore needs its timestamps.
+        let is_first = writer.uploaded_bytes() == 0;
+        if is_first
+            || is_last
+            || !writer.is_empty()
+            || writer.time_since_upload() >= IDLE_UPLOAD_INTERVAL
+        {
             writer.upload_log_file().await?;
         }
         if let Some(detached) = self.detached.filter(|_| !is_last)
@@ -335,6 +347,7 @@ impl LogArchiver<'_> {
             self.detached = None;
         }
         if self.detached.is_none() {
+            self.health.record_log_times(now, writer.uninterrupted_since());
             self.health.record_progress(writer.last_revision(), writer.uploaded_bytes());
             if !is_last {
                 self.window

@@ -1,5 +1,5 @@
-//! Detects that files of the recovery window were deleted from the store, for example by a bucket lifecycle rule. The
-//! archiver then asks for a full backup, which also makes the operator reset the window that it reports.
+//! Finds the recovery window that the files in the store allow, for the archiver's report. If files of the window were
+//! deleted, for example by a bucket lifecycle rule, the archiver also asks for a full backup.
 //!
 //! Invariants: uploads never wait for a check. A store that cannot be read is only logged.
 
@@ -10,7 +10,7 @@ use object_store::ObjectStore;
 use tokio::{task::JoinHandle, time::Instant};
 use tracing::warn;
 
-use super::ArchiverError;
+use super::{ArchiverError, health::ArchiverHealth};
 use crate::{
     agent::{
         ArchiveChangeLogJob,
@@ -28,15 +28,35 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// Backup retention uses another clock than the archiver, so it may seem to delete a backup this much too early.
 const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 
-#[derive(Default)]
+/// The earliest restorable point in the store.
+#[derive(Clone, Copy)]
+struct WindowStart {
+    /// The time of the full backup that the log is replayed onto.
+    backup: Timestamp,
+    /// The earliest restorable time. It is later than `backup` if the log began later, or if its first files were
+    /// deleted. Those of an idle cluster have no revisions, but a restore needs their timestamps.
+    time: Timestamp,
+}
+
 pub(super) struct RecoveryWindowMonitor {
-    /// The earliest restorable time, according to the last check.
+    health: ArchiverHealth,
+    pruning: Option<JoinHandle<()>>,
+    /// The time of the window's first backup, according to the last check.
     start: Option<Timestamp>,
     checked: Option<Instant>,
     running: Option<JoinHandle<Result<Option<Timestamp>, CatalogError>>>,
 }
 
 impl RecoveryWindowMonitor {
+    pub(super) fn new(health: ArchiverHealth) -> Self {
+        Self { health, pruning: None, start: None, checked: None, running: None }
+    }
+
+    /// Makes a check due as soon as `pruning` has finished, because that moves the start of the window.
+    pub(super) fn check_again_after(&mut self, pruning: JoinHandle<()>) {
+        self.pruning = Some(pruning);
+    }
+
     /// Evaluates a finished check, and starts the next one if it is due. The archiver must already have uploaded the
     /// log up to revision `uploaded`.
     ///
@@ -61,11 +81,16 @@ impl RecoveryWindowMonitor {
                 }
             }
         }
-        if self.checked.is_none_or(|it| it.elapsed() >= CHECK_INTERVAL) {
-            let (store, job) = (Arc::clone(store), job.clone());
+        if self.pruning.take_if(|it| it.is_finished()).is_some() {
+            self.checked = None;
+        }
+        if self.running.is_none() && self.checked.is_none_or(|it| it.elapsed() >= CHECK_INTERVAL) {
+            let (store, job, health) = (Arc::clone(store), job.clone(), self.health.clone());
             self.checked = Some(Instant::now());
             self.running = Some(tokio::spawn(async move {
-                find_window_start(&store, &job, history, uploaded).await
+                let start = find_window_start(&store, &job, history, uploaded).await?;
+                health.record_window_start(start.map(|it| it.time));
+                Ok(start.map(|it| it.backup))
             }));
         }
         Ok(())
@@ -93,13 +118,13 @@ impl RecoveryWindowMonitor {
     }
 }
 
-/// Returns the time of the earliest complete backup from which the log reaches `revision` or a later one without a gap.
+/// Finds the earliest complete backup from which the log reaches `revision` or a later one without a gap.
 async fn find_window_start(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveChangeLogJob,
     history: RevisionHistoryId,
     revision: i64,
-) -> Result<Option<Timestamp>, CatalogError> {
+) -> Result<Option<WindowStart>, CatalogError> {
     let (mut backups, files) =
         list_complete_backups_and_files(store, &job.cluster, job.store.prefix()).await?;
     backups.retain(|it| history_id_of(it) == Some(history));
@@ -109,7 +134,12 @@ async fn find_window_start(
     // Later ranges are ignored: a listing can miss a file that is uploaded meanwhile.
     let Some(range) = ranges.iter().find(|it| *it.end() >= revision) else { return Ok(None) };
     let in_range = backups.iter().filter(|it| range.contains(&it.manifest.revision));
-    Ok(in_range.map(|it| it.manifest.time).min())
+    let Some(backup) = in_range.map(|it| it.manifest.time).min() else { return Ok(None) };
+    let first_file =
+        log.iter().filter(|(it, _)| it.last >= *range.start()).map(|(it, _)| it.until).min();
+    // A file is named after the end of its upload interval.
+    let logged = first_file.and_then(|it| it.checked_sub(Duration::from_secs(job.interval)).ok());
+    Ok(Some(WindowStart { backup, time: logged.map_or(backup, |it| it.max(backup)) }))
 }
 
 #[cfg(test)]
@@ -123,6 +153,7 @@ mod tests {
             time_at_hour,
         },
         log::LogFileRange,
+        protocol::{ARCHIVER_REPORT_PATH, ArchiverReport},
     };
 
     /// Stores backups at 01:00 and 05:00, each followed by a log file. Returns each snapshot and its log file.
@@ -173,7 +204,8 @@ mod tests {
             (2, vec![0, 1], false),
             (2, vec![0, 2], true),
         ] {
-            let (store, mut monitor) = (memory_store(), RecoveryWindowMonitor::default());
+            let health = ArchiverHealth::new(Duration::from_secs(10));
+            let (store, mut monitor) = (memory_store(), RecoveryWindowMonitor::new(health));
             let job: ArchiveChangeLogJob = parse_job(&format!("--log-hours {hours}"));
             let files = put_backups_and_log(&store).await;
             assert!(!is_backup_requested(&mut monitor, &store, &job).await);
@@ -182,6 +214,31 @@ mod tests {
             }
             let is_requested = is_backup_requested(&mut monitor, &store, &job).await;
             assert_eq!(is_requested, expected, "{hours}, {deleted:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_archiver_reports_the_window_that_the_remaining_files_allow() {
+        // The cluster is idle after 05:00. Without the file of that hour, nothing dates its revision until 07:00.
+        let idle = LogFileRange { first: 31, last: 30, until: time_at_hour(7) };
+        let manifest = manifest_json("c", time_at_hour(6), 30, TEST_HISTORY_ID);
+        let seven = time_at_hour(7) - SignedDuration::from_secs(10);
+        for (deleted, expected) in
+            [(vec![], time_at_hour(1)), (vec![1_usize], time_at_hour(5)), (vec![1, 3], seven)]
+        {
+            let (store, health) = (memory_store(), ArchiverHealth::new(Duration::from_secs(10)));
+            let files = put_backups_and_log(&store).await;
+            put_text_file(&store, &idle.file_path(&cluster_dir(), TEST_HISTORY_ID), "x").await;
+            put_text_file(&store, &cluster_dir().join("6-30-c.json"), manifest.clone()).await;
+            put_text_file(&store, &cluster_dir().join("6-30-c.db"), "x").await;
+            for index in &deleted {
+                store.delete(&files[*index]).await.expect("a deletion");
+            }
+            let mut monitor = RecoveryWindowMonitor::new(health.clone());
+            assert!(!is_backup_requested(&mut monitor, &store, &parse_job("--interval 10")).await);
+            let report = serde_json::from_str(&health.handle_request(ARCHIVER_REPORT_PATH).1);
+            let report: ArchiverReport = report.expect("a report");
+            assert_eq!(report.since, Some(expected), "{deleted:?}");
         }
     }
 }

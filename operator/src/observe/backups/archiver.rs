@@ -1,7 +1,7 @@
 //! Observes the log archiver, the pod that streams every etcd write to the backup store.
 //!
-//! Invariants: the archiver is considered to be working if, and only if, its container is ready and its pod is not
-//! being deleted.
+//! Invariants: the archiver is considered to be working only if its container is ready and its pod is not being
+//! deleted. Its own report can overrule that, but cannot replace it.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
@@ -39,6 +39,14 @@ pub struct LogArchiverPodView {
     pub wants_backup: Option<Timestamp>,
     /// The pod's IP address, while the agent container is running.
     pub ip: Option<String>,
+    /// When the container last became ready, while it is.
+    pub ready_since: Option<Timestamp>,
+    /// Whether the pod has stopped answering the operator, although its container is reported as ready.
+    pub is_unreachable: bool,
+    /// The earliest restorable time that the archiver has found in the store, if it has reported one.
+    pub window_start: Option<Timestamp>,
+    /// The end of the last interruption, if the archiver has reported one.
+    pub uninterrupted_since: Option<Timestamp>,
 }
 
 impl LogArchiverPodView {
@@ -47,6 +55,8 @@ impl LogArchiverPodView {
         let own = status.container_statuses.iter().flatten().find(|it| it.name == AGENT_CONTAINER);
         let running = own.and_then(|it| it.state.as_ref()?.running.as_ref());
         let gone_by = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
+        let grace = pod.metadata.deletion_grace_period_seconds.unwrap_or_default();
+        let deleted = gone_by.and_then(|it| it.checked_sub(SignedDuration::from_secs(grace)).ok());
         let is_storing = gone_by.is_none() && own.is_some_and(|it| it.ready);
         let changed = status.conditions.iter().flatten().find(|it| it.type_ == "ContainersReady");
         let changed = changed.and_then(|it| it.last_transition_time.as_ref());
@@ -66,7 +76,8 @@ impl LogArchiverPodView {
             gone_by,
             ip: status.pod_ip.clone().filter(|_| running.is_some()),
             made_from: pod.annotations().get(ARCHIVER_POD_HASH_ANNOTATION).cloned(),
-            silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !is_storing),
+            ready_since: changed.map(|it| it.0).filter(|_| is_storing),
+            silent_since: deleted.or(changed.map(|it| it.0)).or(created).filter(|_| !is_storing),
             why: why.or_else(|| unschedulable_message(&status)).filter(|_| !is_storing),
             outdated_since: created
                 .filter(|_| ended.is_some_and(|it| it.exit_code == i32::from(EXIT_NEEDS_NEW_POD))),
@@ -74,6 +85,7 @@ impl LogArchiverPodView {
             wants_backup: wants_backup
                 .and_then(|it| it.finished_at.as_ref().or(it.started_at.as_ref()))
                 .map(|it| it.0),
+            ..Self::default()
         }
     }
 }

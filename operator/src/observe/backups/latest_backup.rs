@@ -9,7 +9,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, runtime::watcher::Event};
 
-use super::{agents::is_agent_running, backup_record::LatestBackup};
+use super::{
+    agents::is_agent_running, backup_record::LatestBackup, stored_backups::LatestBackupByStore,
+};
 use crate::{
     api::{BackupStatus, EtcdBackup},
     cluster::identity::ClusterIdentity,
@@ -35,6 +37,7 @@ pub struct LatestBackupTracker {
 #[derive(Default)]
 struct BackupStateByCluster {
     clusters: BTreeMap<NamespacedName, LatestBackup>,
+    by_store: BTreeMap<NamespacedName, LatestBackupByStore>,
     /// Per cluster, the completed EtcdBackups that still exist and set their own `spec.store`, by name.
     one_offs: BTreeMap<NamespacedName, BTreeMap<String, LatestBackup>>,
     /// Namespaces and names of the EtcdBackups seen so far in the current relist.
@@ -139,9 +142,16 @@ impl LatestBackupTracker {
         now: Timestamp,
     ) {
         let key = (identity.namespace.clone(), identity.name.clone());
-        if let Some(latest) = self.lock().clusters.get_mut(&key) {
+        let BackupStateByCluster { clusters, by_store, .. } = &mut *self.lock();
+        if let Some((latest, by_store)) = clusters.get_mut(&key).zip(by_store.get_mut(&key)) {
             latest.correct_future_time(status, now);
+            by_store.correct_future_times(latest.time, now);
         }
+    }
+
+    pub(super) fn latest_by_store(&self, identity: &ClusterIdentity) -> LatestBackupByStore {
+        let key = (identity.namespace.clone(), identity.name.clone());
+        self.lock().by_store.get(&key).cloned().unwrap_or_default()
     }
 
     fn lock(&self) -> MutexGuard<'_, BackupStateByCluster> {
@@ -191,6 +201,7 @@ impl BackupStateByCluster {
     fn record_backup(&mut self, backup: &EtcdBackup) {
         let key = cluster_of_backup(backup);
         self.clusters.entry(key.clone()).or_default().record_backup(backup);
+        self.by_store.entry(key.clone()).or_default().record_backup(backup);
         let mut single = LatestBackup::default();
         single.record_backup(backup);
         if single.has_own_store {

@@ -6,6 +6,7 @@
 
 pub(super) mod agents;
 pub(super) mod archiver;
+mod archiver_report;
 pub(super) mod backup_record;
 pub(super) mod drills;
 mod freshness;
@@ -15,6 +16,7 @@ pub(super) mod restore_annotation;
 pub(super) mod restore_source;
 pub(super) mod restores;
 mod skip_backup;
+mod stored_backups;
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -41,6 +43,10 @@ pub struct ObservedBackupState {
     /// The time at which the most recently started scheduled backup was due.
     pub scheduled: Option<Timestamp>,
     pub latest: Option<LatestBackup>,
+    /// Whether `latest` is in another store, or from before an in-place restore or a quorum recovery.
+    pub is_latest_unusable: bool,
+    /// If `is_latest_unusable`, the name and time of the latest backup of the current data in the configured store.
+    pub earlier_usable: Option<(String, Timestamp)>,
     /// Name of the EtcdBackup that a pending upgrade or downgrade is waiting for.
     pub before_upgrade: Option<String>,
     /// Whether another backup for the same etcd version as `before_upgrade` has already completed.
@@ -51,6 +57,16 @@ pub struct ObservedBackupState {
 }
 
 impl ObservedBackupState {
+    pub(crate) const NO_BACKUP_REASON: &str = stored_backups::NO_BACKUP_REASON;
+
+    /// Returns the name and time of the latest backup of the cluster's current data in its configured store.
+    pub(crate) fn usable_backup(&self) -> Option<(&str, Timestamp)> {
+        if self.is_latest_unusable {
+            return self.earlier_usable.as_ref().map(|(name, time)| (name.as_str(), *time));
+        }
+        self.latest.as_ref().and_then(|it| it.name.as_deref().zip(it.time))
+    }
+
     /// Builds the backup state from the caches and the cluster's status. `None` if backups are not configured or the
     /// cluster is stopped.
     pub(crate) fn from_caches(
@@ -79,16 +95,24 @@ impl ObservedBackupState {
             return None;
         }
         let options = cluster.spec.backup.clone()?;
-        let created = cluster.metadata.creation_timestamp.as_ref();
+        let created = cluster.metadata.creation_timestamp.as_ref().map(|it| it.0);
         let known = status.backup.as_ref();
         tracker.correct_backup_time_after_clock_jump(identity, known, now);
         let latest = with_backup_from_status(tracker.latest_for_cluster(identity), known, now);
         let before_upgrade =
             backup_required_before_version_change(desired, status, latest.as_ref(), now);
+        let by_store = tracker.latest_by_store(identity);
+        let usable = latest
+            .as_ref()
+            .and_then(|it| by_store.protecting_backup(it, &options.store, created, status, now));
+        let is_latest_unusable =
+            latest.as_ref().and_then(|it| it.name.as_ref()) != usable.as_ref().map(|it| &it.0);
         Some(Self {
+            is_latest_unusable,
+            earlier_usable: usable.filter(|_| is_latest_unusable),
             log,
             options,
-            since: created.map(|it| it.0),
+            since: created,
             scheduled: known.and_then(|it| it.scheduled.as_ref()).map(|it| it.0),
             is_upgrade_backup_repeated: before_upgrade.as_ref().is_some_and(|it| it.is_repeat),
             before_upgrade: before_upgrade.map(|it| it.name),

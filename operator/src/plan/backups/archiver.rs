@@ -18,6 +18,10 @@ use crate::{
 /// unreachable and the pod is force-deleted. This is safe, because two archivers can run at once without harm.
 const ARCHIVER_POD_FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
+/// How long an archiver pod may be unreachable before it is replaced. Kubernetes normally evicts it sooner if its node
+/// has failed. If a new NetworkPolicy is the cause, the next pod never answers, and so never counts as unreachable.
+const UNREACHABLE_ARCHIVER_TIMEOUT: SignedDuration = SignedDuration::from_secs(90);
+
 /// Minimum age of a log archiver pod before the operator recreates it because the pod started without its cloud
 /// workload identity credentials.
 const ARCHIVER_POD_RECREATE_DELAY: SignedDuration = SignedDuration::from_mins(1);
@@ -57,11 +61,13 @@ pub(in crate::plan) fn task_to_start_or_stop_archiver(
     let may_archive = observed.status.has_cluster_started() && !is_restoring;
     let made_from = backups.log.made_from.as_ref();
     let is_old_enough = |since: Timestamp| now.duration_since(since) >= ARCHIVER_POD_RECREATE_DELAY;
+    let is_overdue = |since: Timestamp| now.duration_since(since) >= UNREACHABLE_ARCHIVER_TIMEOUT;
     match &backups.log.follower {
         None => (may_archive && made_from.is_some()).then_some(Task::Follow { pod }),
         Some(it) if !may_archive || it.is_over || it.gone_by.is_some() => end(it),
         Some(it) if made_from.is_some() && it.made_from.as_ref() != made_from => end(it),
         Some(it) if it.outdated_since.is_some_and(is_old_enough) => end(it),
+        Some(it) if it.is_unreachable && it.silent_since.is_some_and(is_overdue) => end(it),
         // The kubelet's back-off lasts up to five minutes, and a busy cluster is too far ahead by then. A running agent
         // finds the backup by itself.
         Some(it) if has_requested_backup_completed(backups, it) && it.ip.is_none() => end(it),

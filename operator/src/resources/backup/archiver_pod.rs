@@ -12,11 +12,12 @@ use super::{
     agent_keys::encryption_recipient_args,
     agent_pod::{
         BACKUP_SOURCE_CLUSTER_LABEL, agent_container, agent_labels, base_agent_pod_spec,
-        literal_env_vars, to_strings,
+        literal_env_vars, probe_for_admission_policies, to_strings,
     },
     agent_template as template,
     workload_identity::with_workload_identity,
 };
+pub(crate) use crate::agent::protocol::ARCHIVER_HTTP_PORT;
 use crate::{
     api::{BackupOptions, Continuous},
     cluster::{desired::Desired, identity::ClusterIdentity},
@@ -28,7 +29,6 @@ use crate::{
 pub(crate) const ARCHIVER_POD_HASH_ANNOTATION: &str = "etcd.etcd.io/made-from";
 /// The annotation that lets the cluster autoscaler evict the pod. The operator recreates it within seconds.
 const SAFE_TO_EVICT_ANNOTATION: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
-pub(crate) const ARCHIVER_HTTP_PORT: u16 = 8080;
 /// The CPU and memory requests of the log archiver container. Its resource limits are copied from the etcd members.
 const ARCHIVER_RESOURCE_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
@@ -71,6 +71,7 @@ pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option
     container["ports"] = json!([{"name": "http", "containerPort": ARCHIVER_HTTP_PORT}]);
     container["readinessProbe"] =
         json!({"httpGet": {"path": "/readyz", "port": ARCHIVER_HTTP_PORT}, "periodSeconds": 5});
+    container["livenessProbe"] = probe_for_admission_policies();
     let mut spec = base_agent_pod_spec(&desired.pod_template, store);
     spec["restartPolicy"] = json!("Always");
     spec["activeDeadlineSeconds"] = Value::Null;
@@ -317,5 +318,23 @@ mod tests {
         let pod = archiver_pod(&desired, &source).expect("a pod");
         assert_eq!(pod["metadata"]["labels"]["app.kubernetes.io/instance"], "demo");
         assert!(pod["spec"]["readinessGates"][0].is_object());
+    }
+
+    #[test]
+    fn agent_pods_have_probes_and_leave_a_failed_node_whatever_the_members_tolerate() {
+        let (mut desired, options) = cluster_with_continuous_backup(json!({}));
+        desired.pod_template.tolerations =
+            serde_json::from_value(json!([{"operator": "Exists"}])).expect("tolerations");
+        let (source, now) = (RestoreSource::default(), jiff::Timestamp::UNIX_EPOCH);
+        let restore = restore_pod(&desired, "operator", &BTreeMap::new(), &source, now);
+        assert!(restore["spec"]["initContainers"][0]["livenessProbe"].is_null());
+        for pod in [archiver_pod(&desired, &inputs(&options)).expect("a pod"), restore] {
+            let tolerations = pod["spec"]["tolerations"].as_array().expect("tolerations").iter();
+            let limits: Vec<_> = tolerations.map(|it| it["tolerationSeconds"].as_i64()).collect();
+            assert_eq!(limits, [Some(30), Some(30), None]);
+            let container = &pod["spec"]["containers"][0];
+            assert!(container["readinessProbe"].is_object());
+            assert!(container["livenessProbe"]["tcpSocket"].is_object());
+        }
     }
 }

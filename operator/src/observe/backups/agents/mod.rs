@@ -128,9 +128,11 @@ fn terminated_state(container: &ContainerStatus) -> Option<&ContainerStateTermin
 }
 
 /// Whether the pod's `agent` container, which takes the backup, is running. If so, it may be reading a snapshot.
+/// A terminating pod does not count, because on a failed node it is reported as running indefinitely.
 pub(in crate::observe) fn is_agent_running(pod: &Pod) -> bool {
     let mut all = pod.status.iter().flat_map(container_statuses);
-    all.any(|it| it.name == AGENT_CONTAINER && is_running(it))
+    pod.metadata.deletion_timestamp.is_none()
+        && all.any(|it| it.name == AGENT_CONTAINER && is_running(it))
 }
 
 fn agent_termination_message(status: &PodStatus) -> String {

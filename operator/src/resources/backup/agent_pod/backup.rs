@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use serde_json::{Value, json};
 
 use super::base_spec::{
-    agent_container, agent_labels, base_agent_pod_spec, literal_env_vars, to_strings,
+    agent_container, agent_labels, base_agent_pod_spec, literal_env_vars, to_strings, with_probes,
 };
 use crate::{
     api::{EtcdBackup, PodTemplate, Store},
@@ -105,7 +105,7 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, inputs: &BackupPodInputs<'_
         },
         "spec": base_agent_pod_spec(inputs.template, inputs.store),
     });
-    pod["spec"]["containers"] = json!([container]);
+    pod["spec"]["containers"] = json!([with_probes(container)]);
     let affinity = template::preferred_node_affinity(inputs.template);
     insert_optional_fields(&mut pod["spec"], [("affinity", affinity)]);
     with_workload_identity(pod, inputs.store)
@@ -135,6 +135,10 @@ mod tests {
             more: Vec::new(),
         };
         let pod = backup_pod(&backup, 1, &inputs);
+        for probe in ["readinessProbe", "livenessProbe"] {
+            let delay = &pod["spec"]["containers"][0][probe]["initialDelaySeconds"];
+            assert!(delay.as_u64() > pod["spec"]["activeDeadlineSeconds"].as_u64(), "{probe}");
+        }
         let variables = pod["spec"]["containers"][0]["env"].as_array().expect("variables");
         let value = |name: &str| variables.iter().find(|it| it["name"] == name).cloned();
         let escaped = json!({"name": "HTTPS_PROXY", "value": "http://proxy/$$(HOME)"});

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Toleration;
 use serde_json::{Value, json};
 
 use crate::{
-    agent::protocol::{STAGING_DIR, STORE_MOUNT},
+    agent::protocol::{ARCHIVER_HTTP_PORT, STAGING_DIR, STORE_MOUNT},
     api::{PodTemplate, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, Store},
     resources::{
         VELERO_EXCLUDE_LABEL,
@@ -22,7 +22,7 @@ use crate::{
 pub const DATA_DIR_COPY_CONTAINER: &str = "copy";
 
 /// The `activeDeadlineSeconds` of agent pods. It is long because uploading gigabytes over a slow link can take hours.
-const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
+pub(crate) const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
 
 /// The taints of a failed node. By default, a pod stays on such a node for five minutes. Backup agent pods are evicted
 /// sooner, because a replacement pod can simply start the work over.
@@ -89,16 +89,34 @@ pub(crate) fn base_agent_pod_spec(member_template: &PodTemplate, store: &Store) 
     }
     insert_optional_fields(&mut spec, scheduling_fields(member_template));
     add_linux_node_selector(&mut spec["nodeSelector"]);
-    let mut tolerations = member_template.tolerations.clone();
-    tolerations.extend(FAILED_NODE_TAINTS.map(|taint| Toleration {
+    let own = FAILED_NODE_TAINTS.map(|taint| Toleration {
         key: Some(taint.to_owned()),
         operator: Some("Exists".to_owned()),
         effect: Some("NoExecute".to_owned()),
         toleration_seconds: Some(FAILED_NODE_TOLERATION_SECONDS),
         ..Toleration::default()
-    }));
-    spec["tolerations"] = json!(tolerations);
+    });
+    // Kubernetes uses the first toleration that matches a taint, and the members' may have no time limit.
+    spec["tolerations"] = json!([&own[..], &member_template.tolerations].concat());
     spec
+}
+
+/// Returns a probe for admission policies that require one. It starts only after the deadline of a backup or restore
+/// pod, in which nothing listens. In the log archiver, it only connects, so a slow store cannot fail it.
+pub(crate) fn probe_for_admission_policies() -> Value {
+    json!({
+        "tcpSocket": {"port": ARCHIVER_HTTP_PORT},
+        "initialDelaySeconds": 2 * ACTIVE_DEADLINE_SECONDS,
+        "periodSeconds": 60,
+        "failureThreshold": 10,
+    })
+}
+
+/// Adds both probes to the regular container of a backup or restore pod. Kubernetes forbids them in init containers.
+pub(super) fn with_probes(mut container: Value) -> Value {
+    container["readinessProbe"] = probe_for_admission_policies();
+    container["livenessProbe"] = probe_for_admission_policies();
+    container
 }
 
 pub(crate) fn agent_container(

@@ -13,9 +13,11 @@ pub use backup::{
     BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
 };
 pub(crate) use backup::{BACKUP_SOURCE_CLUSTER_LABEL, source_cluster_of_backup_pod};
+pub(crate) use base_spec::ACTIVE_DEADLINE_SECONDS;
 pub use base_spec::{DATA_DIR_COPY_CONTAINER, with_pull_policy};
 pub(super) use base_spec::{
-    agent_container, agent_labels, base_agent_pod_spec, literal_env_vars, to_strings,
+    agent_container, agent_labels, base_agent_pod_spec, literal_env_vars,
+    probe_for_admission_policies, to_strings,
 };
 pub(crate) use restore::{
     ETCDUTL_PATH, PEER_URL_ANNOTATION, was_bootstrap_source_edited, was_bootstrap_version_edited,

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use super::base_spec::{
     DATA_DIR_COPY_CONTAINER, agent_container, agent_labels, base_agent_pod_spec, literal_env_vars,
-    to_strings,
+    to_strings, with_probes,
 };
 use crate::{
     agent::protocol::{COPIED_DATA_DIR_NAME, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR},
@@ -153,7 +153,7 @@ pub fn restore_pod(
         }
         false => json!([fetch]),
     };
-    spec["containers"] = json!([restore]);
+    spec["containers"] = json!([with_probes(restore)]);
     let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
     mount_decryption_keys(&mut pod, source.keys.as_ref());
     with_workload_identity(pod, &source.store)
