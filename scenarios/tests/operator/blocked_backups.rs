@@ -1,4 +1,4 @@
-//! Tests backups that are blocked by a ResourceQuota, unschedulable nodes or GitOps pruning.
+//! Tests backups that are blocked by a ResourceQuota, unschedulable or failed nodes, or GitOps pruning.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use kube::{
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
 use operator::api::{BackupPhase, EtcdBackup};
-use serde_json::json;
-use simulator::determinism::simulate;
+use serde_json::{Value, json};
+use simulator::{determinism::simulate, kubernetes::kubelet::NodePowerState};
 use tokio::time::sleep;
 
 use crate::{
@@ -197,6 +197,114 @@ fn drill_pods_do_not_match_a_user_defined_service() {
         assert_eq!(drill.labels().get("app"), None);
         let member = pods.get("demo-0").await.expect("a member");
         assert_eq!(member.labels().get("app").map(String::as_str), Some("shop"));
+    });
+    run.expect("a simulation");
+}
+
+async fn continuous_status(stage: &Stage) -> Value {
+    stage.status().await["backup"]["continuous"].clone()
+}
+
+async fn wait_until_following(stage: &Stage, expected: bool) {
+    let is_reached = async || continuous_status(stage).await["following"] == expected;
+    stage.until(&format!("following: {expected}"), is_reached).await;
+}
+
+/// Creates a cluster of three members that tolerate every taint, and waits until its writes are archived.
+async fn create_with_archiver(stage: &Stage) {
+    let options =
+        json!({"schedule": "0 0 1 6 *", "store": volume_store(), "continuous": {"interval": "2s"}});
+    let template = json!({"tolerations": [{"operator": "Exists"}]});
+    create_cluster_with_backup_volume(stage, 3, json!({"podTemplate": template})).await;
+    stage.edit(json!({"backup": options})).await;
+    wait_until_following(stage, true).await;
+    sleep(Duration::from_secs(20)).await;
+}
+
+async fn node_of(stage: &Stage, pod: &str) -> Option<String> {
+    stage.objects::<Pod>().get_opt(pod).await.expect("an answer")?.spec?.node_name
+}
+
+#[test]
+fn the_failure_of_the_archivers_node_is_reported_within_30_seconds() {
+    let run = simulate(67, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        create_with_archiver(&stage).await;
+        let before = continuous_status(&stage).await;
+        let node = node_of(&stage, "demo-follow").await.expect("a node");
+        stage.sim.world.set_node_power(&node, NodePowerState::Off);
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(continuous_status(&stage).await["following"], false);
+        let message = stage.condition("BackedUp").await.2;
+        assert!(message.contains("stalled at"), "{message}");
+        stage.sim.world.set_node_power(&node, NodePowerState::On);
+        wait_until_following(&stage, true).await;
+        let after = continuous_status(&stage).await;
+        assert_eq!(after["since"], before["since"]);
+        assert!(
+            after["uninterruptedSince"].as_str() > before["uninterruptedSince"].as_str(),
+            "{after}"
+        );
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn an_archiver_that_the_operator_cannot_reach_is_replaced_only_once() {
+    let run = simulate(68, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        create_with_archiver(&stage).await;
+        let mut hosts = Vec::new();
+        for _ in 0..3000 {
+            if let Some(host) = stage.sim.pods.pod_host_id("default", "demo-follow")
+                && !hosts.contains(&host)
+            {
+                stage.sim.world.net().cut(stage.operator.host(), host);
+                hosts.push(host);
+            }
+            sleep(Duration::from_millis(200)).await;
+        }
+        assert_eq!(hosts.len(), 2);
+        assert_eq!(continuous_status(&stage).await["following"], true);
+        assert_eq!(stage.condition("BackedUp").await.1, "Continuous");
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn a_backup_pod_that_tolerates_its_failed_node_is_replaced() {
+    let run = simulate(69, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        create_cluster_with_backup_volume(&stage, 3, json!({})).await;
+        request_backup(&stage, "b").await;
+        stage.until("scheduled", async || node_of(&stage, "b-1-backup").await.is_some()).await;
+        let node = node_of(&stage, "b-1-backup").await.expect("a node");
+        stage.sim.world.set_node_power(&node, NodePowerState::Off);
+        // Like the pod of an earlier release.
+        let pods = stage.objects::<Pod>();
+        let mut pod = pods.get("b-1-backup").await.expect("a pod");
+        let tolerations = pod.spec.iter_mut().flat_map(|it| it.tolerations.iter_mut().flatten());
+        tolerations.for_each(|it| it.toleration_seconds = Some(86_400));
+        pods.replace("b-1-backup", &PostParams::default(), &pod).await.expect("an update");
+        sleep(Duration::from_secs(8 * 60)).await;
+        assert!(backup_status(&stage, "b").await.attempts > 1);
+        request_backup(&stage, "later").await;
+        wait_for_backup(&stage, "later").await;
+        assert_eq!(node_of(&stage, "b-1-backup").await, None, "it could hold the store's volume");
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn a_backup_in_the_previous_store_does_not_count() {
+    let run = simulate(70, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let options = json!({"schedule": "0 0 1 6 *", "store": volume_store()});
+        create_cluster_with_backup_volume(&stage, 1, json!({"backup": options})).await;
+        request_backup(&stage, "b").await;
+        stage.until("fresh", async || stage.condition("BackedUp").await.1 == "Fresh").await;
+        stage.edit(json!({"backup": {"store": {"volume": {"subPath": "moved"}}}})).await;
+        stage.until("missing", async || stage.condition("BackedUp").await.1 == "NeverYet").await;
     });
     run.expect("a simulation");
 }

@@ -5,6 +5,7 @@
 //! in the status. If the operator crashes between these two steps, it finds the pod again by name.
 
 mod arguments;
+mod failed_node;
 mod outdated_pod;
 mod pods;
 mod priority;
@@ -153,7 +154,10 @@ async fn reconcile(
     let effective =
         written.as_deref().map(|it| spec_for_backups(it, set.as_deref(), &context.policy));
     let cluster = effective.as_ref().map(|it| &*it.cluster);
-    let pod = context.last_attempt_pod(&backup, cluster);
+    let pod = context.last_attempt_pod(&backup, cluster).await;
+    if !is_finished {
+        context.force_delete_stuck_pods(&backup).await;
+    }
     let cluster_id = context.current_etcd_cluster_id(&backup, cluster).await?;
     let seen = ObservedBackup {
         backup: &backup,

@@ -63,7 +63,7 @@ impl BackupContext {
         })
     }
 
-    pub(super) fn last_attempt_pod(
+    pub(super) async fn last_attempt_pod(
         &self,
         backup: &EtcdBackup,
         cluster: Option<&EtcdCluster>,
@@ -76,6 +76,7 @@ impl BackupContext {
             BackupPodSettings { backup, cluster, agent_image: self.image.as_deref() }
                 .mark_failed_if_pod_outdated(&mut view, &own);
         }
+        self.mark_failed_if_node_failed(&mut view).await;
         Some(view)
     }
 
