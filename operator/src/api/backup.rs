@@ -39,6 +39,7 @@ use super::{
     printcolumn(name = "Size", type_ = "integer", json_path = ".status.size"),
     printcolumn(name = "Completed", type_ = "date", json_path = ".status.completed"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Trigger", type_ = "string", json_path = r".metadata.labels.etcd\.etcd\.io/trigger"),
     validation = Rule::new("size(self.metadata.name) <= 60").message(
         "metadata.name must have 60 characters or fewer: pods are named after it"
     ),

@@ -23,6 +23,9 @@ use crate::{
     },
 };
 
+/// The label that says why the operator created an EtcdBackup. `kubectl get` shows it in the column `TRIGGER`.
+const BACKUP_TRIGGER_LABEL: &str = "etcd.etcd.io/trigger";
+
 /// The result of a task, such as starting a backup or a restore test, to be recorded in the cluster's status.
 pub(crate) enum BackupTaskResult {
     /// An EtcdBackup was created for this scheduled time.
@@ -189,7 +192,10 @@ impl Executor<'_> {
             Some(pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect())
         };
         backup.metadata = ObjectMeta {
-            labels: all(&[("app.kubernetes.io/instance", cluster)]),
+            labels: all(&[
+                ("app.kubernetes.io/instance", cluster),
+                (BACKUP_TRIGGER_LABEL, reason.label()),
+            ]),
             annotations: all(&[(annotation, &value), ARGOCD_NO_PRUNE_ANNOTATION]),
             ..backup.metadata
         };
