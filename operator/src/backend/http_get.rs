@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use http::{Request, header::HOST};
+use http::{Request, StatusCode, header::HOST};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::{
     body::Bytes,
@@ -23,6 +23,9 @@ pub enum HttpGetError {
     /// The connection broke, or the peer does not speak HTTP.
     #[error("failed to GET {path}")]
     Http { path: String, source: hyper::Error },
+    /// The status is not 2xx. The response may come from a proxy, such as a service mesh that denies the request.
+    #[error("GET {path} returned {status}")]
+    Status { path: String, status: StatusCode },
     /// The response body was truncated, too large, or not UTF-8.
     #[error("GET {0} returned no complete, readable response")]
     Body(String),
@@ -32,7 +35,7 @@ pub enum HttpGetError {
     Connect(#[source] std::io::Error),
 }
 
-/// Sends a GET request for `path`, returns the response body and closes the connection.
+/// Sends a GET request for `path`, returns the body of a 2xx response and closes the connection.
 pub async fn http_get<C>(connection: C, host: &str, path: &str) -> Result<String, HttpGetError>
 where
     C: Read + Write + Unpin + Send + 'static,
@@ -45,6 +48,10 @@ where
         let request = request.map_err(|_| HttpGetError::Body(path.to_owned()))?;
         let response = async move {
             let response = sender.send_request(request).await.map_err(failed)?;
+            let status = response.status();
+            if !status.is_success() {
+                return Err(HttpGetError::Status { path: path.to_owned(), status });
+            }
             let body = Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await;
             let body = body.map_err(unreadable)?.to_bytes();
             String::from_utf8(body.into()).map_err(|_| HttpGetError::Body(path.to_owned()))
@@ -78,7 +85,27 @@ fn parse_sample_value(value: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use hyper_util::rt::TokioIo;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
     use super::*;
+
+    async fn get_with_status(status: &str) -> Result<String, HttpGetError> {
+        let (client, mut server) = duplex(1024);
+        let response = format!("HTTP/1.1 {status}\r\ncontent-length: 4\r\n\r\npage");
+        let serve = async {
+            server.read_u8().await.expect("a request");
+            server.write_all(response.as_bytes()).await.expect("the client reads");
+        };
+        futures::join!(http_get(TokioIo::new(client), "etcd", "/metrics"), serve).0
+    }
+
+    #[tokio::test]
+    async fn an_error_page_is_not_returned_as_the_body() {
+        assert_eq!(get_with_status("200 OK").await.expect("a body"), "page");
+        let denied = get_with_status("403 Forbidden").await;
+        assert!(matches!(denied, Err(HttpGetError::Status { status: StatusCode::FORBIDDEN, .. })));
+    }
 
     #[test]
     fn scientific_notation_is_parsed() {
