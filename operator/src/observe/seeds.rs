@@ -44,6 +44,8 @@ pub struct DataDirSeedPodView {
     pub ended: Option<Timestamp>,
     /// End of the grace period, if the pod is being deleted gracefully.
     pub gone_by: Option<Timestamp>,
+    /// Whether the pod is being deleted gracefully, and its status shows that the kubelet has begun to stop it.
+    pub is_stopping: bool,
 }
 
 pub(super) fn seed_pod_views<P: Borrow<Pod>>(
@@ -71,6 +73,7 @@ fn seed_pod_view(pod: &Pod) -> DataDirSeedPodView {
     let view = views::pod_view(pod);
     let failure = seed_pod_failure_message(pod).or_else(|| inputs.is_none().then(stripped));
     let exits = terminated_containers(pod);
+    let gone_by = deleted.filter(|_| pod.metadata.deletion_grace_period_seconds != Some(0));
     DataDirSeedPodView {
         member: pod.annotations().get(SEED_MEMBER_ID_ANNOTATION).and_then(|id| parse_member_id(id)),
         has_data: view.ready,
@@ -78,9 +81,20 @@ fn seed_pod_view(pod: &Pod) -> DataDirSeedPodView {
         // etcd exits with an error when its pod is deleted.
         failure: failure.filter(|_| deleted.is_none()),
         ended: exits.filter_map(|(_, exit)| Some(exit.finished_at.as_ref()?.0)).max(),
-        gone_by: deleted.filter(|_| pod.metadata.deletion_grace_period_seconds != Some(0)),
+        gone_by,
+        is_stopping: gone_by.is_some() && has_kubelet_seen_deletion(pod),
         inputs,
     }
+}
+
+/// A deletion raises the pod's generation, which the kubelet reports before it stops the containers. A kubelet before
+/// 1.34 reports only the final phase.
+fn has_kubelet_seen_deletion(pod: &Pod) -> bool {
+    let generation = pod.metadata.generation.filter(|it| *it > 1);
+    pod.status.as_ref().is_some_and(|status| {
+        generation.is_some() && status.observed_generation == generation
+            || matches!(status.phase.as_deref(), Some("Failed" | "Succeeded"))
+    })
 }
 
 /// Sets `has_data` for each running seed pod (a pod that creates a data directory), based on etcd's metrics.
@@ -150,6 +164,19 @@ mod tests {
         assert!(has_saved_initial_membership(&metrics("a1", 3), 0xa1));
         assert!(!has_saved_initial_membership(&metrics("a1", 2), 0xa1));
         assert!(!has_saved_initial_membership(&metrics("b2", 3), 0xa1));
+    }
+
+    #[test]
+    fn a_deleted_seed_is_stopping_only_once_the_kubelet_says_so() {
+        let is_stopping = |status| {
+            let metadata = json!({"deletionTimestamp": "2026-12-20T06:00:00Z", "generation": 2});
+            let pod = json!({"metadata": metadata, "status": status});
+            seed_pod_view(&serde_json::from_value(pod).expect("a pod")).is_stopping
+        };
+        assert!(!is_stopping(json!({"phase": "Running"})));
+        assert!(!is_stopping(json!({"phase": "Running", "observedGeneration": 1})));
+        assert!(is_stopping(json!({"phase": "Running", "observedGeneration": 2})));
+        assert!(is_stopping(json!({"phase": "Failed"})));
     }
 
     #[test]

@@ -27,6 +27,8 @@ pub fn contains_desired_fields(live: &Value, desired: &Value) -> bool {
             match (key.as_str(), live, desired) {
                 // Servers that do not know the field drop it, and keep every volume.
                 ("persistentVolumeClaimRetentionPolicy", Value::Null, _) => true,
+                // Kubernetes 1.29 and 1.30 drop the field from affinity terms by default.
+                ("matchLabelKeys", Value::Null, _) => true,
                 // Each extra key narrows a selector.
                 (
                     "selector" | "matchLabels" | "nodeSelector",
@@ -203,6 +205,13 @@ mod tests {
             |memory: &str| json!({"resources": {"limits": {"memory": memory, "cpu": "0.5"}}});
         assert!(contains_desired_fields(&live, &desired("1024Mi")));
         assert!(!contains_desired_fields(&live, &desired("1G")));
+    }
+
+    #[test]
+    fn match_label_keys_that_the_server_dropped_are_no_drift() {
+        let desired = json!({"topologyKey": "zone", "matchLabelKeys": ["a"]});
+        assert!(is_in_sync(&json!({"topologyKey": "zone"}), &desired));
+        assert!(!is_in_sync(&json!({"topologyKey": "zone", "matchLabelKeys": ["b"]}), &desired));
     }
 
     #[test]

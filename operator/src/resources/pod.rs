@@ -121,7 +121,33 @@ fn compute_template_hash(desired: &Desired) -> String {
     hex::encode(&hash.finalize()[..8])
 }
 
+/// The label with the EtcdCluster's UID that member pods have, and seed pods do not.
+pub(super) const MEMBER_OF_LABEL: &str = "etcd.etcd.io/member-of";
+/// The label with the EtcdCluster's UID that seed pods have, and member pods do not.
+pub(super) const SEED_OF_LABEL: &str = "etcd.etcd.io/seed-of";
+pub(super) const POD_INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
+
+/// Renders the StatefulSet's pod template. A member prefers the node of its seed pod, where its volume is already
+/// attached. That matters only at the first start, so it is not part of [`template_hash`].
 pub(super) fn member_pod_template(desired: &Desired) -> Value {
+    let (mut template, uid) = (template_for_members_and_seeds(desired), &desired.identity.uid);
+    template["metadata"]["labels"][MEMBER_OF_LABEL] = json!(uid);
+    let seed = json!({
+        "topologyKey": HOSTNAME_LABEL,
+        "labelSelector": {"matchLabels": {SEED_OF_LABEL: uid}},
+        "matchLabelKeys": [POD_INDEX_LABEL],
+    });
+    add_preference(&mut template["spec"]["affinity"]["podAffinity"], "podAffinityTerm", seed);
+    template
+}
+
+/// Adds a preferred `term` with the highest weight to a node or pod `affinity`. `field` is the term's field name.
+pub(super) fn add_preference(affinity: &mut Value, field: &str, term: Value) {
+    let preferred = &mut affinity["preferredDuringSchedulingIgnoredDuringExecution"];
+    push_to_optional_array(preferred, json!({"weight": 100, field: term}));
+}
+
+pub(super) fn template_for_members_and_seeds(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
     let version = POD_TEMPLATE_RENDERER_VERSION.to_string();
     let rendering = (POD_TEMPLATE_CODE_VERSION_ANNOTATION.to_owned(), version);
@@ -151,6 +177,7 @@ pub(super) fn add_linux_node_selector(selector: &mut Value) {
 }
 
 const OS_LABEL: &str = "kubernetes.io/os";
+pub(super) const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
 fn pod_template_with_annotations(
     desired: &Desired,
@@ -236,7 +263,7 @@ fn default_anti_affinity(desired: &Desired) -> Value {
     json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
         "weight": 100,
         "podAffinityTerm": {
-            "topologyKey": "kubernetes.io/hostname",
+            "topologyKey": HOSTNAME_LABEL,
             "labelSelector": {"matchLabels": desired.identity.labels()},
         },
     }]}})
@@ -407,6 +434,13 @@ pub(super) fn push_to_array(list: &mut Value, item: Value) {
     }
 }
 
+pub(super) fn push_to_optional_array(list: &mut Value, item: Value) {
+    if list.is_null() {
+        *list = json!([]);
+    }
+    push_to_array(list, item);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -429,11 +463,11 @@ mod tests {
         let desired = with_pod_template(json!({"affinity": affinity}));
         let mut expected = default_anti_affinity(&desired);
         expected["nodeAffinity"] = nodes;
-        assert_eq!(member_pod_template(&desired)["spec"]["affinity"], expected);
+        assert_eq!(template_for_members_and_seeds(&desired)["spec"]["affinity"], expected);
         assert_eq!(pod_spec(&desired)["affinity"], affinity, "the hash covers this");
         let disabled = json!({"podAntiAffinity": {}});
         let desired = with_pod_template(json!({"affinity": disabled}));
-        assert_eq!(member_pod_template(&desired)["spec"]["affinity"], disabled);
+        assert_eq!(template_for_members_and_seeds(&desired)["spec"]["affinity"], disabled);
     }
 
     #[test]

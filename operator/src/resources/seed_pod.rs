@@ -4,16 +4,21 @@
 //! The seed pod runs etcd once with `initial-cluster-state: new`, cut off from clients and peers. The member itself
 //! always starts with `existing`. So a member that later loses its data cannot bootstrap a second cluster.
 //!
-//! A seed pod is scheduled like a member, because the member's volume is provisioned where the seed pod runs.
+//! A seed pod is scheduled like a member, because the member's volume is provisioned where the seed pod runs. It stays
+//! until its member is scheduled, and attracts that member to its node.
 //!
 //! `etcdutl` cannot replace etcd here. Some images lack it. It also exits when done, and anti-affinity ignores finished
 //! pods, so the volumes could end up on one node.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::{
-    annotation_patch, backup::agent_template::never_passing_readiness_gates, member_config,
-    metadata_with_velero_exclude_label, pod,
+    VELERO_EXCLUDE_LABEL, annotation_patch,
+    backup::agent_template::never_passing_readiness_gates,
+    member_config, metadata_with_velero_exclude_label,
+    pod::{self, HOSTNAME_LABEL, MEMBER_OF_LABEL, POD_INDEX_LABEL, SEED_OF_LABEL},
 };
 use crate::{
     api::mounts::CONFIG_VOLUME,
@@ -26,10 +31,10 @@ use crate::{
 /// The PVC annotation that records `spec.size` and the pod template hash at the time the PVC was created.
 pub(crate) const SPEC_AT_PVC_CREATION_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
-/// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`.
+/// The PVC annotation that makes a cluster bootstrap with fewer members than `spec.size` ([`InitialMemberLimit`]).
 ///
-/// Its value is `MEMBER_COUNT/HASH`, where `HASH` is [`cluster_size_with_template_hash`]. Editing the size or the pod template
-/// changes the hash, which cancels the limit.
+/// Its value is `MEMBER_COUNT/HASH[/NODE...]`, where `HASH` is [`cluster_size_with_template_hash`]. Editing the size or
+/// the pod template changes the hash, which cancels the limit.
 pub(crate) const INITIAL_MEMBER_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The annotation on a seed pod (which initializes a member's volume) that records the etcd cluster ID and PVC UID.
@@ -59,13 +64,30 @@ pub(crate) fn cluster_size_with_template_hash(desired: &Desired) -> String {
     format!("{}-{}", desired.size, desired.template_hash)
 }
 
-pub(crate) fn patch_to_limit_initial_size(
-    desired: &Desired,
-    uid: &str,
-    resource_version: &str,
-    members: u32,
-) -> Value {
-    let limit = format!("{members}/{}", cluster_size_with_template_hash(desired));
+/// The decision to bootstrap with fewer members. The PVCs that belong to the smaller cluster carry it as an annotation.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct InitialMemberLimit {
+    pub(crate) members: u32,
+    /// The nodes on which seed pods were scheduled but none finished.
+    pub(crate) slow_nodes: BTreeSet<String>,
+}
+
+impl InitialMemberLimit {
+    /// Parses an [`INITIAL_MEMBER_LIMIT_ANNOTATION`]. Returns `None` if it is invalid, or was set for another spec.
+    pub(crate) fn parse(desired: &Desired, annotation: &str) -> Option<Self> {
+        let mut parts = annotation.split('/');
+        let members = parts.next()?.parse().ok().filter(|it| (1..desired.size).contains(it))?;
+        (parts.next()? == cluster_size_with_template_hash(desired))
+            .then(|| Self { members, slow_nodes: parts.map(str::to_owned).collect() })
+    }
+
+    pub(crate) fn to_annotation(&self, desired: &Desired) -> String {
+        let head = [self.members.to_string(), cluster_size_with_template_hash(desired)];
+        head.into_iter().chain(self.slow_nodes.iter().cloned()).collect::<Vec<_>>().join("/")
+    }
+}
+
+pub(crate) fn patch_to_limit_initial_size(uid: &str, resource_version: &str, limit: &str) -> Value {
     annotation_patch(uid, resource_version, json!({INITIAL_MEMBER_LIMIT_ANNOTATION: limit}))
 }
 
@@ -75,34 +97,32 @@ pub struct InitialCluster {
     pub members: u32,
     /// etcd's `initial-cluster-token`, from which it derives all IDs.
     token: String,
+    pub(crate) limit: Option<InitialMemberLimit>,
 }
 
 impl InitialCluster {
     /// Computes the member count and `initial-cluster-token` for an attempt to bootstrap the cluster.
     ///
     /// `initial_specs` holds each PVC's [`SPEC_AT_PVC_CREATION_ANNOTATION`], which identifies the spec that the PVC was created
-    /// for. `limit` is a PVC's [`INITIAL_MEMBER_LIMIT_ANNOTATION`], which can lower the member count. A spec edit or a
-    /// lower member count changes the token, so that data from an earlier attempt is not reused.
+    /// for. A spec edit or a `limit` changes the token, so that data from an earlier attempt is not reused.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut initial_specs: impl Iterator<Item = Option<&'a str>>,
-        limit: Option<&str>,
+        limit: Option<InitialMemberLimit>,
     ) -> Self {
         let (uid, spec) = (&desired.identity.uid, cluster_size_with_template_hash(desired));
-        let limit = limit.and_then(|it| it.split_once('/')).filter(|(_, of)| *of == spec);
-        let limit = limit.and_then(|(members, _)| members.parse().ok());
-        let members = limit.filter(|it| (1..desired.size).contains(it)).unwrap_or(desired.size);
+        let members = limit.as_ref().map_or(desired.size, |it| it.members);
         let is_first = members == desired.size && initial_specs.all(|it| it == Some(&spec));
         // A spec edit or a limit changes the token, and with it the member IDs and data directory names. So the
         // directories of an earlier attempt are not reused. They may be incomplete, or have another member list or etcd
         // version.
         let token = if is_first { uid.clone() } else { format!("{uid}-{members}-{spec}") };
-        Self { members, token }
+        Self { members, token, limit }
     }
 
     /// Returns the initial membership of a new EtcdCluster that is restored from a backup.
     pub(crate) fn for_restore_from_backup(identity: &ClusterIdentity, backup: &str) -> Self {
-        Self { members: 1, token: identity.cluster_token_for_restore(backup, None) }
+        Self { members: 1, token: identity.cluster_token_for_restore(backup, None), limit: None }
     }
 
     pub(crate) fn member_id(&self, identity: &ClusterIdentity, ordinal: u32) -> u64 {
@@ -113,13 +133,10 @@ impl InitialCluster {
         compute_etcd_cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
     }
 
-    /// Returns `CLUSTER_ID/PVC_UID`, the expected value of [`SEED_CLUSTER_AND_PVC_ID_ANNOTATION`] on the pod that initializes a
+    /// Returns `CLUSTER_ID/PVC_UID`, the expected value of the `seed-inputs` annotation on the pod that initializes a
     /// member's volume (the seed pod). A seed pod with a different value is outdated.
-    pub(crate) fn cluster_id_and_pvc_uid_annotation(
-        &self,
-        desired: &Desired,
-        claim_uid: &str,
-    ) -> String {
+    #[must_use]
+    pub fn cluster_id_and_pvc_uid_annotation(&self, desired: &Desired, claim_uid: &str) -> String {
         format!("{:x}/{claim_uid}", self.cluster_id(&desired.identity))
     }
 }
@@ -131,7 +148,28 @@ pub(crate) fn render_seed_pod(
     claim_uid: &str,
 ) -> Value {
     let identity = &desired.identity;
-    let mut template = pod::member_pod_template(desired);
+    let mut template = pod::template_for_members_and_seeds(desired);
+    let mut metadata = seed_pod_metadata(desired, ordinal, &template);
+    metadata["annotations"][SEED_CLUSTER_AND_PVC_ID_ANNOTATION] =
+        json!(cluster.cluster_id_and_pvc_uid_annotation(desired, claim_uid));
+    metadata["annotations"][SEED_MEMBER_ID_ANNOTATION] =
+        json!(format!("{:x}", cluster.member_id(identity, ordinal)));
+    let mut spec = template["spec"].take();
+    spec["restartPolicy"] = json!("Never");
+    spec["hostname"] = json!(identity.member_name(ordinal));
+    spec["subdomain"] = json!(identity.peer_service_name());
+    // The pod has the members' labels, so Services would select it.
+    spec["readinessGates"] = never_passing_readiness_gates();
+    attract_member(&mut spec["affinity"], identity, ordinal);
+    avoid_slow_nodes(&mut spec["affinity"], cluster);
+    add_volumes(&mut spec, identity, ordinal);
+    let arguments = seed_etcd_arguments(identity, cluster, ordinal);
+    isolate_etcd_container_of_seed_pod(&mut spec["containers"][0], arguments);
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+}
+
+fn seed_pod_metadata(desired: &Desired, ordinal: u32, template: &Value) -> Value {
+    let identity = &desired.identity;
     let mut metadata =
         metadata_with_velero_exclude_label(desired, &seed_pod_name(identity, ordinal));
     for field in ["labels", "annotations"] {
@@ -139,23 +177,57 @@ pub(crate) fn render_seed_pod(
             metadata[field][key] = value.clone();
         }
     }
-    metadata["annotations"][SEED_CLUSTER_AND_PVC_ID_ANNOTATION] =
-        json!(cluster.cluster_id_and_pvc_uid_annotation(desired, claim_uid));
-    metadata["annotations"][SEED_MEMBER_ID_ANNOTATION] =
-        json!(format!("{:x}", cluster.member_id(identity, ordinal)));
+    metadata["labels"][SEED_OF_LABEL] = json!(identity.uid);
     // The user's init containers may read these, as well as the host name.
-    metadata["labels"]["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());
+    metadata["labels"][POD_INDEX_LABEL] = json!(ordinal.to_string());
     metadata["labels"]["statefulset.kubernetes.io/pod-name"] = json!(identity.member_name(ordinal));
-    let mut spec = template["spec"].take();
-    spec["restartPolicy"] = json!("Never");
-    spec["hostname"] = json!(identity.member_name(ordinal));
-    spec["subdomain"] = json!(identity.peer_service_name());
-    // The pod has the members' labels, so Services would select it.
-    spec["readinessGates"] = never_passing_readiness_gates();
-    add_volumes(&mut spec, identity, ordinal);
-    let arguments = seed_etcd_arguments(identity, cluster, ordinal);
-    isolate_etcd_container_of_seed_pod(&mut spec["containers"][0], arguments);
-    json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    metadata
+}
+
+/// Returns the patch that removes the members' labels from a seed pod, so that their anti-affinity, spread constraints
+/// and Services ignore it. The pod keeps the labels that the members' affinity and the operator's watch select.
+pub(crate) fn patch_to_remove_member_labels(desired: &Desired, ordinal: u32, uid: &str) -> Value {
+    let metadata =
+        seed_pod_metadata(desired, ordinal, &pod::template_for_members_and_seeds(desired));
+    let kept =
+        [SEED_OF_LABEL, POD_INDEX_LABEL, "app.kubernetes.io/managed-by", VELERO_EXCLUDE_LABEL];
+    let keys = metadata["labels"].as_object().into_iter().flat_map(|it| it.keys());
+    let removed: Value =
+        keys.filter(|it| !kept.contains(&it.as_str())).map(|it| (it, Value::Null)).collect();
+    json!({"metadata": {"uid": uid, "labels": removed}})
+}
+
+/// Makes a seed pod's `affinity` attract its member, and repel none of the cluster's members.
+///
+/// The scheduler also applies the terms of running pods to a new pod. So the seed pod's copy of the anti-affinity would
+/// cancel the member's preference for this node or, if it is required, forbid the node. In the same way, the affinity
+/// term added here selects the right member on Kubernetes 1.29 and 1.30, which ignore the members' `matchLabelKeys`.
+fn attract_member(affinity: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
+    let no_member = json!({"key": MEMBER_OF_LABEL, "operator": "NotIn", "values": [identity.uid]});
+    let lists =
+        affinity["podAntiAffinity"].as_object_mut().into_iter().flat_map(|it| it.values_mut());
+    for term in lists.filter_map(Value::as_array_mut).flatten() {
+        let is_preferred = term["podAffinityTerm"].is_object();
+        let path = if is_preferred { "/podAffinityTerm/labelSelector" } else { "/labelSelector" };
+        if let Some(selector) = term.pointer_mut(path).filter(|it| it.is_object()) {
+            pod::push_to_optional_array(&mut selector["matchExpressions"], no_member.clone());
+        }
+    }
+    let labels = json!({MEMBER_OF_LABEL: identity.uid, POD_INDEX_LABEL: ordinal.to_string()});
+    let member = json!({"topologyKey": HOSTNAME_LABEL, "labelSelector": {"matchLabels": labels}});
+    pod::add_preference(&mut affinity["podAffinity"], "podAffinityTerm", member);
+}
+
+/// Steers a seed pod away from the nodes that held up an earlier attempt. This is only a preference, because such a
+/// node may have recovered, and may be the only one that fits.
+fn avoid_slow_nodes(affinity: &mut Value, cluster: &InitialCluster) {
+    // A requirement on a field takes only one value.
+    let avoid = |node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node]});
+    let fields: Vec<_> = cluster.limit.iter().flat_map(|it| &it.slow_nodes).map(avoid).collect();
+    if !fields.is_empty() {
+        let term = json!({"matchFields": fields});
+        pod::add_preference(&mut affinity["nodeAffinity"], "preference", term);
+    }
 }
 
 /// Adds the member's PVC to the pod `spec`. The members' ConfigMap, which does not exist yet, stays as an optional
@@ -186,7 +258,7 @@ fn isolate_etcd_container_of_seed_pod(etcd: &mut Value, arguments: Vec<String>) 
     // A lifecycle hook may wait for a member that serves. etcd ignores ETCD_* variables only when it reads a
     // configuration file.
     if let Some(fields) = etcd.as_object_mut() {
-        for field in ["startupProbe", "livenessProbe", "lifecycle", "envFrom"] {
+        for field in ["startupProbe", "lifecycle", "envFrom"] {
             fields.remove(field);
         }
     }
@@ -204,6 +276,9 @@ fn isolate_etcd_container_of_seed_pod(etcd: &mut Value, arguments: Vec<String>) 
         "periodSeconds": 1,
         "timeoutSeconds": 2,
     });
+    // Only for admission policies that require the probe. The members' probe would kill etcd for not serving.
+    etcd["livenessProbe"] =
+        json!({"httpGet": etcd["readinessProbe"]["httpGet"], "initialDelaySeconds": 3600});
 }
 
 fn seed_etcd_arguments(
@@ -223,7 +298,8 @@ fn seed_etcd_arguments(
         format!("--listen-client-urls={LOOPBACK_ONLY_LISTEN_URL}"),
         format!("--listen-peer-urls={LOOPBACK_ONLY_LISTEN_URL}"),
         format!("--listen-metrics-urls=http://0.0.0.0:{METRICS_PORT}"),
-        // The longest timeout that etcd accepts, so that the seed of a single member does not elect itself.
+        // The longest timeout that etcd accepts, to postpone elections. A single member still elects itself within a
+        // minute, because etcd always advances its ticks. That is harmless: no client can reach it.
         "--election-timeout=50000".to_owned(),
         "--heartbeat-interval=5000".to_owned(),
         "--initial-election-tick-advance=false".to_owned(),
@@ -233,6 +309,83 @@ fn seed_etcd_arguments(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::validate::validate;
+
+    const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+    const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+
+    fn with_affinity(affinity: &Value) -> Desired {
+        let cluster = json!({
+            "metadata": {"name": "demo", "namespace": "n", "uid": "u-1"},
+            "spec": {"size": 3, "podTemplate": {"affinity": affinity, "metadata": {"labels": {"a": "b"}}}},
+        });
+        let cluster = serde_json::from_value(cluster).expect("a cluster");
+        validate(&cluster, "cluster.local").expect("a valid spec")
+    }
+
+    /// Renders the seed pod and the member with ordinal 1.
+    fn seed_and_member(affinity: &Value, limit: Option<InitialMemberLimit>) -> (Value, Value) {
+        let desired = with_affinity(affinity);
+        let first = InitialCluster::new(&desired, std::iter::empty(), limit);
+        let mut member = pod::member_pod_template(&desired);
+        member["metadata"]["labels"][POD_INDEX_LABEL] = json!("1");
+        (render_seed_pod(&desired, &first, 1, "pvc"), member)
+    }
+
+    /// Evaluates a pod affinity term whose expressions are all `NotIn`.
+    fn selects(term: &Value, pod: &Value) -> bool {
+        let (selector, labels) = (&term["labelSelector"], &pod["metadata"]["labels"]);
+        let mut equal = selector["matchLabels"].as_object().into_iter().flatten();
+        let mut not_in = selector["matchExpressions"].as_array().into_iter().flatten();
+        equal.all(|(key, value)| labels[key] == *value)
+            && not_in.all(|it| labels[it["key"].as_str().expect("a key")] != it["values"][0])
+    }
+
+    #[test]
+    fn a_member_and_its_seed_pod_attract_and_do_not_repel_each_other() {
+        let labels = json!({"app.kubernetes.io/instance": "demo"});
+        let term = json!({"topologyKey": "zone", "labelSelector": {"matchLabels": labels}});
+        let own = json!({"weight": 1, "podAffinityTerm": term});
+        let affinity = json!({
+            "podAffinity": {PREFERRED: [own]},
+            "podAntiAffinity": {REQUIRED: [term], PREFERRED: [own]},
+        });
+        let (seed, member) = seed_and_member(&affinity, None);
+        let mut released = seed.clone();
+        let patch = patch_to_remove_member_labels(&with_affinity(&affinity), 1, "uid");
+        let labels = released["metadata"]["labels"].as_object_mut().expect("labels");
+        labels.retain(|key, _| patch["metadata"]["labels"].get(key).is_none());
+        assert_eq!(labels.len(), 4, "{labels:?}");
+        for (pod, other) in [(&seed, &member), (&member, &released)] {
+            let affinity = &pod["spec"]["affinity"];
+            let (near, apart) = (&affinity["podAffinity"][PREFERRED], &affinity["podAntiAffinity"]);
+            assert_eq!(near[0], own);
+            assert!(selects(&near[1]["podAffinityTerm"], other));
+            assert!(!selects(&near[1]["podAffinityTerm"], pod));
+            for term in [&apart[REQUIRED][0], &apart[PREFERRED][0]["podAffinityTerm"]] {
+                assert!(selects(term, pod) && !selects(term, other), "{term}");
+            }
+        }
+        let term = &member["spec"]["affinity"]["podAffinity"][PREFERRED][1]["podAffinityTerm"];
+        assert_eq!(term["matchLabelKeys"], json!([POD_INDEX_LABEL]));
+    }
+
+    #[test]
+    fn a_seed_pod_of_a_smaller_cluster_avoids_the_slow_nodes() {
+        let limit = InitialMemberLimit { members: 2, slow_nodes: ["slow".to_owned()].into() };
+        let (seed, _) = seed_and_member(&json!({}), Some(limit));
+        let avoided = json!([{"key": "metadata.name", "operator": "NotIn", "values": ["slow"]}]);
+        let preferred = &seed["spec"]["affinity"]["nodeAffinity"][PREFERRED];
+        assert_eq!(preferred[0]["preference"]["matchFields"], avoided);
+    }
+
+    #[test]
+    fn a_seed_pod_has_the_probes_that_policies_require() {
+        let (seed, _) = seed_and_member(&json!({}), None);
+        for probe in ["readinessProbe", "livenessProbe"] {
+            assert_eq!(seed["spec"]["containers"][0][probe]["httpGet"]["path"], "/metrics");
+        }
+    }
 
     #[test]
     fn a_seed_pod_refers_to_the_members_config_map_without_mounting_it() {

@@ -3,23 +3,31 @@
 //! 1. The operator creates the PVCs.
 //! 2. A seed pod creates the data directory on each volume (`resources/seed_pod.rs`).
 //! 3. The status records the cluster ID and the members. From then on no seed pod is created again.
-//! 4. The operator deletes the seed pods and starts the members, like those of a cluster that was scaled to zero.
+//! 4. The operator starts the members, like those of a cluster that was scaled to zero. It deletes each seed pod once
+//!    the member is scheduled.
 //!
 //! The status records the members before any of them can accept a write. So a volume that disappears after step 3 is
-//! reported as data loss, even if the operator never saw the cluster serve requests.
+//! reported as data loss, even if the operator never saw the cluster serve requests. Before step 3, no volume holds
+//! user data, so the operator may replace the PVCs that it created.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     cluster::identity::ClusterIdentity,
-    observe::{ClaimView, DataDirSeedPodView, Observed},
+    observe::{ClaimView, DataDirSeedPodView, Observed, PodView},
     plan::{
         Plan, Waiting, membership::data_loss::is_volume_unmountable,
-        pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size, text::display_storage_class,
+        pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size,
     },
-    resources::seed_pod::{InitialCluster, seed_pod_name},
+    resources::{
+        seed_pod::{InitialCluster, InitialMemberLimit, seed_pod_name},
+        stateful_set::format_class_and_size,
+    },
     validate::Desired,
 };
 
@@ -45,7 +53,14 @@ pub enum EmptyClusterBootstrapStep {
     /// Annotate a seed pod, so that the kubelet retries mounting its volume.
     Resync { ordinal: u32 },
     /// Restart the bootstrap with only this many initial members. The remaining members join later, as learners.
-    Limit { members: u32 },
+    ///
+    /// The PVCs with the ordinals `kept` get the limit as `annotation`. The other PVCs are then deleted.
+    Limit { members: u32, annotation: String, kept: Vec<u32> },
+    /// Delete PVCs that the operator created for this bootstrap, and that no longer suit it.
+    DeleteClaims { ordinals: Vec<u32> },
+    /// Remove the members' labels from seed pods, so that the members can be scheduled beside them. `pods` holds their
+    /// UIDs by ordinal.
+    Release { pods: BTreeMap<u32, String> },
     /// Record the cluster ID and the initial members in the status. `volumes` holds PVC UIDs by ordinal.
     Record { cluster: InitialCluster, volumes: BTreeMap<u32, String> },
     /// Delete seed pods. `pods` holds their UIDs by ordinal.
@@ -55,10 +70,9 @@ pub enum EmptyClusterBootstrapStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SeedPodDeletionMode {
     Graceful,
-    /// Delete with a grace period, and remove the seed pods' labels. With those labels, pod anti-affinity would keep
-    /// member pods off a node until its seed pod has terminated.
+    /// Delete with a grace period, after the status has recorded the members.
     ForMembers,
-    /// Delete without a grace period, because the node is unreachable.
+    /// Delete without a grace period, because the node is unreachable or the kubelet is already stopping the pod.
     Forced,
 }
 
@@ -83,10 +97,19 @@ impl EmptyClusterBootstrapStep {
                  initializes",
                 describe_pod(*ordinal)
             ),
-            Self::Limit { members } => format!(
+            Self::Limit { members, .. } => format!(
                 "start the cluster at size {members} and add the other members later, because \
                  their volumes were not initialized in time"
             ),
+            Self::DeleteClaims { ordinals } => {
+                format!(
+                    "delete {} of the new cluster's PVCs, which have no data yet",
+                    ordinals.len()
+                )
+            }
+            Self::Release { .. } => {
+                "remove the members' labels from the pods that initialized the volumes".to_owned()
+            }
             Self::Record { .. } => {
                 "record the cluster ID and the initial members in the status".to_owned()
             }
@@ -110,7 +133,8 @@ pub(in crate::plan) fn plan_next_bootstrap_step(
     now: Timestamp,
 ) -> Plan {
     let annotations = observed.claims.values().map(|claim| claim.first_seed.as_deref());
-    let limit = observed.claims.get(&0).and_then(|claim| claim.seed_limit.as_deref());
+    // Each new limit is lower than the last, so the PVCs are replaced only a few times.
+    let limit = observed.claims.values().filter_map(|it| limit_on_pvc(desired, it)).min();
     let cluster = InitialCluster::new(desired, annotations, limit);
     let first = InitialDataDirectoryPlanner { desired, observed, cluster, now };
     let (wanted, seeded) = (first.cluster.members, first.seed_pods_with_data().count());
@@ -123,24 +147,65 @@ pub(in crate::plan) fn plan_next_bootstrap_step(
     Plan { seeding: first.next_step(), ..Plan::wait(waiting) }
 }
 
+fn limit_on_pvc(desired: &Desired, claim: &ClaimView) -> Option<InitialMemberLimit> {
+    InitialMemberLimit::parse(desired, claim.seed_limit.as_deref()?)
+}
+
+/// Plans the next step in deleting the seed pods, once the bootstrap is recorded or abandoned.
 pub(in crate::plan) fn delete_all_seed_pods(
     observed: &Observed,
 ) -> Option<EmptyClusterBootstrapStep> {
     let seeds = observed.seeds.iter();
-    if observed.status.cluster_id.is_some() {
-        return plan_seed_pod_deletion(seeds, SeedPodDeletionMode::ForMembers);
+    let running = seeds.clone().filter(|(_, it)| !it.pod.terminating);
+    // etcd exits with an error at SIGTERM, and kubectl would show `Error` until the kubelet has cleaned up.
+    let stopping = seeds.clone().filter(|(_, it)| it.is_stopping);
+    let removal = || plan_seed_pod_deletion(stopping, SeedPodDeletionMode::Forced);
+    if observed.status.cluster_id.is_none() {
+        return plan_seed_pod_deletion(running, SeedPodDeletionMode::Graceful).or_else(removal);
     }
-    plan_seed_pod_deletion(
-        seeds.filter(|(_, it)| !it.pod.terminating),
-        SeedPodDeletionMode::Graceful,
-    )
+    let pods = uids_by_ordinal(seeds.filter(|(_, it)| has_member_labels(it)));
+    if observed.stateful_set.is_none() && !pods.is_empty() {
+        return Some(EmptyClusterBootstrapStep::Release { pods });
+    }
+    let done = running.filter(|(ordinal, it)| !is_waiting_for_member(observed, **ordinal, it));
+    plan_seed_pod_deletion(done, SeedPodDeletionMode::ForMembers).or_else(removal)
+}
+
+fn has_member_labels(seed: &DataDirSeedPodView) -> bool {
+    seed.pod.serving_label.is_some()
+}
+
+/// Whether a seed pod stays to attract its member to the node where the volume is attached. It goes as soon as the
+/// member's pod is rejected or unschedulable, because it may hold the quota, memory or host port that the member needs.
+fn is_waiting_for_member(observed: &Observed, ordinal: u32, seed: &DataDirSeedPodView) -> bool {
+    let is_member_on_its_way = match observed.pods.get(&ordinal) {
+        Some(pod) => is_new_to_scheduler(pod),
+        None => !observed.stateful_set.as_ref().is_some_and(|it| it.up_to_date),
+    };
+    is_member_on_its_way
+        && !has_member_labels(seed)
+        && seed.failure.is_none()
+        && observed.refused_pods.is_empty()
+        && observed.restore.is_none()
+        && observed.claims.get(&ordinal).is_some_and(|it| !it.terminating)
+}
+
+/// Whether the scheduler has neither placed the pod nor found it unschedulable.
+fn is_new_to_scheduler(pod: &PodView) -> bool {
+    pod.node.is_none() && pod.trouble.is_none()
+}
+
+fn uids_by_ordinal<'a>(
+    seeds: impl Iterator<Item = (&'a u32, &'a DataDirSeedPodView)>,
+) -> BTreeMap<u32, String> {
+    seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect()
 }
 
 fn plan_seed_pod_deletion<'a>(
     seeds: impl Iterator<Item = (&'a u32, &'a DataDirSeedPodView)>,
     mode: SeedPodDeletionMode,
 ) -> Option<EmptyClusterBootstrapStep> {
-    let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
+    let pods = uids_by_ordinal(seeds);
     (!pods.is_empty()).then_some(EmptyClusterBootstrapStep::Delete { pods, how: mode })
 }
 
@@ -153,14 +218,13 @@ struct InitialDataDirectoryPlanner<'a> {
 
 impl InitialDataDirectoryPlanner<'_> {
     fn next_step(&self) -> Option<EmptyClusterBootstrapStep> {
-        let seeds = self.observed.seeds.iter();
-        let useless =
-            seeds.clone().filter(|(ordinal, seed)| self.should_delete_seed_pod(**ordinal, seed));
         let is_overdue = |by| self.now.duration_since(by) >= SEED_POD_TERMINATION_TIMEOUT;
-        let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
+        let seeds = self.observed.seeds.iter();
+        let stuck = seeds.filter(|(_, it)| it.is_stopping || it.gone_by.is_some_and(is_overdue));
         self.plan_recording_initial_members()
             .or_else(|| self.plan_bootstrap_with_fewer_members())
-            .or_else(|| plan_seed_pod_deletion(useless, SeedPodDeletionMode::Graceful))
+            .or_else(|| self.plan_deleting_useless_seed_pods())
+            .or_else(|| self.plan_deleting_unsuitable_pvcs())
             .or_else(|| plan_seed_pod_deletion(stuck, SeedPodDeletionMode::Forced))
             .or_else(|| self.plan_resync_of_stuck_seed_pod())
             .or_else(|| self.plan_creating_missing_seed_pods())
@@ -180,18 +244,73 @@ impl InitialDataDirectoryPlanner<'_> {
     ///
     /// The other members are added after the bootstrap. Starting their pods now is unsafe, because those pods could
     /// occupy the only nodes that can mount the initialized volumes.
+    ///
+    /// The smaller cluster has the lowest ordinals. If one of those is late, it gets a new PVC, and takes the place of
+    /// an initialized volume with a higher ordinal. That discards a good volume, so it has the longer timeout.
     fn plan_bootstrap_with_fewer_members(&self) -> Option<EmptyClusterBootstrapStep> {
         let seeded: BTreeMap<u32, &DataDirSeedPodView> = self.seed_pods_with_data().collect();
-        let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
-        let is_starting = unseeded.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
-        let timeout =
-            if is_starting { SEED_POD_COMPLETION_TIMEOUT } else { STUCK_SEED_POD_TIMEOUT };
+        let members = u32::try_from(seeded.len()).ok()?;
+        let kept: Vec<u32> = seeded.keys().copied().filter(|it| *it < members).collect();
+        let needs_new_pvcs = kept.len() < seeded.len();
+        let unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
+        let unseeded = unseeded.map(|(_, seed)| seed);
+        let is_starting = unseeded.clone().any(|it| it.pod.node.is_some() && it.failure.is_none());
+        let timeout = match is_starting || needs_new_pvcs {
+            true => SEED_POD_COMPLETION_TIMEOUT,
+            false => STUCK_SEED_POD_TIMEOUT,
+        };
         let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
         let is_majority = seeded.len() >= quorum_size(usize::try_from(self.desired.size).ok()?);
-        let members = u32::try_from(seeded.len()).ok()?;
-        let can_be_recorded = self.non_terminating_pvc(0).is_some();
-        (is_majority && can_be_recorded && self.now.duration_since(latest) >= timeout)
-            .then_some(EmptyClusterBootstrapStep::Limit { members })
+        let is_possible =
+            !needs_new_pvcs || self.observed.claims.values().all(|it| self.can_delete_pvc(it));
+        if !is_majority || !is_possible || self.now.duration_since(latest) < timeout {
+            return None;
+        }
+        let earlier = self.cluster.limit.iter().flat_map(|it| it.slow_nodes.clone());
+        let mut slow_nodes: BTreeSet<String> =
+            unseeded.filter_map(|it| it.pod.node.clone()).chain(earlier).collect();
+        slow_nodes.retain(|node| seeded.values().all(|it| it.pod.node.as_ref() != Some(node)));
+        let annotation = InitialMemberLimit { members, slow_nodes }.to_annotation(self.desired);
+        Some(EmptyClusterBootstrapStep::Limit { members, annotation, kept })
+    }
+
+    /// Deletes outdated and failed seed pods. Unschedulable seed pods that have no volume yet go with them, or they
+    /// would take the vacated nodes, to which other volumes are pinned.
+    fn plan_deleting_useless_seed_pods(&self) -> Option<EmptyClusterBootstrapStep> {
+        let seeds = self.observed.seeds.iter().filter(|(_, seed)| !seed.pod.terminating);
+        let vacates_node = seeds
+            .clone()
+            .any(|(it, seed)| self.has_volume(*it) && self.should_delete_seed_pod(*it, seed));
+        let useless = seeds.filter(|(it, seed)| {
+            let is_unschedulable = seed.pod.node.is_none() && seed.pod.trouble.is_some();
+            self.should_delete_seed_pod(**it, seed)
+                || vacates_node && is_unschedulable && !self.has_volume(**it)
+        });
+        plan_seed_pod_deletion(useless, SeedPodDeletionMode::Graceful)
+    }
+
+    /// Deletes the PVCs that a smaller cluster does not keep, and those that were never bound and whose StorageClass or
+    /// size the user has since corrected.
+    fn plan_deleting_unsuitable_pvcs(&self) -> Option<EmptyClusterBootstrapStep> {
+        let Desired { storage_class, storage_size, .. } = self.desired;
+        let request = format_class_and_size(storage_class.as_deref(), storage_size);
+        let unsuitable = self.observed.claims.iter().filter(|(_, claim)| {
+            // Compares with the original request, because admission may change every new PVC in the same way.
+            let is_corrected = claim.created_for.as_ref().is_some_and(|it| *it != request);
+            let is_unsuitable = limit_on_pvc(self.desired, claim) != self.cluster.limit
+                || is_corrected && !claim.has_persistent_volume();
+            is_unsuitable && !claim.terminating && self.can_delete_pvc(claim)
+        });
+        let ordinals: Vec<u32> = unsuitable.map(|(ordinal, _)| *ordinal).collect();
+        (!ordinals.is_empty()).then_some(EmptyClusterBootstrapStep::DeleteClaims { ordinals })
+    }
+
+    /// Whether the operator created the PVC for this bootstrap, and nothing suggests that a member has used it.
+    fn can_delete_pvc(&self, claim: &ClaimView) -> bool {
+        let identity = &self.desired.identity;
+        let is_adopted = !identity.data_volume_name().ends_with(identity.short_uid());
+        let has_data = claim.data_of.is_some() || claim.restored.is_some();
+        claim.first_seed.is_some() && !is_adopted && !has_data
     }
 
     fn plan_resync_of_stuck_seed_pod(&self) -> Option<EmptyClusterBootstrapStep> {
@@ -204,8 +323,15 @@ impl InitialDataDirectoryPlanner<'_> {
 
     fn plan_creating_missing_seed_pods(&self) -> Option<EmptyClusterBootstrapStep> {
         let Observed { seeds, claims, .. } = self.observed;
+        // A seed pod without a volume chooses its node last. Otherwise it could take the node or zone to which another
+        // volume is pinned, or avoid a node whose seed pod is only terminating.
+        let is_unplaced = |it| seeds.get(&it).is_none_or(|seed| is_new_to_scheduler(&seed.pod));
+        let must_wait = seeds.values().any(|it| it.gone_by.is_some())
+            || (0..self.cluster.members).any(|it| self.has_volume(it) && is_unplaced(it));
+        let is_pvc_blocked =
+            |claim: &ClaimView| claim.terminating || must_wait && !claim.has_persistent_volume();
         let is_blocked =
-            |it: &u32| seeds.contains_key(it) || claims.get(it).is_some_and(|it| it.terminating);
+            |it: &u32| seeds.contains_key(it) || claims.get(it).is_some_and(is_pvc_blocked);
         let ordinals: Vec<u32> = (0..self.cluster.members).filter(|it| !is_blocked(it)).collect();
         (!ordinals.is_empty())
             .then(|| EmptyClusterBootstrapStep::Create { cluster: self.cluster.clone(), ordinals })
@@ -224,6 +350,10 @@ impl InitialDataDirectoryPlanner<'_> {
         claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
     }
 
+    fn has_volume(&self, ordinal: u32) -> bool {
+        self.non_terminating_pvc(ordinal).is_some_and(ClaimView::has_persistent_volume)
+    }
+
     fn is_seed_pod_up_to_date(&self, ordinal: u32, seed: &DataDirSeedPodView) -> bool {
         let claim = self.non_terminating_pvc(ordinal);
         let inputs =
@@ -235,7 +365,7 @@ impl InitialDataDirectoryPlanner<'_> {
         let is_outdated = seed.inputs.is_some() && !self.is_seed_pod_up_to_date(ordinal, seed);
         let has_failed =
             seed.failure.is_some() && self.has_seed_pod_retry_delay_passed(ordinal, seed);
-        (is_outdated || has_failed) && !seed.pod.terminating
+        is_outdated || has_failed
     }
 
     /// Whether a failed seed pod has waited long enough to be retried. The longer the bootstrap has already taken, the
@@ -270,35 +400,18 @@ impl InitialDataDirectoryPlanner<'_> {
         if pod.terminating {
             return Some(format!("Pod {name} is being deleted"));
         }
-        let (why, desired_class) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
-        Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
-            Some(class) if may_be_wrong_storage_class(class, desired_class, why) => format!(
-                "PVC {claim_name} is not bound and has the StorageClass {class}, but the spec \
-                 asks for {}. If {class} is wrong, delete the PVC. Pod {name} reports \"{why}\"",
-                display_storage_class(desired_class.unwrap_or_default()),
-                class = display_storage_class(class)
-            ),
-            _ if claim.bound && is_volume_unmountable(pod, Some(claim)) => format!(
+        let why = pod.trouble.as_ref()?;
+        if claim.bound && is_volume_unmountable(pod, Some(claim)) {
+            return Some(format!(
                 "No node can mount the volume of PVC {claim_name}. Pod {name} reports \"{why}\". If \
                  the volume or its node will not come back, run `kubectl delete pvc {claim_name} \
                  -n {}`, and the operator creates a new volume",
                 identity.namespace
-            ),
-            _ => describe_unbound_pvc(&claim_name, claim.class.as_deref(), why)
-                .unwrap_or_else(|| format!("Initialization is held up in pod {name}: {why}")),
-        })
+            ));
+        }
+        describe_unbound_pvc(&claim_name, claim.class.as_deref(), why)
+            .or_else(|| Some(format!("Initialization is held up in pod {name}: {why}")))
     }
-}
-
-/// Whether a wrong StorageClass may be why a pod is unschedulable. True if the PVC's class differs from the spec and
-/// the scheduler's message mentions a volume.
-fn may_be_wrong_storage_class(
-    pvc_class: &str,
-    desired_class: Option<&str>,
-    scheduler_message: &str,
-) -> bool {
-    desired_class.is_some_and(|it| it != pvc_class)
-        && scheduler_message.to_lowercase().contains("volume")
 }
 
 /// Returns advice on the PVC's StorageClass if the scheduler reports an unbound PVC in `pod_message`. The scheduler's
@@ -317,7 +430,7 @@ fn describe_unbound_pvc(claim: &str, class: Option<&str>, pod_message: &str) -> 
 
 #[cfg(test)]
 mod tests {
-    use super::{describe_unbound_pvc, may_be_wrong_storage_class};
+    use super::describe_unbound_pvc;
 
     #[test]
     fn an_unbound_pvc_is_reported_with_its_storage_class() {
@@ -327,8 +440,5 @@ mod tests {
         assert!(message(Some("fast")).starts_with(headline));
         assert!(message(None).contains("has no StorageClass"));
         assert_eq!(describe_unbound_pvc("data-0", Some("fast"), "Insufficient memory"), None);
-        assert!(may_be_wrong_storage_class("typo", Some("fast"), why));
-        assert!(!may_be_wrong_storage_class("typo", Some("fast"), "Insufficient memory"));
-        assert!(!may_be_wrong_storage_class("standard", None, why));
     }
 }
