@@ -105,15 +105,14 @@ pub(super) fn is_only_serving_pod(observed: &Observed, ordinal: u32) -> bool {
     serving.map(|(it, _)| *it).eq([ordinal])
 }
 
-/// Whether the client Service's selector must include the `etcd.etcd.io/serving` label. This is needed while a ready
-/// pod is being drained, so that the pod gets no traffic.
+/// Whether the client Service's selector must include the `etcd.etcd.io/serving` label. A drain needs it, and some
+/// admission policies reject a Service with the same selector as the headless one.
 ///
-/// False until all pods and the pod template have that label, because the selector would exclude unlabelled pods too.
+/// False while a pod or the pod template lacks that label, because the selector would exclude unlabelled pods too. A
+/// StatefulSet that has yet to be created will have it.
 pub(crate) fn must_service_select_by_serving_label(observed: &Observed) -> bool {
-    let pods = || observed.pods.values();
-    pod_template_has_serving_label(observed)
-        && pods().any(|pod| pod.serving_label == Some(false) && pod.is_served)
-        && pods().all(|pod| pod.serving_label.is_some() || pod.terminating)
+    observed.stateful_set.as_ref().is_none_or(|set| set.has_serving_label)
+        && observed.pods.values().all(|pod| pod.serving_label.is_some() || pod.terminating)
 }
 
 /// Returns the ordinals of the members beyond the desired size that still serve clients. The set is empty unless every
@@ -146,4 +145,24 @@ fn is_receiving_service_traffic(pod: &PodView) -> bool {
 
 fn is_serving_and_not_draining(pod: &PodView) -> bool {
     is_receiving_service_traffic(pod) && pod.serving_label != Some(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::StatefulSetView;
+
+    #[test]
+    fn the_service_selects_by_the_serving_label_unless_a_pod_could_lack_it() {
+        let selects = |has_serving_label, serving_label| {
+            must_service_select_by_serving_label(&Observed {
+                stateful_set: Some(StatefulSetView { has_serving_label, ..Default::default() }),
+                pods: [(0, PodView { serving_label, ..PodView::default() })].into(),
+                ..Observed::default()
+            })
+        };
+        assert!(must_service_select_by_serving_label(&Observed::default()), "a new cluster");
+        assert!(selects(true, Some(true)));
+        assert!(!selects(true, None) && !selects(false, Some(true)));
+    }
 }
