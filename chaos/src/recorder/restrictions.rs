@@ -5,6 +5,7 @@
 use operator::{
     api::{FENCED_ANNOTATION, PAUSED_ANNOTATION},
     cluster::identity::{MAINTENANCE_ANNOTATION, RESTART_ANNOTATION},
+    resources::pod::IN_CLIENT_SERVICE_LABEL,
 };
 use serde_json::Value;
 use simulator::{
@@ -56,7 +57,7 @@ pub(super) fn find_violated_restriction(
     };
     let annotations = &cluster["metadata"]["annotations"];
     if annotations.get(PAUSED_ANNOTATION).is_some() {
-        return (!is_pvc_retention_patch(api, cluster, call))
+        return (!is_pvc_retention_patch(api, cluster, call) && !is_undrain_patch(api, call))
             .then_some(DestructiveCallEffect::Disturbs(ClusterChangeRestriction::Paused));
     }
     // Without windows, only an approval allows maintenance.
@@ -80,6 +81,14 @@ fn is_pvc_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall)
     let claim = target.and_then(|it| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, it.name));
     cluster["spec"]["storage"]["retentionPolicy"] != "Delete"
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
+}
+
+/// Whether `call` appears to put a drained pod back into the client Service, which a pause requires. Any patch to a
+/// drained pod counts; the patch's content is not read.
+fn is_undrain_patch(api: &ApiServer, call: &OutgoingCall) -> bool {
+    let target = CallTarget::from_call(call).filter(|_| call.name == "PATCH pods");
+    let pod = target.and_then(|it| api.get(&PODS, NAMESPACE, it.name));
+    pod.is_some_and(|pod| pod["metadata"]["labels"][IN_CLIENT_SERVICE_LABEL] == "false")
 }
 
 /// Whether the object `target` belongs to `cluster`, judging by its name alone. For example, the pod `demo-0` and the

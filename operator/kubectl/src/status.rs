@@ -9,7 +9,7 @@ use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::Condi
 use kube::{ResourceExt, api::ListParams};
 use operator::{
     EtcdCluster,
-    api::{DEGRADED, EtcdClusterStatus, PROGRESSING, READY},
+    api::{BACKED_UP, DEGRADED, EtcdClusterStatus, PROGRESSING, READY},
     error::error_chain_to_string,
     explain::{Explanation, explain},
 };
@@ -35,12 +35,16 @@ pub fn problem_conditions(status: &EtcdClusterStatus) -> Vec<&Condition> {
     all.sort_by_key(order);
     for condition in all {
         let is_duplicate = found.iter().any(|it| it.message == condition.message);
-        // `Ready` only summarizes the other conditions.
-        if !is_duplicate && (found.is_empty() || condition.type_ != READY) {
+        // `Ready` only summarizes the other conditions of the members.
+        if !is_duplicate && (are_only_backups_affected(&found) || condition.type_ != READY) {
             found.push(condition);
         }
     }
     found
+}
+
+fn are_only_backups_affected(problems: &[&Condition]) -> bool {
+    problems.iter().all(|it| it.type_ == BACKED_UP)
 }
 
 fn needs_attention(condition: &Condition) -> bool {
@@ -85,7 +89,7 @@ pub async fn cluster_status(session: &Session, name: &str) -> PluginResult<Strin
         }
         text.push('\n');
     }
-    text += &describe_members(session, &cluster).await;
+    text += &describe_members(session, &cluster, &problems).await;
     if !problems.is_empty() {
         text += &fetch_and_format_warning_events(session, name).await;
     }
@@ -112,11 +116,11 @@ fn format_conditions(
     now: Timestamp,
 ) -> String {
     let mut text = String::new();
-    let paused = status.conditions.iter().find(|it| it.reason == "Paused" && it.status == "False");
-    if let Some(paused) = paused {
+    let progressing = status.conditions.iter().find(|it| it.type_ == PROGRESSING);
+    if let Some(paused) = progressing.filter(|it| it.reason == "Paused" && it.status == "False") {
         let _ = writeln!(text, "Paused\n  {}\n", paused.message);
     }
-    if problems.is_empty() {
+    if are_only_backups_affected(problems) {
         let health = status.conditions.iter().find(|it| it.type_ == DEGRADED);
         let health =
             health.map_or("the operator has not reconciled this cluster yet", |it| &it.message);
@@ -151,7 +155,11 @@ pub(crate) fn format_age(age: SignedDuration) -> String {
 }
 
 /// Describes the members by querying them with [`explain`]. If the query fails, shows the members from the status.
-async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
+async fn describe_members(
+    session: &Session,
+    cluster: &EtcdCluster,
+    problems: &[&Condition],
+) -> String {
     let name = cluster.name_any();
     let explained = explain(&session.backend, &session.domain, &session.namespace, &name).await;
     let why = match &explained {
@@ -159,7 +167,13 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
         Err(failure) => Some(error_chain_to_string(failure)),
     };
     match (explained, why) {
-        (Ok(explanation), None) => explanation.to_string(),
+        (Ok(mut explanation), None) => {
+            let is_shown = |reason: &str| problems.iter().any(|it| it.reason == reason);
+            if let Some(waiting) = explanation.waiting.as_mut().filter(|it| is_shown(it.reason)) {
+                "see the condition above".clone_into(&mut waiting.message);
+            }
+            explanation.to_string()
+        }
         (_, why) => format!(
             "The members could not be queried: {}\nThe operator last reported:\n{}",
             why.unwrap_or_default(),
@@ -235,6 +249,21 @@ mod tests {
         assert!(note(Some(2)).unwrap().contains(expected));
         assert_eq!(note(Some(3)), None);
         assert_eq!(note(None), None);
+    }
+
+    #[test]
+    fn a_healthy_cluster_without_a_backup_starts_with_its_health() {
+        let condition = |kind: &str, reason: &str, message: &str| {
+            json!({"type": kind, "status": "False", "reason": reason, "message": message,
+                "lastTransitionTime": "2027-01-01T00:00:00Z"})
+        };
+        let conditions = [
+            condition(BACKED_UP, "NeverYet", "no backup"),
+            condition(DEGRADED, "AllHealthy", "every voter is healthy"),
+        ];
+        let status = serde_json::from_value(json!({"conditions": conditions})).unwrap();
+        let text = format_conditions(&status, &problem_conditions(&status), Timestamp::UNIX_EPOCH);
+        assert!(text.starts_with("every voter is healthy\n\nNeverYet"), "{text}");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The condition types, and those condition reasons that the operator's code checks for. These strings must not change,
 //! because users' alerts match on them.
 
-/// Condition type: a quorum of members responds, so the cluster serves clients.
+/// Condition type: a quorum of members responds, and the client Service has an endpoint.
 pub const AVAILABLE: &str = "Available";
 /// Condition type: the operator is changing the cluster, or is waiting to.
 pub const PROGRESSING: &str = "Progressing";

@@ -133,6 +133,21 @@ pub struct PendingApproval {
 }
 
 impl EtcdClusterStatus {
+    /// Reason for `Available=False`: the cluster has quorum, but the client Service has no endpoint.
+    pub(crate) const NO_ENDPOINTS: &str = "NoEndpoints";
+
+    /// Whether `Available` says that etcd itself serves requests, even if the client Service has no endpoint.
+    pub(crate) fn reports_quorum(&self) -> bool {
+        let mut available = self.conditions.iter().filter(|it| it.type_ == AVAILABLE);
+        available.any(|it| it.status == "True" || it.reason == Self::NO_ENDPOINTS)
+    }
+
+    /// Returns the `Available` condition if it says that etcd itself does not serve requests.
+    pub(crate) fn outage(&self) -> Option<&Condition> {
+        let available = self.conditions.iter().find(|it| it.type_ == AVAILABLE);
+        available.filter(|it| it.status == "False" && !self.reports_quorum())
+    }
+
     /// Whether the cluster is bootstrapping: the status lists its initial members, but none of them has responded yet.
     pub(crate) fn is_awaiting_first_members(&self) -> bool {
         let mut conditions = self.conditions.iter();

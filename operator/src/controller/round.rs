@@ -51,6 +51,8 @@ impl ReconcileRound<'_> {
             ControlFlow::Continue(observation) => observation,
             ControlFlow::Break(next) => return Ok(next),
         };
+        observation.observed.client_service_problem =
+            report::client_service_problem(self.desired, &observation.live, &observation.observed);
         let (mut plan, restart) = self.plan_with_concurrency_limits(&mut observation.observed);
         let observed = &observation.observed;
         let (results, may_act) = match self.validate_plan_and_run_tasks(&plan, observed).await {
@@ -216,10 +218,12 @@ impl ReconcileRound<'_> {
         plan: &Plan,
         observation: &mut ReconcileObservation,
     ) -> Result<ActionOutcome, ReconcileFailed> {
+        let (executor, observed) = (self.executor(), &observation.observed);
         if self.desired.paused {
+            // A pause cancels the restart or removal for which a member was drained.
+            executor.undrain_members(plan, observed).await;
             return Ok(ActionOutcome::Nothing);
         }
-        let (executor, observed) = (self.executor(), &observation.observed);
         let preconditions = plan.preconditions_for_lowering_replicas(self.desired, observed);
         if executor.check_preconditions(preconditions, Instant::now(), observed).await?.is_err() {
             return Ok(ActionOutcome::Nothing);

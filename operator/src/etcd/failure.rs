@@ -46,11 +46,7 @@ pub enum EtcdCallError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     WantsLogin,
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
-    #[error(
-        "etcd had no stable leader or did not answer within {}, so the request may or may not \
-         have taken effect",
-        format_duration(*.0)
-    )]
+    #[error("etcd had no stable leader or did not answer within {}", format_duration(*.0))]
     Undecided(Duration),
     #[error("the connection to etcd failed")]
     Unreachable(#[source] Box<dyn Error + Send + Sync>),
@@ -190,7 +186,7 @@ mod tests {
         };
         let full = tonic::Status::resource_exhausted("no space");
         assert_eq!(text(full), "etcd answered RESOURCE_EXHAUSTED: no space");
-        assert!(text(tonic::Status::deadline_exceeded("late")).contains("within 5m,"));
+        assert!(text(tonic::Status::deadline_exceeded("late")).ends_with("within 5m"));
         let mut refused = tonic::Status::unavailable("tcp connect error");
         assert_eq!(text(refused.clone()), "the connection to etcd failed: tcp connect error");
         refused.set_source(std::sync::Arc::new(std::io::Error::other("connection refused")));

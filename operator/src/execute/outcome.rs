@@ -84,6 +84,11 @@ impl ActionDeferralReason {
         matches!(self, Self::Draining { .. } | Self::Stale(_) | Self::NotLeading(_))
     }
 
+    /// Whether the reason can last until the user acts.
+    pub(crate) fn may_need_user(&self) -> bool {
+        !self.is_brief() && !matches!(self, Self::Etcd(_))
+    }
+
     /// A stable label for conditions and metrics.
     #[must_use]
     pub fn label(&self) -> &'static str {

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::{
-    api::{EtcdClusterStatus, PAUSED_ANNOTATION},
+    api::{EtcdClusterStatus, PAUSED_ANNOTATION, Phase, RestorePhase},
     controller::ReconcileFailed,
     etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberStatusResponse},
     observe::{Membership, Observed},
@@ -85,7 +85,7 @@ pub struct MemberSummary {
     pub role: &'static str,
     /// Summary of the member's status response, or the reason why there is none.
     pub says: String,
-    /// Whether the status request failed. `None` unless the member's pod is running.
+    /// Whether the status request failed. `None` unless the member should be serving clients.
     #[serde(skip)]
     pub has_query_failed: Option<bool>,
     /// Whether the member counts as healthy. `None` for non-voters.
@@ -175,9 +175,10 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
                 None if list.is_empty() => "unknown",
                 None => "no member",
             },
-            says: describe_member_status(observed, ordinal),
+            says: describe_member_status(desired, observed, &gate, ordinal),
             has_query_failed: (observed.pods.get(&ordinal))
                 .filter(|pod| pod.running && !pod.terminating && pod.trouble.is_none())
+                .filter(|pod| pod.ready || !observed.unserved.contains_key(&ordinal))
                 .map(|_| observed.reports.get(&ordinal).is_some_and(Result::is_err)),
             healthy: member.filter(|(_, learner)| !learner).map(|(id, _)| gate.is_healthy(id)),
             pod: describe_pod(observed, ordinal),
@@ -199,7 +200,7 @@ fn summarize_external_member(
         id: Some(format!("{:x}", member.id)),
         role: if member.learner { "learner" } else { "voter" },
         says: match observed.status_response_by_member_id(member.id) {
-            Some(report) => describe_status_response(report),
+            Some(report) => describe_status_response(desired, observed, report),
             None => format!("unknown: {}", observed.why_external_member_is_unresponsive(member)),
         },
         has_query_failed: None,
@@ -213,18 +214,49 @@ fn summarize_external_member(
     }
 }
 
-fn describe_member_status(observed: &Observed, ordinal: u32) -> String {
+fn describe_member_status(
+    desired: &Desired,
+    observed: &Observed,
+    gate: &QuorumSafetyChecker,
+    ordinal: u32,
+) -> String {
+    let pod = observed.pods.get(&ordinal);
     match observed.reports.get(&ordinal) {
         None => "not queried, because the member's pod has no IP address".to_owned(),
+        // In these two cases, the connection error would suggest a problem on the user's machine.
+        Some(Err(_)) if pod.is_some_and(|it| !it.running) => "etcd is not running".to_owned(),
+        Some(Err(_))
+            if observed.unserved.contains_key(&ordinal) && pod.is_some_and(|it| !it.ready) =>
+        {
+            "etcd is running, but does not serve clients without quorum".to_owned()
+        }
         Some(Err(why)) => format!("unknown: {why}"),
-        Some(Ok(report)) => describe_status_response(report),
+        Some(Ok(report)) => {
+            let says = describe_status_response(desired, observed, report);
+            match gate.unhealthy_voters().any(|id| id == report.member_id) {
+                true => format!("{says}; {}", observed.responding_voter_problem(report, pod)),
+                false => says,
+            }
+        }
     }
 }
 
-fn describe_status_response(report: &MemberStatusResponse) -> String {
+fn member_name_or_id(desired: &Desired, observed: &Observed, id: u64) -> String {
+    let mut reports = observed.reports.iter();
+    let pod = reports.find(|(_, it)| it.as_ref().is_ok_and(|it| it.member_id == id));
+    let name = pod.map(|(ordinal, _)| desired.identity.member_name(*ordinal));
+    let recorded = || Some(observed.member_status_by_id(id)?.name.clone());
+    name.or_else(recorded).unwrap_or_else(|| format!("{id:x}"))
+}
+
+fn describe_status_response(
+    desired: &Desired,
+    observed: &Observed,
+    report: &MemberStatusResponse,
+) -> String {
     let leader = match report.leader {
         Some(id) if id == report.member_id => "leads".to_owned(),
-        Some(id) => format!("follows {id:x}"),
+        Some(id) => format!("follows {}", member_name_or_id(desired, observed, id)),
         None => "sees no leader".to_owned(),
     };
     let mut says = format!(
@@ -311,7 +343,9 @@ fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String
 
 fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let mut notes = Vec::new();
-    if !observed.reports.is_empty() && observed.reports.values().all(Result::is_err) {
+    let is_any_ready = observed.pods.values().any(|pod| pod.ready);
+    if is_any_ready && !observed.reports.is_empty() && observed.reports.values().all(Result::is_err)
+    {
         notes.push(format!(
             "no member could be reached from here. Pod IPs are usually unreachable from outside \
              Kubernetes, so the members may still be healthy. Run this in the operator's pod \
@@ -321,6 +355,7 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
         ));
         notes.extend(describe_last_written_status(&observed.status));
     }
+    notes.extend(describe_recorded_state(desired, observed));
     notes.extend(describe_skipped_checks(desired, observed).map(str::to_owned));
     if desired.paused {
         let describe = |next| format!(". Without the pause, the operator would {next}");
@@ -343,6 +378,47 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
     }
     notes
 }
+
+/// Returns notes on what the status records and the members do not show.
+fn describe_recorded_state(desired: &Desired, observed: &Observed) -> Vec<String> {
+    let (status, mut notes) = (&observed.status, Vec::new());
+    let has_quorum = observed.membership.is_quorum_confirmed();
+    let restore = status.restore.as_ref().map(|it| it.phase);
+    if status.phase == Phase::Creating
+        && matches!(restore, Some(RestorePhase::Restoring | RestorePhase::Completed))
+    {
+        notes.push(RESTORE_NOTE.to_owned());
+    } else if has_quorum
+        && desired.size > 0
+        && status.ready_replicas == 0
+        && status.outage().is_some()
+    {
+        notes.push(BLOCKED_OPERATOR_NOTE.to_owned());
+    }
+    let pods = observed.pods.keys().map(|it| desired.identity.member_name(*it));
+    let is_in_outage = !has_quorum && !status.members.is_empty();
+    notes
+        .extend(pods.filter(|it| is_in_outage && observed.voter_status(it).is_none()).map(|pod| {
+        format!(
+            "{pod} was not a voter when quorum was lost. The operator had begun to add or replace \
+             a member"
+        )
+    }));
+    if !status.kept_volumes.is_empty() {
+        notes.push(format!(
+            "the operator retained the PersistentVolumes {}. Once you have checked your data, \
+             delete them by setting their persistentVolumeReclaimPolicy to Delete",
+            status.kept_volumes.join(", ")
+        ));
+    }
+    notes
+}
+
+const RESTORE_NOTE: &str = "the cluster is being restored from a backup. Until all members are \
+    back, the phase is Creating and unhealthy members are normal";
+const BLOCKED_OPERATOR_NOTE: &str = "this command reaches the members, but the operator last \
+    reported none as healthy. If that persists, check that the operator is running, and that no \
+    NetworkPolicy, firewall or service mesh keeps it from the pods";
 
 /// Like `Display`, but uses member names instead of ordinals.
 fn describe_precondition(desired: &Desired, precondition: &Precondition) -> String {

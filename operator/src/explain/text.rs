@@ -53,7 +53,8 @@ fn describe_quorum_margin(healthy: usize, quorum: usize) -> String {
     match healthy.checked_sub(quorum) {
         Some(0) => "no further failure tolerated".to_owned(),
         Some(margin) => format!("{margin} more can fail"),
-        None => "quorum is lost".to_owned(),
+        // Reading the member list has just confirmed quorum.
+        None => "etcd has quorum, but too few voters are healthy for a safe change".to_owned(),
     }
 }
 
@@ -72,14 +73,20 @@ fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSummary) -> fmt::Resu
     writeln!(f, "    status  {}", member.says)?;
     writeln!(f, "    pod     {}", member.pod)?;
     writeln!(f, "    volume  {}", member.volume)?;
-    member.tls.as_ref().map_or(Ok(()), |tls| write_tls_summary(f, tls))
+    member.tls.as_ref().map_or(Ok(()), |tls| write_tls_summary(f, member, tls))
 }
 
-fn write_tls_summary(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Result {
+fn write_tls_summary(
+    f: &mut fmt::Formatter<'_>,
+    member: &MemberSummary,
+    tls: &TlsSummary,
+) -> fmt::Result {
     let shows = match (&tls.signer, tls.not_after) {
         (Some(signer), Some(end)) => {
             format!("presents a certificate issued by {signer}, valid until {end}")
         }
+        // The status line says why the member does not answer.
+        _ if member.has_query_failed != Some(false) => return Ok(()),
         _ => "presented no certificate to this command".to_owned(),
     };
     match &tls.trusts {

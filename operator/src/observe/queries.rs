@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use super::{LatestBackup, MemberEndpoint, Observed, PodView, UnownedObject, foreign_cluster};
 use crate::{
     api::MemberStatus,
-    cluster::{desired::Desired, identity::ClusterIdentity},
+    cluster::{
+        desired::Desired,
+        identity::{CLIENT_PORT, ClusterIdentity},
+    },
     etcd::{Member, MemberStatusResponse, exit_cause::ExitCause},
 };
 
@@ -186,14 +189,50 @@ impl Observed {
             let cause = cause.and_then(|exit| ExitCause::from_message(&exit.message));
             return match cause {
                 Some(cause) => format!("{cause}. Pod status: {problem}"),
-                None => problem.clone(),
+                None => match self.describe_unbound_pvc(ordinal, problem) {
+                    Some(advice) => format!("{advice}. Pod status: {problem}"),
+                    None => problem.clone(),
+                },
             };
         }
         match self.reports.get(&ordinal) {
+            Some(Err(why)) if self.is_ready_pod_unreachable(ordinal) => format!(
+                "{why}. Its pod is Ready, so unless its node has just failed, check whether a \
+                 NetworkPolicy, firewall or service mesh keeps the operator from port {CLIENT_PORT}"
+            ),
             Some(Err(why)) => why.clone(),
             Some(Ok(_)) => "its pod responds with a different member ID".to_owned(),
             None => "its pod has no IP address yet".to_owned(),
         }
+    }
+
+    /// The scheduler's message is the same for a missing StorageClass and for a slow provisioner, and names neither.
+    fn describe_unbound_pvc(&self, ordinal: u32, pod_problem: &str) -> Option<String> {
+        let claim = self.claims.get(&ordinal).filter(|it| !it.bound)?;
+        let advice = match claim.class.as_ref().filter(|it| !it.is_empty()) {
+            Some(class) => {
+                format!("Check that StorageClass {class} exists and can provision volumes")
+            }
+            None => "It needs a default StorageClass or a matching PersistentVolume".to_owned(),
+        };
+        let is_cause = pod_problem.contains("unbound immediate PersistentVolumeClaims");
+        is_cause.then(|| format!("its PVC is not bound yet. {advice}"))
+    }
+
+    /// Whether the kubelet reaches the member with this ordinal, but the operator gets no answer from it.
+    pub(crate) fn is_ready_pod_unreachable(&self, ordinal: u32) -> bool {
+        self.pods.get(&ordinal).is_some_and(|pod| pod.is_served && !pod.terminating)
+            && self.reports.get(&ordinal).is_some_and(Result::is_err)
+            && !self.needs_login.contains(&ordinal)
+    }
+
+    /// Returns the pod of a member that takes part in Raft but has never answered. That is normal for some seconds
+    /// after a promotion, which does not wait until the learner serves clients.
+    pub(crate) fn pod_of_member_yet_to_serve(&self, ordinal: u32, id: u64) -> Option<&PodView> {
+        let has_answered = self.status_response_by_member_id(id).is_some()
+            || self.member_status_by_id(id).is_some_and(|it| it.version.is_some());
+        let pod = self.pods.get(&ordinal).filter(|pod| pod.joined && pod.restarts == 0)?;
+        (pod.is_running_and_not_deleted() && !has_answered).then_some(pod)
     }
 
     /// Returns a user-facing explanation of why a voter is unhealthy although it responded with `report`. `pod` is

@@ -283,7 +283,7 @@ impl Action {
     }
 
     pub(crate) fn describe_as_finished(&self, identity: &ClusterIdentity) -> String {
-        format!("the operator completed this step: {}", self.describe(identity))
+        format!("the operator's last step was to {}", self.describe(identity))
     }
 
     fn fmt_maintenance_action(&self, f: &mut dyn fmt::Write, member: &str) -> fmt::Result {

@@ -131,8 +131,10 @@ impl<'a> ClusterWithKnownMembers<'a> {
         }
     }
 
+    /// Returns why the member has no pod, or why Kubernetes does not run its pod.
     pub(super) fn pod_problem(&self, ordinal: u32) -> Option<String> {
-        self.observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone())
+        let is_running = self.observed.pods.get(&ordinal).is_some_and(|it| it.trouble.is_none());
+        (!is_running).then(|| self.observed.unresponsive_reason(ordinal))
     }
 
     pub(super) fn is_pod_terminating(&self, ordinal: u32) -> bool {
@@ -145,6 +147,14 @@ impl<'a> ClusterWithKnownMembers<'a> {
             (Some(report), _) => {
                 let pod = found.and_then(|(ordinal, _)| self.observed.pods.get(ordinal));
                 self.observed.responding_voter_problem(report, pod).to_owned()
+            }
+            (None, Some((&ordinal, _)))
+                if self
+                    .observed
+                    .pod_of_member_yet_to_serve(ordinal, id)
+                    .is_some_and(|it| !it.ready) =>
+            {
+                "it has joined the cluster, but does not serve clients yet".to_owned()
             }
             (None, Some((ordinal, _))) => {
                 trim_full_stop(&self.observed.unresponsive_reason(*ordinal)).to_owned()

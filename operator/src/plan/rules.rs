@@ -18,7 +18,7 @@ use super::{
         startup_deadlock,
     },
     recovery::recover,
-    storage::{defragment, downgrade, volumes},
+    storage::{defragment, downgrade, outdated_volumes, volumes},
 };
 use crate::{observe::Observed, validate::Desired};
 
@@ -237,13 +237,28 @@ pub(super) fn evaluate_grow_volumes_rule(
     volumes::expand_next_volume(desired, observed).map(|action| (action, GROW_VOLUMES))
 }
 
-/// Reports a spec that cannot be applied, or an object of another owner that has a name that this cluster needs. The
-/// planner reaches this rule only if no other rule has work to do.
+/// The planner reaches this rule only if no other rule has work to do.
 fn report_rejected_spec(desired: &Desired, observed: &Observed) -> PlannerRuleOutcome {
-    let unowned = || observed.strangers.first().cloned().map(Waiting::NotOurs);
-    let waiting = Waiting::for_rejected_spec(desired)
-        .or_else(|| volumes::find_unsupported_storage_edit(desired, observed));
-    waiting.or_else(unowned).map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
+    let waiting = Waiting::for_unappliable_spec(desired, observed);
+    waiting.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
+}
+
+// The status needs these facts even while another rule decides the plan.
+impl Waiting {
+    /// Reports a spec that cannot be applied, or an object of another owner that has a name that this cluster needs.
+    pub(crate) fn for_unappliable_spec(desired: &Desired, observed: &Observed) -> Option<Self> {
+        Self::for_rejected_spec(desired)
+            .or_else(|| volumes::find_unsupported_storage_edit(desired, observed))
+            .or_else(|| observed.strangers.first().cloned().map(Self::NotOurs))
+    }
+}
+
+impl Observed {
+    /// Whether a PVC has the wrong StorageClass or is too large, so that its member must be replaced.
+    pub(crate) fn has_outdated_pvc(&self, desired: &Desired) -> bool {
+        let mut claims = self.claims.values().filter(|it| !it.terminating);
+        claims.any(|claim| outdated_volumes::needs_pvc_replacement(desired, claim))
+    }
 }
 
 fn report_unhealthy_voter(cluster: &ClusterWithKnownMembers<'_>) -> PlannerRuleOutcome {

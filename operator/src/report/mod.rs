@@ -3,10 +3,12 @@
 //! Invariants: the status shows what the current reconcile observed, even when etcd is unreachable. A voter counts
 //! toward `readyReplicas` only if it just responded as healthy and its container is running.
 
+mod client_service;
 mod conditions;
 mod connections;
 mod external_members;
 mod members;
+mod mismatch;
 mod nospace;
 mod restore;
 mod stopped;
@@ -38,8 +40,10 @@ use crate::{
 
 pub use crate::api::{AVAILABLE, DEGRADED, PROGRESSING, READY};
 pub use crate::compat::report::*;
+pub(crate) use client_service::client_service_problem;
 pub(crate) use conditions::{new_condition, set_transition_times};
 pub use connections::current_peer_tls_mode;
+use mismatch::SpecMismatch;
 pub(crate) use stopped::{QuorumLossEvidence, has_ready_voter};
 pub use stopped::{has_unreported_quorum_loss, quorum_lost_status};
 pub use transitions::{Transition, transitions};
@@ -291,9 +295,10 @@ fn is_member_responding(observed: &Observed, id: &str) -> bool {
     }) || observed.others.reports().any(|it| format!("{:x}", it.member_id) == id)
 }
 
+/// Whether the status says that etcd serves requests. Also true if only the client Service lacks an endpoint.
 #[must_use]
 pub fn is_available(status: &EtcdClusterStatus) -> bool {
-    status.conditions.iter().any(|it| it.type_ == AVAILABLE && it.status == "True")
+    status.reports_quorum()
 }
 
 /// Whether two statuses are equal, apart from the reason and message of the `Progressing` condition.
@@ -472,6 +477,10 @@ fn compute_phase(
     let (voters, healthy) =
         external_members::count_all_and_healthy_managed_voters(desired, observed, gate);
     let is_complete = voters == size;
+    let keeps_members = is_complete
+        && gate.has_quorum()
+        && !SpecMismatch::find(desired, observed)
+            .is_some_and(SpecMismatch::needs_membership_change);
     let has_joined = observed.status.guest && healthy > 0;
     if desired.deleting {
         Phase::Deleting
@@ -488,10 +497,10 @@ fn compute_phase(
         Phase::Failed
     } else if is_complete && (desired.downgrade.is_some() || has_outdated_pods(desired, observed)) {
         Phase::Upgrading
-    } else if is_complete && gate.has_quorum() && previous == Phase::Upgrading {
+    } else if keeps_members && previous == Phase::Upgrading {
         // The last restarted member is still rejoining.
         Phase::Upgrading
-    } else if is_complete && gate.has_quorum() && previous == Phase::Running {
+    } else if keeps_members && previous == Phase::Running {
         // A briefly unavailable member does not change the phase; `Degraded` reports it.
         Phase::Running
     } else if gate.has_quorum() {

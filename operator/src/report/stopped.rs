@@ -143,7 +143,7 @@ pub fn quorum_lost_status(
     let waiting = Waiting::MembershipUnknown { why, trouble: None, advice: None };
     let available =
         conditions::new_condition(AVAILABLE, false, REASON_QUORUM_LOST, waiting.to_string());
-    let ready = conditions::ready_condition(Phase::Failed, false);
+    let ready = conditions::condition_from_wait_reason(READY, false, &waiting);
     let marked = mark_stopped_members(cluster, previous, pods, now);
     let members = marked.members.iter().cloned().map(mark_unhealthy_for_lack_of_quorum);
     EtcdClusterStatus {

@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{AVAILABLE, DEGRADED};
+use super::{AVAILABLE, DEGRADED, conditions::QUORUM_HEALTHY_MESSAGE};
 use crate::api::{
     BACKED_UP, CERTIFICATES_VALID, EtcdClusterStatus, REASON_JOINING, REASON_MOVED_OUT,
     REASON_RESTORING, REASON_RESUMING,
@@ -83,12 +83,13 @@ fn availability_transition(
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
     let (before, after) = (find_condition(before, AVAILABLE), find_condition(after, AVAILABLE)?);
-    let was = before.map_or(BOOTSTRAPPING_REASON, |before| before.reason.as_str());
-    if was == after.reason {
+    let was = before.map_or(BOOTSTRAPPING_REASON, |before| quorum_reason_and_message(before).0);
+    let (is, message) = quorum_reason_and_message(after);
+    if was == is {
         return None;
     }
-    let event = |fault, reason: &str| Some(Transition::new(fault, reason, &after.message));
-    match (was, after.reason.as_str()) {
+    let event = |fault, reason: &str| Some(Transition::new(fault, reason, message));
+    match (was, is) {
         (BOOTSTRAPPING_REASON | "NotFormed", "QuorumHealthy") => event(false, "ClusterFormed"),
         ("Stopped" | REASON_RESUMING, "QuorumHealthy") => event(false, "ClusterResumed"),
         (REASON_RESTORING, "QuorumHealthy") => event(false, "ClusterRestored"),
@@ -99,6 +100,14 @@ fn availability_transition(
         }
         (_, BOOTSTRAPPING_REASON | REASON_RESUMING | REASON_JOINING) => None,
         (_, reason) => event(true, reason),
+    }
+}
+
+/// Ignores a lack of endpoints, which is normal between a member's first answer and its next readiness probe.
+fn quorum_reason_and_message(available: &Condition) -> (&str, &str) {
+    match available.reason.as_str() {
+        EtcdClusterStatus::NO_ENDPOINTS => ("QuorumHealthy", QUORUM_HEALTHY_MESSAGE),
+        reason => (reason, &available.message),
     }
 }
 

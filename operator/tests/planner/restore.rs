@@ -64,7 +64,9 @@ fn no_member_starts_before_its_data_is_restored() {
         assert!(matches!(plan.waiting, Some(Waiting::Restoring { .. })));
         let told = report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
         let ready = told.conditions.iter().find(|it| it.type_ == report::READY).expect("Ready");
-        assert_eq!(ready.message, "the cluster is being restored from a backup");
+        let normal = "the cluster is being restored from a backup".to_owned();
+        let fault = plan.waiting.as_ref().filter(|it| it.is_fault());
+        assert_eq!(ready.message, fault.map_or(normal, ToString::to_string));
         plan.restoring
     };
     assert_eq!(step(None), Some(RestoreStep::Fetch));

@@ -135,8 +135,8 @@ fn choose_member_to_remove<'a>(
     Err(Waiting::VoterUnhealthy {
         member: cluster.desired.identity.member_name(last.0),
         why: format!(
-            "{}. The operator is scaling the cluster down, and first waits for this member to \
-             recover. If the member stays down, the operator removes it rather than a healthy one",
+            "{}. The cluster has more voters than spec.size, but the operator first waits for this \
+             member. If the member stays down, the operator removes it rather than a healthy one",
             cluster.why_member_is_unhealthy(last.1.id)
         ),
     })

@@ -13,7 +13,10 @@ use jiff::{SignedDuration, Timestamp};
 use super::restart;
 use crate::{
     observe::Observed,
-    plan::{Action, ClusterWithKnownMembers, RestartReason, quorum_size, recovery::approval},
+    plan::{
+        Action, ClusterWithKnownMembers, RestartReason, quorum_size,
+        recovery::{approval, quorum_loss::outage_start},
+    },
     validate::Desired,
 };
 
@@ -34,6 +37,11 @@ pub(in crate::plan) fn restart_isolated_voter(
 ) -> Option<Action> {
     let (mut voters, timeout) =
         (cluster.voters(), leaderless_member_restart_timeout(cluster.desired));
+    // If no member is ready, the cause is not one member's connections. It may be a slow leader, for example.
+    let is_unready = |(ordinal, _)| cluster.observed.pods.get(&ordinal).is_none_or(|it| !it.ready);
+    if cluster.external_members.is_empty() && cluster.voters().all(is_unready) {
+        return None;
+    }
     let (ordinal, _) =
         voters.find(|(ordinal, _)| is_isolated(cluster.observed, *ordinal, now, timeout))?;
     restart::action_to_restart_pod(cluster.observed, ordinal, RestartReason::Stranded)
@@ -60,12 +68,21 @@ pub(in crate::plan) fn restart_isolated_voter_if_leaderless(
         let youngest = times.max().map(|time| now.duration_since(time));
         !pod.terminating && youngest.is_some_and(|age| age >= timeout)
     });
-    if !(enough && leaderless && settled) {
+    if !(enough && leaderless && settled) || had_leader_recently(observed, now, timeout) {
         return None;
     }
     let mut ordinals = observed.pods.keys().rev();
     let ordinal = ordinals.find(|ordinal| is_isolated(observed, **ordinal, now, timeout))?;
     restart::action_to_restart_pod(observed, *ordinal, RestartReason::Stranded)
+}
+
+/// Whether the status shows a leader or a quorum within `period`. Members that win elections reach each other, even if
+/// a slow disk ends each term and keeps their pods unready.
+fn had_leader_recently(observed: &Observed, now: Timestamp, period: SignedDuration) -> bool {
+    let is_recent = |since| now.duration_since(since) < period;
+    observed.status.leader_id.is_some()
+        || observed.status.reports_quorum()
+        || outage_start(observed).is_some_and(is_recent)
 }
 
 fn is_isolated(observed: &Observed, ordinal: u32, now: Timestamp, timeout: SignedDuration) -> bool {

@@ -8,7 +8,7 @@ use std::{cmp::Reverse, fmt};
 use jiff::Timestamp;
 
 use crate::{
-    api::{AVAILABLE, EtcdClusterStatus, MemberStatus, REASON_RESUMING, REASON_STOPPED},
+    api::{EtcdClusterStatus, MemberStatus, REASON_RESUMING, REASON_STOPPED},
     observe::{Observed, parse_member_id},
     plan::{
         DataLossEvidence,
@@ -212,14 +212,10 @@ fn group_by_state<'a, T: PartialEq>(
 /// Returns when the cluster became unavailable. A cluster that is stopped or resuming does not count as unavailable.
 pub(in crate::plan) fn unavailable_since(status: &EtcdClusterStatus) -> Option<Timestamp> {
     let is_outage = |reason: &str| ![REASON_STOPPED, REASON_RESUMING].contains(&reason);
-    let mut conditions = status.conditions.iter().filter(|it| it.type_ == AVAILABLE);
-    let outage = conditions.find(|it| it.status == "False" && is_outage(&it.reason))?;
-    Some(outage.last_transition_time.0)
+    Some(status.outage().filter(|it| is_outage(&it.reason))?.last_transition_time.0)
 }
 
-/// Returns when `Available` became False, for any reason.
+/// Returns when `Available` became False, for any reason except a client Service without endpoints.
 pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
-    let mut conditions = observed.status.conditions.iter();
-    let outage = conditions.find(|it| it.type_ == AVAILABLE && it.status == "False")?;
-    Some(outage.last_transition_time.0)
+    Some(observed.status.outage()?.last_transition_time.0)
 }

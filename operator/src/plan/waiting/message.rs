@@ -94,7 +94,8 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the operator cannot confirm quorum. Reason: {why}{}{}",
+                    "quorum counts as lost until the operator reaches a majority of the voters. \
+                     Reason: {why}{}{}",
                     format_or_empty(trouble, |trouble| format!(". {trouble}")),
                     format_or_empty(advice, |advice| format!(". {}", capitalize(advice)))
                 ),
@@ -125,7 +126,7 @@ impl Waiting {
                 Start,
                 message!(
                     "learner {member} cannot be promoted yet. Reason: {}",
-                    trouble.as_deref().unwrap_or("the learner is not ready")
+                    trouble.as_deref().unwrap_or("etcd is still starting in its pod")
                 ),
             ),
             Self::LearnerBehind { member, entries } => {

@@ -246,7 +246,7 @@ enum WaitCategory {
 
 impl Waiting {
     /// Returns why validation rejected the spec's version or another of its fields, if it did.
-    pub(super) fn for_rejected_spec(desired: &Desired) -> Option<Self> {
+    pub(crate) fn for_rejected_spec(desired: &Desired) -> Option<Self> {
         let other_field = || desired.refused.clone().map(|why| Self::SpecRefused { why });
         desired.version_refused.map(Self::VersionRefused).or_else(other_field)
     }

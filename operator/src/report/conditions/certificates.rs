@@ -1,4 +1,4 @@
-//! Computes the `CertificatesValid` condition, and the effect of a missing certificate on `Ready`.
+//! Computes the `CertificatesValid` condition, and its effect on `Ready`.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -9,13 +9,18 @@ use crate::{
     tls::CertificatesState, validate::Desired,
 };
 
-/// Returns the condition reason and message if TLS cannot be enabled. The operator then keeps the members running as if
-/// the spec had no TLS, so the plan shows no pending change.
-pub(super) fn missing_certificate_reason_and_message(
+/// Returns the reason and message of `Ready` if the members' certificates are missing, expired or not those of the
+/// spec. The operator then keeps the members running as they are, so the plan shows no pending change.
+pub(super) fn certificate_mismatch(
+    desired: &Desired,
     observed: &Observed,
-) -> Option<(&'static str, String)> {
-    let state = observed.certificates.as_ref().filter(|it| it.not_after.is_none())?;
-    Some((REASON_CERTIFICATES_MISSING, missing_certificate_message(state.trouble.as_ref()?)))
+    now: Timestamp,
+) -> Option<(String, String)> {
+    let state = observed.certificates.as_ref()?;
+    let Condition { status, reason, message, .. } = certificates_condition(desired, state, now);
+    let reason =
+        if state.not_after.is_none() { REASON_CERTIFICATES_MISSING.to_owned() } else { reason };
+    (status != "True").then_some((reason, message))
 }
 
 fn missing_certificate_message(why: &str) -> String {

@@ -1,6 +1,6 @@
 //! Computes the `Degraded` condition, which reports the most urgent fault.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{
@@ -47,9 +47,15 @@ pub(super) fn degraded_condition(
     if is_still_bootstrapping(observed, plan) && !observed.membership.is_quorum_confirmed() {
         return degraded_condition_during_bootstrap(observed, plan, now);
     }
-    let unhealthy = gate.unhealthy_voters().count();
+    let starting = count_starting_voters(desired, observed, now);
+    let unhealthy = gate.unhealthy_voters().count().saturating_sub(starting);
     let verb = if unhealthy == 1 { "is" } else { "are" };
-    let fault = plan.waiting.as_ref().filter(|waiting| waiting.is_fault());
+    let awaits_new_voter = |waiting: &Waiting| {
+        let awaits_voter =
+            matches!(waiting, Waiting::VoterUnhealthy { .. } | Waiting::QuorumAtRisk { .. });
+        awaits_voter && starting > 0 && unhealthy == 0
+    };
+    let fault = plan.waiting.as_ref().filter(|it| it.is_fault() && !awaits_new_voter(it));
     let only_unhealthy = fault.is_none_or(Waiting::awaits_pod);
     if unhealthy > 0 && only_unhealthy && is_in_startup_grace_period(observed, now) {
         let message =
@@ -77,7 +83,26 @@ pub(super) fn degraded_condition(
     if let Some(message) = warning_if_quota_exceeds_volume(desired, observed) {
         return new_condition(DEGRADED, true, "QuotaAboveVolume", message);
     }
-    new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy")
+    match starting {
+        0 => new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy"),
+        _ => new_condition(DEGRADED, false, "Starting", "a new voter does not serve clients yet"),
+    }
+}
+
+/// The lowest rate, in bytes per second, at which a new member is expected to receive the database.
+const MIN_SNAPSHOT_TRANSFER_RATE: i64 = 10 << 20;
+
+/// Counts the new voters that do not serve clients yet, and still have time to start.
+fn count_starting_voters(desired: &Desired, observed: &Observed, now: Timestamp) -> usize {
+    let transfer =
+        observed.status.largest_database_bytes().unwrap_or(0) / MIN_SNAPSHOT_TRANSFER_RATE;
+    let timeout = MEMBER_START_TIMEOUT.saturating_add(SignedDuration::from_secs(transfer));
+    let voters = observed.membership.members().unwrap_or_default().iter().filter(|it| !it.learner);
+    let started = voters.filter_map(|voter| {
+        let ordinal = desired.identity.ordinal_of_member(&voter.peer_urls)?;
+        observed.pod_of_member_yet_to_serve(ordinal, voter.id)?.started
+    });
+    started.filter(|it| now.duration_since(*it) < timeout).count()
 }
 
 /// Returns a warning if the database quota in the spec is larger than the smallest volume. That volume would fill up

@@ -1,36 +1,39 @@
 //! Computes the status conditions: `Available`, `Progressing`, `Degraded`, `Ready`, and those for backups and
 //! certificates.
 //!
-//! Invariants: `lastTransitionTime` changes only with a condition's status, never with its message.
+//! Invariants: `lastTransitionTime` changes with a condition's status, never with its message.
 
 mod certificates;
 mod degraded;
+mod ready;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::{
-    AVAILABLE, PROGRESSING, READY, external_members, nospace::nospace_alarm_message,
-    truncate_to_seconds,
+    AVAILABLE, PROGRESSING, external_members, nospace::nospace_alarm_message, truncate_to_seconds,
 };
 use crate::{
     api::{
-        BACKED_UP, PAUSED_ANNOTATION, Phase, REASON_BOOTSTRAPPING, REASON_JOINING,
-        REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING,
-        REASON_RESUMING, REASON_STOPPED, RestorePhase, SPLIT_BRAIN,
+        BACKED_UP, EtcdClusterStatus, PAUSED_ANNOTATION, Phase, REASON_BOOTSTRAPPING,
+        REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED,
+        REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, SPLIT_BRAIN,
     },
     backup,
     error::abbreviate,
+    etcd::EtcdCallError,
     execute::{ActionDeferralReason, ActionOutcome},
     observe::Observed,
     plan,
-    plan::{Action, Plan, QuorumSafetyChecker, SplitBrainVerdict, Waiting},
+    plan::{Plan, QuorumSafetyChecker, SplitBrainVerdict, Waiting},
     validate::Desired,
 };
-use certificates::{certificates_condition, missing_certificate_reason_and_message};
+use certificates::certificates_condition;
 use degraded::{degraded_condition, with_hidden_spec_error};
 
 pub(super) const REASON_CERTIFICATES_MISSING: &str = "CertificatesMissing";
+
+pub(super) const QUORUM_HEALTHY_MESSAGE: &str = "a majority of voters is responding";
 
 /// The maximum length of a condition's message, which may quote text from users, webhooks and external etcd members.
 const MAX_MESSAGE_CHARS: usize = 4096;
@@ -47,10 +50,10 @@ pub(super) fn compute_conditions(
     phase: Phase,
     now: Timestamp,
 ) -> Vec<Condition> {
+    let explained = with_unreachable_pod(desired, observed, plan);
+    let plan = explained.as_ref().unwrap_or(plan);
     let available = available_condition(desired, observed, plan, gate, now);
-    let is_available = available.status == "True";
-    let ready =
-        ready_condition_for_plan(desired, observed, plan, outcome, phase, is_available, now);
+    let ready = ready::ready_condition(desired, observed, plan, outcome, phase, &available, now);
     let degraded = degraded_condition(desired, observed, plan, outcome, gate, now);
     let mut all = vec![
         available,
@@ -67,64 +70,18 @@ pub(super) fn compute_conditions(
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
 }
 
-/// Computes `Ready` from the phase, and from any change that is rejected or still pending.
-fn ready_condition_for_plan(
-    desired: &Desired,
-    observed: &Observed,
-    plan: &Plan,
-    outcome: &ActionOutcome,
-    phase: Phase,
-    is_available: bool,
-    now: Timestamp,
-) -> Condition {
-    let is_running = phase == Phase::Running && is_available;
-    let refusal = change_rejection_reason_and_message(desired, observed, plan, outcome, now);
-    let problem = refusal.or_else(|| deleted_pvc_reason_and_message(desired, observed));
-    let problem = problem.or_else(|| missing_certificate_reason_and_message(observed));
-    // During an outage, `Degraded` has the recovery advice and cannot report a rejected restore.
-    let is_shown =
-        |reason: &str| is_running || phase == Phase::Failed && reason == REASON_RESTORE_REJECTED;
-    match problem.filter(|(reason, _)| is_shown(reason)) {
-        Some((reason, message)) => new_condition(READY, false, reason, message),
-        None if is_running && plan::are_volumes_expanding(desired, observed) => {
-            let is_held = matches!(plan.on_hold, Some(Action::GrowVolume { .. }));
-            let message = if is_held {
-                "the cluster is paused, so a pending volume resize is on hold: see the condition \
-                 Progressing"
-            } else {
-                "volumes are being resized"
-            };
-            new_condition(READY, false, "Resizing", message)
-        }
-        None => match &plan.waiting {
-            Some(waiting @ Waiting::OthersStay { .. }) => {
-                let message = "the cluster still has external members (not run by this operator), \
-                    and removing them needs your approval: see the condition Progressing";
-                new_condition(READY, false, waiting.reason(), message)
-            }
-            // A script that waits for Ready must not restart its clients just before all members stop.
-            Some(waiting @ (Waiting::RestorePending { .. } | Waiting::Restoring { .. }))
-                if is_running =>
-            {
-                condition_from_wait_reason(READY, false, waiting)
-            }
-            Some(waiting @ Waiting::OutsideWindow { is_edited: true, .. }) if is_running => {
-                condition_from_wait_reason(READY, false, waiting)
-            }
-            Some(waiting) if is_running && waiting.awaits_maintenance_window() => {
-                let message = "the cluster is available, and pending work is waiting for its maintenance \
-                     window: see the condition Progressing";
-                Condition { message: message.to_owned(), ..ready_condition(phase, true) }
-            }
-            _ => {
-                let mut ready = ready_condition(phase, is_available);
-                if let Some(message) = paused_or_restoring_message(desired, observed, plan, phase) {
-                    message.clone_into(&mut ready.message);
-                }
-                ready
-            }
-        },
+/// Returns `plan` with a Ready pod that the operator cannot reach as the cause of its wait, if it names no other.
+fn with_unreachable_pod(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Plan> {
+    let ordinal = *observed.pods.keys().find(|it| observed.is_ready_pod_unreachable(**it))?;
+    let mut plan = plan.clone();
+    if let Some(
+        Waiting::FirstMembers { trouble, .. } | Waiting::MembershipUnknown { trouble, .. },
+    ) = &mut plan.waiting
+    {
+        let member = desired.identity.member_name(ordinal);
+        trouble.get_or_insert(format!("{member}: {}", observed.unresponsive_reason(ordinal)));
     }
+    Some(plan)
 }
 
 /// Computes `SplitBrain`, which the planner reads back. Without a member list, the condition stays as it is.
@@ -169,80 +126,6 @@ fn change_rejection_reason_and_message(
     waiting.map(describe).or_else(|| {
         let (what, why) = observed.refused_write.clone()?;
         Some(describe(&Waiting::KubernetesRefuses { what, why }))
-    })
-}
-
-/// Returns the condition reason and message while a member whose PVC was deleted waits for its replacement.
-fn deleted_pvc_reason_and_message(
-    desired: &Desired,
-    observed: &Observed,
-) -> Option<(&'static str, String)> {
-    let waiting = plan::deleted_pvc_wait_reason(desired, observed)?;
-    Some((waiting.reason(), waiting.to_string()))
-}
-
-/// Computes the `Ready` condition. It is true if the cluster is `Running` and available, or if it is `Stopped`.
-///
-/// The condition is derived from `phase`, so the two always agree. A brief outage of one member affects only the
-/// `Degraded` condition.
-pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
-    let message = match phase {
-        Phase::Running if available => "the cluster matches its spec",
-        Phase::Running => "the cluster is not fully available: see the condition Available",
-        Phase::Stopped => "the cluster is scaled to 0",
-        Phase::Creating => "the cluster is being created",
-        Phase::Scaling => "members are being added or removed",
-        Phase::Upgrading => "members are being restarted",
-        Phase::Failed => "the cluster has a problem: see the condition Degraded",
-        Phase::Deleting => "the cluster is being deleted",
-    };
-    let holds = phase == Phase::Stopped || phase == Phase::Running && available;
-    new_condition(READY, holds, &phase.to_string(), message)
-}
-
-/// Returns the `Ready` message for a cluster that is paused or being restored. The usual message describes only the
-/// phase, and would mislead. For example, it would say "the cluster is being created" during a restore.
-fn paused_or_restoring_message(
-    desired: &Desired,
-    observed: &Observed,
-    plan: &Plan,
-    phase: Phase,
-) -> Option<&'static str> {
-    // The restore counts as completed once the first member serves, while the others still have to join.
-    let restore = observed.status.restore.as_ref().map(|it| it.phase);
-    let is_restoring = matches!(plan.waiting, Some(Waiting::Restoring { .. }))
-        || matches!(restore, Some(RestorePhase::Restoring | RestorePhase::Completed));
-    let is_reverting = matches!(restore, Some(RestorePhase::Reverting));
-    Some(match (phase, desired.paused) {
-        (Phase::Creating, false) if is_reverting => {
-            "a restore from a backup was cancelled, so the members are being recreated from the \
-             cluster's previous data"
-        }
-        (Phase::Creating, false) if is_restoring => "the cluster is being restored from a backup",
-        (Phase::Creating, true) if is_reverting => {
-            "the cluster is paused, so the rollback of a cancelled restore is on hold: see the \
-             condition Progressing"
-        }
-        (Phase::Creating, true) if is_restoring => {
-            "the cluster is paused, so restoring it from a backup is on hold: see the condition \
-             Progressing"
-        }
-        (Phase::Creating, true) => {
-            "the cluster is paused, so creating its members is on hold: see the condition \
-             Progressing"
-        }
-        (Phase::Scaling, true) => {
-            "the cluster is paused, so adding or removing members is on hold: see the condition \
-             Progressing"
-        }
-        (Phase::Upgrading, true) => {
-            "the cluster is paused, so the rolling update of its members is on hold: see the \
-             condition Progressing"
-        }
-        (Phase::Running, true) if plan.on_hold.is_some() => {
-            "the cluster is paused, so a change is on hold: see the condition Progressing"
-        }
-        _ => return None,
     })
 }
 
@@ -303,8 +186,13 @@ fn available_condition(
         if let Some(message) = nospace_alarm_message(desired, observed) {
             return new_condition(AVAILABLE, false, "NoSpace", message);
         }
-        let message = "a majority of voters is responding";
-        return new_condition(AVAILABLE, true, "QuorumHealthy", message);
+        return match observed.client_service_problem {
+            Some(why) => {
+                let message = format!("etcd has quorum, but clients have no endpoint: {why}");
+                new_condition(AVAILABLE, false, EtcdClusterStatus::NO_ENDPOINTS, message)
+            }
+            None => new_condition(AVAILABLE, true, "QuorumHealthy", QUORUM_HEALTHY_MESSAGE),
+        };
     }
     let reason = match observed.status.cluster_id {
         Some(_) if matches!(plan.waiting, Some(Waiting::Restoring { .. })) => REASON_RESTORING,
@@ -383,9 +271,13 @@ fn with_refused_expansion(progressing: Condition, observed: &Observed) -> Condit
 
 fn deferred_step_message(step: &str, why: &ActionDeferralReason) -> String {
     match why {
-        ActionDeferralReason::Etcd(_) => format!(
-            "the operator tried to {step}. Error: {why}. The operator will retry if necessary"
+        ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster) => format!(
+            "the operator will {step} once etcd accepts it. etcd first waits until the voters have \
+             been connected for 5 s"
         ),
+        ActionDeferralReason::Etcd(_) => {
+            format!("the operator tried to {step}, but {why}. The operator will retry if necessary")
+        }
         ActionDeferralReason::AnnotationRejected | ActionDeferralReason::VolumeNotGrown(_) => {
             format!("the operator tried to {step}, but {why}")
         }
@@ -436,7 +328,7 @@ pub(super) fn with_unknown_status(condition: Condition) -> Condition {
 }
 
 /// Sets `observedGeneration` and `lastTransitionTime` on the conditions. The time is kept from `previous` unless the
-/// condition's status changed.
+/// condition's status changed, or an outage follows `NoEndpoints`: the planner times outages from `Available`.
 pub(crate) fn set_transition_times(
     previous: &[Condition],
     mut conditions: Vec<Condition>,
@@ -445,7 +337,10 @@ pub(crate) fn set_transition_times(
 ) -> Vec<Condition> {
     let now = truncate_to_seconds(now);
     for new in &mut conditions {
+        let has_quorum =
+            |it: &Condition| it.type_ == AVAILABLE && it.reason == EtcdClusterStatus::NO_ENDPOINTS;
         let before = previous.iter().find(|old| old.type_ == new.type_ && old.status == new.status);
+        let before = before.filter(|old| !has_quorum(old) || has_quorum(new));
         new.last_transition_time = before.map_or(Time(now), |old| old.last_transition_time.clone());
         new.observed_generation = generation;
     }
