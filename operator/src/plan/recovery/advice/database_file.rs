@@ -1,0 +1,71 @@
+//! The options that restore a new cluster from the database file on a learner's or former member's PVC.
+
+use super::{
+    deleted_pvc::{SAVE_DATA_FIRST_HINT, option_to_restore_saved_file},
+    render::{RecoveryOption, Step},
+};
+use crate::{
+    cluster::identity::{ClusterIdentity, DATA_MOUNT, data_dir},
+    observe::{Observed, parse_member_id},
+    plan::recovery::quorum_loss::LearnerDataCopy,
+};
+
+/// The steps work even if the learner does not serve clients.
+pub(super) fn option_to_restore_from_learner(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    learner: &LearnerDataCopy,
+) -> RecoveryOption {
+    let revision = learner.revision.map_or("unknown".to_owned(), |it| it.to_string());
+    let member = identity.member_name(learner.ordinal);
+    let goal = format!("use the copy of the data on learner {member} (revision {revision})");
+    let loss = format!("writes that had not reached {member} will be lost");
+    if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
+        let restore = option_to_restore_saved_file().goal;
+        let consequence = format!("{loss}, and {SAVE_DATA_FIRST_HINT}");
+        let option = RecoveryOption::new(goal, consequence, [Step::Manual(restore)]);
+        return option.with_purpose("use the copy");
+    }
+    RecoveryOption::new(goal, loss, database_restore_steps(identity, learner.ordinal, learner.id))
+}
+
+/// Returns an option if a former member's PVC may hold the last copy of the data. For example, a quorum recovery leaves
+/// such PVCs behind.
+pub(super) fn option_to_restore_from_former_member(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> Option<RecoveryOption> {
+    observed.claims.iter().find_map(|(&ordinal, claim)| {
+        let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
+        let id = parse_member_id(&data.member)?;
+        let is_former = observed.status.cluster_id.as_ref() == Some(&data.cluster)
+            && observed.member_status_by_id(id).is_none();
+        is_former.then(|| {
+            RecoveryOption::new(
+                format!("use the PVC of the former member {}", identity.member_name(ordinal)),
+                "it may hold newer data than any backup, but lacks the writes since that member \
+                 left",
+                database_restore_steps(identity, ordinal, id),
+            )
+        })
+    })
+}
+
+/// Returns the steps that restore the database file of member `id` from the PVC with this ordinal.
+fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> [Step; 2] {
+    let ClusterIdentity { name, namespace, .. } = identity;
+    let (claim, directory) = (identity.pvc_name(ordinal), data_dir(id));
+    let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
+    [
+        format!(
+            "stop this cluster with `kubectl scale etcdcluster {name} -n {namespace} --replicas \
+             0`, which keeps the data"
+        ),
+        format!(
+            "create an EtcdCluster with another name, and copy this into its spec as is: \
+             `bootstrap: {{restore: {{store: {{volume: {{claimName: {claim}}}}}, file: \
+             {directory}/member/snap/db}}}}`"
+        ),
+    ]
+    .map(Step::Manual)
+}

@@ -1,0 +1,93 @@
+//! The structure of all recovery advice, and its one renderer.
+//!
+//! Invariants: an option states its consequence before its command. The approvals are in the order of their commands.
+
+use crate::{
+    cluster::identity::ClusterIdentity,
+    plan::{Approval, text::capitalize},
+};
+
+/// A problem and the ways out of it.
+pub(super) struct Advice {
+    /// Sentences, without their full stops, that say what is wrong and what applies to all options.
+    pub(super) problem: Vec<String>,
+    /// The clause that says when to act at all, such as "if you cannot bring back the node".
+    pub(super) only_if: Option<&'static str>,
+    /// The recommended option comes first.
+    pub(super) options: Vec<RecoveryOption>,
+}
+
+pub(super) struct RecoveryOption {
+    /// What the option achieves, as an imperative.
+    pub(super) goal: String,
+    /// What the user keeps or loses.
+    consequence: String,
+    /// Completes "to ..., run this command".
+    purpose: &'static str,
+    steps: Vec<Step>,
+}
+
+pub(super) enum Step {
+    /// An instruction, with any command in backticks.
+    Manual(String),
+    /// The command that sets an approval annotation.
+    Approve { command: String, approval: Approval },
+}
+
+/// Advice as the status shows it: a message, and the approval annotations that its commands set.
+#[derive(Default)]
+pub(in crate::plan) struct RecoveryAdvice {
+    pub(in crate::plan) message: String,
+    pub(in crate::plan) approvals: Vec<Approval>,
+}
+
+impl Step {
+    pub(super) fn approve(identity: &ClusterIdentity, approval: Approval) -> Self {
+        Self::Approve { command: approval.kubectl_command(identity), approval }
+    }
+}
+
+impl RecoveryOption {
+    pub(super) fn new(
+        goal: impl Into<String>,
+        consequence: impl Into<String>,
+        steps: impl IntoIterator<Item = Step>,
+    ) -> Self {
+        let steps = steps.into_iter().collect();
+        Self { goal: goal.into(), consequence: consequence.into(), purpose: "do so", steps }
+    }
+
+    /// Names the steps' purpose, for an option whose consequence mentions another action.
+    pub(super) fn with_purpose(self, purpose: &'static str) -> Self {
+        Self { purpose, ..self }
+    }
+}
+
+impl Advice {
+    /// Renders the advice as one paragraph. It starts in lower case, so that it can continue a sentence.
+    pub(super) fn render(self) -> RecoveryAdvice {
+        let (mut sentences, mut approvals) = (self.problem, Vec::new());
+        let has_choice = self.options.len() > 1;
+        let lead_in = self.only_if.map(|it| format!("{it}, ")).unwrap_or_default();
+        sentences.extend(has_choice.then(|| format!("{lead_in}read all options and choose one")));
+        for (option, number) in self.options.into_iter().zip(1_u32..) {
+            let label = if has_choice { format!("option {number}: ") } else { lead_in.clone() };
+            sentences.extend([format!("{label}{}", option.goal), option.consequence]);
+            for (index, step) in option.steps.into_iter().enumerate() {
+                let instruction = match step {
+                    Step::Manual(instruction) => instruction,
+                    Step::Approve { command, approval } => {
+                        approvals.push(approval);
+                        format!("run this command as is: {command}")
+                    }
+                };
+                sentences.push(match index {
+                    0 => format!("to {}, {instruction}", option.purpose),
+                    _ => format!("then {instruction}"),
+                });
+            }
+        }
+        sentences.iter_mut().skip(1).for_each(|it| *it = capitalize(it));
+        RecoveryAdvice { message: sentences.join(". "), approvals }
+    }
+}
