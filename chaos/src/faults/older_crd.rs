@@ -25,7 +25,7 @@ const PRESERVE_UNKNOWN_FIELDS_KEY: &str = "x-kubernetes-preserve-unknown-fields"
 /// The fields that the API server prunes while an older revision of `etcdcluster-crd.yaml` is installed. An entry `(n,
 /// fields)` means that revision `n` and all earlier revisions lack `fields`. Fields that
 /// `x-kubernetes-preserve-unknown-fields` protects from pruning are not listed.
-const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
+const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 10] = [
     (4, &["spec.podTemplate.securityContext"]),
     (5, &["spec.backup", "spec.bootstrap", "status.backup"]),
     (7, &["spec.tls", "status.tls"]),
@@ -83,6 +83,7 @@ const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (15, &["status.guest", "status.members.endpoints"]),
     (19, &["status.backup.continuous"]),
     (23, &["status.members.beganAgain"]),
+(43, &["spec.commonMetadata", "spec.tls.clientSecretMetadata", "status.backup.continuous.uninterruptedSince", "status.failureTolerance", "status.refusedVolumeSize"]),
 ];
 
 pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {

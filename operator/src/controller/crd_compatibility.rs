@@ -24,6 +24,8 @@ pub(super) struct CrdCompatibility {
     /// The last time that a status write failed because the installed CRD lacks one of these newer fields:
     /// `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals`.
     restore_fields: LastRejectedStatusWriteTime,
+/// When a status write last failed while it had `failureTolerance`, `refusedVolumeSize` or `uninterruptedSince`.
+newest_fields: LastRejectedStatusWriteTime,
 }
 
 impl CrdCompatibility {
@@ -38,9 +40,22 @@ impl CrdCompatibility {
         self.restore_fields.is_recent()
     }
 
+    pub(super) fn without_newest_fields_if_rejected(&self, mut status: EtcdClusterStatus) -> EtcdClusterStatus {
+        if self.newest_fields.is_recent() {
+            remove_newest_fields(&mut status);
+        }
+        status
+    }
+
     /// Returns `status` without its newest fields, so that a write that an outdated CRD rejected can be retried. Also
     /// records the rejection, so that the status of every cluster omits these fields, unless they are rarely set.
     pub(super) fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
+        let mut reduced = status.clone();
+        remove_newest_fields(&mut reduced);
+        if reduced != *status {
+            self.newest_fields.record_rejection_and_check_if_first();
+            return reduced;
+        }
         if !status.join.is_empty() {
             // `join` is rarely set. Recording this rejection would strip supported fields from every cluster.
             return EtcdClusterStatus { join: JoinStatus::default(), ..status.clone() };
@@ -62,6 +77,13 @@ impl CrdCompatibility {
             );
         }
         reduced
+    }
+}
+
+fn remove_newest_fields(status: &mut EtcdClusterStatus) {
+    (status.failure_tolerance, status.refused_volume_size) = (None, None);
+    if let Some(continuous) = status.backup.as_mut().and_then(|it| it.continuous.as_mut()) {
+        continuous.uninterrupted_since = None;
     }
 }
 

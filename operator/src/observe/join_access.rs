@@ -101,8 +101,8 @@ async fn probe_peer_tls(
     for name in connections.host_names_to_try(&host) {
         let answer = timeout(STATUS_TIMEOUT, dial.http_get_over_tls(&name, port, "/version", &tls));
         match answer.await.unwrap_or(Err(HttpGetError::Silent)) {
-            Ok(_) => return None,
-            Err(failed) if matches!(problem, None | Some(PeerTlsProblem::Unreachable(_))) => {
+            Ok(_) | Err(HttpGetError::Status { .. }) => return None,
+Err(failed) if matches!(problem, None | Some(PeerTlsProblem::Unreachable(_))) => {
                 problem = Some(classify_peer_failure(&failed));
             }
             Err(_) => {}

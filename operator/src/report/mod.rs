@@ -111,11 +111,8 @@ pub fn compute_status(
         pending_approvals: pending_approvals(plan),
         kept_volumes: retained_volume_names(observed),
         shard_lease: previous.shard_lease.clone(),
-        backup: match &observed.backups {
-            Some(backups) => Some(backup::backup_status(backups)),
-            None => backup_status_of_drill_cluster(observed).or_else(|| previous.backup.clone()),
-        },
-        conditions: conditions::compute_conditions(
+        backup: backup_status(observed),
+conditions: conditions::compute_conditions(
             desired, observed, plan, outcome, &gate, phase, now,
         ),
         ..status_with_only_recovery_fields(desired, observed, now)
@@ -155,11 +152,19 @@ fn status_with_only_recovery_fields(
     }
 }
 
-/// Returns `status.backup` for a temporary cluster that was restored only to test a backup (a "drill"). The status
-/// holds just the result of comparing the restored keys with the backup.
-fn backup_status_of_drill_cluster(observed: &Observed) -> Option<BackupStatus> {
-    let drill = observed.compared.clone()?;
-    Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
+/// Returns `status.backup`. For the temporary cluster of a restore test (a "drill"), it holds just the result of
+/// comparing the restored keys with the backup.
+fn backup_status(observed: &Observed) -> Option<BackupStatus> {
+    if let Some(backups) = &observed.backups {
+        return Some(backup::backup_status(backups));
+    }
+    if let Some(drill) = observed.compared.clone() {
+        return Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() });
+    }
+    // No archiver runs without `spec.backup`, or at size 0.
+    let mut previous = observed.status.backup.clone()?;
+    previous.continuous.iter_mut().for_each(|it| it.following = false);
+    Some(previous)
 }
 
 /// Counts the voters that just responded as healthy. If etcd refuses to answer without a login, counts the ready pods

@@ -109,13 +109,8 @@ fn plan_restore_onto_first_volume(
         restore::is_backup_restored_onto_claim(claim, &source.backup, replaces)
     });
     let pod = observed.restore.as_ref()?.pod.as_ref();
-    // A PVC with a StorageClass that the user has since corrected may never be bound.
-    let is_unusable =
-        |it: &&ClaimView| !it.has_persistent_volume() && needs_storage_class_change(desired, it);
-    if let Some(claim) = claim.filter(is_unusable) {
-        let action = Some(Action::DeleteClaim { ordinal: 0, uid: claim.uid.clone() });
-        let deletion = Plan { action, ..restore::plan_for_restore_in_progress(None, None, false) };
-        return Some(pod.map_or(deletion, |pod| restore::delete_restore_pod(pod, now)));
+    if let Some(deletion) = restore::plan_to_replace_unbound_claim(desired, observed, now) {
+        return Some(deletion);
     }
     Some(match (pod, is_restored) {
         (Some(pod), true) => restore::delete_restore_pod(pod, now),

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
+use super::{Action, storage::outdated_volumes::is_unbound_despite_corrected_class, 
     EmptyClusterBootstrapStep, InitialCluster, Plan, Waiting, bootstrap, describe_first_pod_problem,
 };
 use crate::{
@@ -79,10 +79,19 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
         // The StatefulSet was scaled by hand, and its pod holds the volume.
         return Plan { replicas: Some(0), ..plan_for_restore_in_progress(None, None, false) };
     }
-    match pod {
+    plan_to_replace_unbound_claim(desired, observed, now).unwrap_or_else(|| match pod {
         None => plan_waiting_for_next_attempt(Some(RestoreStep::Fetch), observed),
         Some(pod) => plan_from_restore_pod_state(pod, observed, now),
-    }
+    })
+}
+
+/// Deletes the restore pod and then its PVC, if that PVC is unbound and the user has corrected the StorageClass.
+fn plan_to_replace_unbound_claim(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
+    let claim = observed.claims.get(&0).filter(|it| is_unbound_despite_corrected_class(desired, it))?;
+    let action = Some(Action::DeleteClaim { ordinal: 0, uid: claim.uid.clone() });
+    let deletion = Plan { action, ..plan_for_restore_in_progress(None, None, false) };
+    let pod = observed.restore.as_ref()?.pod.as_ref();
+    Some(pod.map_or(deletion, |pod| delete_restore_pod(pod, now)))
 }
 
 /// Records the ID of a cluster created from a backup, after the data is restored and before any member starts. Once the

@@ -38,6 +38,14 @@ pub(in crate::plan) fn needs_storage_class_change(desired: &Desired, claim: &Cla
         && has_outdated_storage_class(desired, claim)
 }
 
+/// Whether `claim` has no volume, and the user has since asked for another StorageClass. It may never be bound.
+pub(in crate::plan) fn is_unbound_despite_corrected_class(desired: &Desired, claim: &ClaimView) -> bool {
+    !claim.has_persistent_volume()
+        && !claim.terminating
+        && desired.storage_class.is_some()
+        && has_outdated_storage_class(desired, claim)
+}
+
 fn has_outdated_storage_class(desired: &Desired, claim: &ClaimView) -> bool {
     let desired_class = desired.storage_class.as_deref().unwrap_or_default();
     is_pvc_replacement_allowed(desired)
@@ -160,7 +168,7 @@ pub(in crate::plan) fn is_claim_template_too_small(desired: &Desired, observed: 
         && oversized.any(|it| exceeds_template(&it.requested) && exceeds_template(&it.capacity))
 }
 
-/// Whether the user has reverted a StorageClass change, for example because the new class does not work. The volume
+/// Whether the user has reverted or corrected a StorageClass, for example because it does not work. The volume
 /// claim template then still names a class that neither the spec nor any bound PVC uses.
 pub(in crate::plan) fn is_storage_class_change_reverted(
     desired: &Desired,
@@ -168,9 +176,9 @@ pub(in crate::plan) fn is_storage_class_change_reverted(
 ) -> bool {
     claim_template(observed).is_some_and(|template| {
         let bound = || observed.claims.values().filter(|it| it.bound);
-        template.class.is_some()
+        // A PVC gets the default class if the template names none, so only the lack of bound PVCs shows that there is none.
+        (template.class.is_some() || bound().next().is_none())
             && has_outdated_storage_class(desired, template)
-            && bound().next().is_some()
             && bound().all(|it| it.class != template.class)
     })
 }
