@@ -259,6 +259,8 @@ impl ModelPlannerConverter {
 #[must_use]
 pub fn default_desired_state(version: EtcdVersion) -> Desired {
     Desired {
+        common_metadata: Default::default(),
+        client_secret_metadata: Default::default(),
         identity: ClusterIdentity {
             name: "demo".into(),
             namespace: "default".into(),

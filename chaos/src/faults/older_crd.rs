@@ -83,7 +83,16 @@ const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 10] = [
     (15, &["status.guest", "status.members.endpoints"]),
     (19, &["status.backup.continuous"]),
     (23, &["status.members.beganAgain"]),
-(43, &["spec.commonMetadata", "spec.tls.clientSecretMetadata", "status.backup.continuous.uninterruptedSince", "status.failureTolerance", "status.refusedVolumeSize"]),
+    (
+        43,
+        &[
+            "spec.commonMetadata",
+            "spec.tls.clientSecretMetadata",
+            "status.backup.continuous.uninterruptedSince",
+            "status.failureTolerance",
+            "status.refusedVolumeSize",
+        ],
+    ),
 ];
 
 pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {

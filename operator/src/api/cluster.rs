@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::{
     BackupOptions, Bootstrap, ClientService, Defragmentation, EtcdClusterStatus, EtcdOptions,
-    Maintenance, NetworkPolicyOptions, PodTemplate, Storage, TlsOptions,
+    Maintenance, NetworkPolicyOptions, PodMetadata, PodTemplate, Storage, TlsOptions,
     encryption::{mentions_encryption, redact_secret_keys},
     input::{ParsedSpec, spec_schema},
     pod_template::OPERATOR_METADATA_KEY_PREFIX,
@@ -123,6 +123,11 @@ pub struct EtcdClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<Maintenance>,
 
+    /// Labels and annotations for every object that the operator creates. The same key in `podTemplate`, `storage` or
+    /// `clientService` takes precedence. A change restarts the members, like one of `podTemplate.metadata`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub common_metadata: Option<PodMetadata>,
+
     /// Labels, annotations and scheduling of the member pods.
     #[serde(default)]
     pub pod_template: PodTemplate,
@@ -182,6 +187,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
             defragmentation: input.take_field("defragmentation"),
             maintenance: input.take_field("maintenance"),
             pod_template: input.take_field("podTemplate").unwrap_or_default(),
+            common_metadata: input.take_field("commonMetadata"),
             client_service: input.take_field("clientService"),
             tls: input.take_field("tls"),
             network_policy: input.take_field("networkPolicy"),

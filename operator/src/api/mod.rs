@@ -39,6 +39,7 @@ mod strict_decode;
 mod tenant_policy;
 mod tls;
 mod user;
+mod user_metadata;
 pub mod version;
 mod workload_identity;
 
@@ -101,7 +102,7 @@ pub(crate) use workload_identity::google_token_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 43;
+pub(crate) const CRD_REVISION: u32 = 44;
 
 /// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
 pub(crate) fn crd_schema_revision(crd: &impl ResourceExt) -> u32 {

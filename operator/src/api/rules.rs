@@ -6,8 +6,8 @@ use jiff::Span;
 
 use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
-    EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, SecretReference, SpecError,
-    Store, TlsOptions, contains_age_secret_key,
+    EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, PodMetadata, Restore, SecretReference,
+    SpecError, Store, TlsOptions, contains_age_secret_key,
     flags::{conflicting_flags_error, find_flag_problem},
     google_token_audiences, parse_recipients,
     references::object_name_errors,
@@ -19,7 +19,7 @@ const ARGO_SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
 /// The maximum number of labels in `spec.podTemplate.metadata`, matching the schema. It bounds the cost of filtering
 /// these labels for backup pods, which is quadratic.
-const MAX_POD_LABELS: usize = 64;
+pub(super) const MAX_POD_LABELS: usize = 64;
 
 pub(super) type ValidationErrors = Vec<String>;
 
@@ -33,6 +33,11 @@ impl EtcdClusterSpec {
             )
         });
         let tls = self.tls.iter().filter_map(TlsOptions::find_validation_problem);
+        let secret = self.tls.iter().filter_map(|it| it.client_secret_metadata.as_ref());
+        let tls =
+            tls.chain(secret.filter_map(|it| it.find_problem("spec.tls.clientSecretMetadata")));
+        let common =
+            self.common_metadata.iter().filter_map(|it| it.find_problem("spec.commonMetadata"));
         let maintenance = self.maintenance.iter().flat_map(Maintenance::validation_errors);
         let service = self.client_service.iter().flat_map(ClientService::validation_errors);
         let backup = self.backup.iter().flat_map(BackupOptions::validation_errors);
@@ -42,12 +47,29 @@ impl EtcdClusterSpec {
             SpecError::from_messages("spec.tls", tls),
             SpecError::from_messages("spec.maintenance", maintenance),
             SpecError::from_messages("spec.podTemplate", self.pod_template.validation_errors()),
+            SpecError::from_messages("spec.commonMetadata", common),
             SpecError::from_messages("spec.clientService", service),
             SpecError::from_messages("spec.storage", reserved),
             SpecError::from_messages("spec.backup", backup),
             SpecError::from_messages("spec.bootstrap", bootstrap),
         ]
         .concat()
+    }
+
+    /// Returns `storage.metadata` with `commonMetadata`.
+    pub(crate) fn claim_metadata(&self) -> PodMetadata {
+        let mut common = self.common_metadata.clone().unwrap_or_default();
+        common.annotations.remove(ARGO_SYNC_OPTIONS_ANNOTATION);
+        self.storage.metadata.over(&common)
+    }
+
+    /// Returns `podTemplate` in its normal form, with `commonMetadata`.
+    pub(crate) fn member_pod_template(&self) -> super::PodTemplate {
+        let mut template = self.pod_template.with_spec_fields_moved_to_top_level();
+        if let Some(common) = &self.common_metadata {
+            template.metadata = template.metadata.over(common);
+        }
+        template
     }
 
     pub(crate) fn check_pod_label_count(&self) -> Option<SpecError> {

@@ -44,6 +44,10 @@ pub struct TlsOptions {
     /// condition warns about it.
     #[serde(rename = "trustJoinedCAForClients", default, skip_serializing_if = "Option::is_none")]
     pub trust_joined_ca_for_clients: Option<bool>,
+
+    /// Labels and annotations for the client Secret alone, for example to let a replicator copy it to another namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_secret_metadata: Option<super::PodMetadata>,
 }
 
 impl Default for TlsOptions {
@@ -56,6 +60,7 @@ impl Default for TlsOptions {
             issuer_ref: None,
             trust_issuer_for_clients: None,
             trust_joined_ca_for_clients: None,
+            client_secret_metadata: None,
         }
     }
 }

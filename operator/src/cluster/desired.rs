@@ -72,6 +72,9 @@ pub struct Desired {
     /// NetworkPolicy settings, or `None` if connections to members are unrestricted.
     pub network_policy: Option<NetworkPolicyOptions>,
     pub client_service: ClientService,
+    /// Labels and annotations of every object. `claims` and `pod_template` include them.
+    pub common_metadata: PodMetadata,
+    pub client_secret_metadata: PodMetadata,
     /// Labels and annotations of the PVCs.
     pub claims: PodMetadata,
     pub pod_template: PodTemplate,

@@ -24,8 +24,8 @@ pub(super) struct CrdCompatibility {
     /// The last time that a status write failed because the installed CRD lacks one of these newer fields:
     /// `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals`.
     restore_fields: LastRejectedStatusWriteTime,
-/// When a status write last failed while it had `failureTolerance`, `refusedVolumeSize` or `uninterruptedSince`.
-newest_fields: LastRejectedStatusWriteTime,
+    /// When a status write last failed while it had `failureTolerance`, `refusedVolumeSize` or `uninterruptedSince`.
+    newest_fields: LastRejectedStatusWriteTime,
 }
 
 impl CrdCompatibility {
@@ -40,7 +40,10 @@ impl CrdCompatibility {
         self.restore_fields.is_recent()
     }
 
-    pub(super) fn without_newest_fields_if_rejected(&self, mut status: EtcdClusterStatus) -> EtcdClusterStatus {
+    pub(super) fn without_newest_fields_if_rejected(
+        &self,
+        mut status: EtcdClusterStatus,
+    ) -> EtcdClusterStatus {
         if self.newest_fields.is_recent() {
             remove_newest_fields(&mut status);
         }

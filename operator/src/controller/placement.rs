@@ -3,10 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::reconcile_state::ReconcileRound;
-use crate::{
-    observe::{Observed, read_zone_of_node, why_anti_affinity_leaves_no_room},
-    plan::has_outdated_volumes,
-};
+use crate::observe::{Observed, read_zone_of_node, why_anti_affinity_leaves_no_room};
 
 impl ReconcileRound<'_> {
     pub(super) async fn observe_placement(&self, observed: &mut Observed) {
@@ -22,7 +19,7 @@ impl ReconcileRound<'_> {
             }
             observed.zones.extend(zone.map(|zone| (node, zone)));
         }
-        if has_outdated_volumes(self.desired, observed) {
+        if observed.has_outdated_pvc(self.desired) {
             observed.spare_obstacle = match memory.why_spare_was_withdrawn(self.cluster) {
                 None if observed.pods.contains_key(&self.desired.size) => None,
                 None => why_anti_affinity_leaves_no_room(kube, self.desired).await,

@@ -19,7 +19,7 @@ pub(super) fn drop_fields_unknown_to_crd(
     status: EtcdClusterStatus,
 ) -> EtcdClusterStatus {
     let status = context.old_crd.without_newest_fields_if_rejected(status);
-match &context.old_crd {
+    match &context.old_crd {
         crd if crd.is_crd_from_first_operator_release() => status.pruned_for_oldest_crd(),
         crd if crd.is_missing_restore_fields() => status.without_restore_fields(),
         _ => status,

@@ -58,8 +58,11 @@ struct MemberListSource<'a> {
 
 /// The annotations that stand for optional settings of an object. Drift detection does not see that a setting is no
 /// longer wanted, but an apply removes it.
-const OPTIONAL_SETTINGS_ANNOTATIONS: [&str; 2] =
-    [services::SERVICE_OVERRIDES_HASH_ANNOTATION, placement::PREFERRED_PLACE_ANNOTATION];
+const OPTIONAL_SETTINGS_ANNOTATIONS: [&str; 3] = [
+    resources::user_metadata::USER_METADATA_KEYS_ANNOTATION,
+    services::SERVICE_OVERRIDES_HASH_ANNOTATION,
+    placement::PREFERRED_PLACE_ANNOTATION,
+];
 
 /// Fragment of the API server's error for an apply whose target was deleted or replaced.
 const UID_MISMATCH_MESSAGE: &str = "uid mismatch";
@@ -87,8 +90,8 @@ impl Executor<'_> {
         if plan.config.is_none() && plan.replicas.is_none() {
             return Ok(());
         }
-        let is_draining = must_service_select_by_serving_label(observed);
-        let fingerprint = self.hash_desired_and_live_state(plan, is_draining, live);
+        let selects_serving = must_service_select_by_serving_label(observed);
+        let fingerprint = self.hash_desired_and_live_state(plan, selects_serving, live);
         if self.memory.are_objects_known_to_match_spec(self.cluster, fingerprint) {
             return Ok(());
         }
@@ -109,7 +112,7 @@ impl Executor<'_> {
     fn hash_desired_and_live_state(
         &self,
         plan: &Plan,
-        is_draining: bool,
+        selects_serving: bool,
         live: &LiveObjects,
     ) -> u64 {
         let mut hasher = DefaultHasher::new();
@@ -120,7 +123,7 @@ impl Executor<'_> {
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
         (&plan.template_repairs, &plan.preferred_place).hash(&mut hasher);
-        (live.policy.is_some(), self.desired.has_others, is_draining, plan.shrinks_volumes)
+        (live.policy.is_some(), self.desired.has_others, selects_serving, plan.shrinks_volumes)
             .hash(&mut hasher);
         let mut see = |metadata: Option<&ObjectMeta>| {
             let version = metadata.map(|it| (&it.uid, &it.resource_version));

@@ -49,6 +49,24 @@ fn parse_requirement(text: &str) -> Option<Expression> {
     }
 }
 
+/// Whether Kubernetes accepts a label. An annotation's key follows the same rules.
+pub(crate) fn is_valid_label(key: &str, value: &str) -> bool {
+    let is_name = |text: &str| {
+        let is_alphanumeric = |it: char| it.is_ascii_alphanumeric();
+        text.len() <= 63
+            && text.starts_with(is_alphanumeric)
+            && text.ends_with(is_alphanumeric)
+            && has_valid_label_characters(text)
+    };
+    let is_domain = |text: &str| {
+        text.len() <= 253 && text.split('.').all(|it| is_name(it) && !it.contains('_'))
+    };
+    let is_key = key
+        .split_once('/')
+        .map_or(is_name(key), |(domain, name)| is_domain(domain) && is_name(name));
+    is_key && (value.is_empty() || is_name(value))
+}
+
 fn parse_key(text: &str) -> Option<String> {
     let text = text.trim();
     let mut parts = text.splitn(2, '/');

@@ -102,7 +102,7 @@ async fn probe_peer_tls(
         let answer = timeout(STATUS_TIMEOUT, dial.http_get_over_tls(&name, port, "/version", &tls));
         match answer.await.unwrap_or(Err(HttpGetError::Silent)) {
             Ok(_) | Err(HttpGetError::Status { .. }) => return None,
-Err(failed) if matches!(problem, None | Some(PeerTlsProblem::Unreachable(_))) => {
+            Err(failed) if matches!(problem, None | Some(PeerTlsProblem::Unreachable(_))) => {
                 problem = Some(classify_peer_failure(&failed));
             }
             Err(_) => {}

@@ -24,6 +24,7 @@ mod nodes;
 mod packed;
 mod predecessor;
 mod queries;
+mod restart_marks;
 mod retained_claims;
 mod seeds;
 mod split_brain;
@@ -97,6 +98,7 @@ pub use members::{members_receiving_snapshot, observe_etcd_members};
 pub(crate) use nodes::{read_zone_of_node, why_anti_affinity_leaves_no_room};
 pub use packed::{CompressedObject, ObjectCompressor};
 pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
+pub use restart_marks::RestartMarks;
 pub(crate) use retained_claims::claims_of_last_members;
 pub use seeds::DataDirSeedPodView;
 pub use unowned::{
@@ -276,6 +278,8 @@ pub struct PodView {
     /// The value of the pod's `etcd.etcd.io/serving` label. The operator sets it to `false` to take the pod out of the
     /// client Service. `None` on pods from earlier operator releases.
     pub serving_label: Option<bool>,
+    /// What tools such as `kubectl rollout restart` had written to the pod template when the pod was created.
+    pub restart_marks: RestartMarks,
 }
 
 impl PodView {
@@ -403,6 +407,7 @@ pub struct StatefulSetView {
     /// Whether the pod template has the `etcd.etcd.io/serving` label, which controls whether the client Service selects
     /// a pod.
     pub has_serving_label: bool,
+    pub restart_marks: RestartMarks,
     pub claim_template: Option<ClaimView>,
 }
 

@@ -17,7 +17,7 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt};
 
 use super::{
-    ClaimView, ContainerExit, DroppedMemberDataRetention, PodView, StatefulSetView,
+    ClaimView, ContainerExit, DroppedMemberDataRetention, PodView, RestartMarks, StatefulSetView,
     VolumeReachability, parse_member_id,
 };
 use crate::{
@@ -93,6 +93,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         is_served: conditions.any(|it| it.type_ == "Ready" && it.status == "True"),
         serving_label: pod.labels().get(IN_CLIENT_SERVICE_LABEL).map(|it| it == "true"),
         restart_asked: pod.annotations().contains_key(RESTART_ANNOTATION),
+        restart_marks: RestartMarks::of_pod(pod),
     }
 }
 
@@ -238,6 +239,7 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
         owned: is_owned_by_cluster(set, identity),
         rendering: rendering::pod_template_renderer_version(set),
         has_serving_label: labels.is_some_and(|all| all.contains_key(IN_CLIENT_SERVICE_LABEL)),
+        restart_marks: RestartMarks::of_stateful_set(set),
         claim_template: claim.map(|claim| claim_view(claim, identity)),
         asks_for_restarts: annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION)),
     }

@@ -66,7 +66,7 @@ pub use rules::rule_names;
 pub(crate) use storage::{
     defragment::{enforced_quota_bytes, why_database_space_is_unmanaged},
     downgrade::is_downgrade_prepared,
-    outdated_volumes::{has_outdated_volumes, refused_volume_size},
+    outdated_volumes::refused_volume_size,
     volumes::{are_volumes_expanding, largest_volume_size},
 };
 pub use task::{BackupReason, Task};

@@ -112,7 +112,7 @@ pub fn compute_status(
         kept_volumes: retained_volume_names(observed),
         shard_lease: previous.shard_lease.clone(),
         backup: backup_status(observed),
-conditions: conditions::compute_conditions(
+        conditions: conditions::compute_conditions(
             desired, observed, plan, outcome, &gate, phase, now,
         ),
         ..status_with_only_recovery_fields(desired, observed, now)

@@ -16,6 +16,7 @@ pub(crate) mod seed_pod;
 pub mod services;
 pub mod stateful_set;
 pub mod tls;
+pub(crate) mod user_metadata;
 
 use std::collections::BTreeMap;
 
@@ -31,12 +32,17 @@ pub const FIELD_MANAGER: &str = "etcd-operator";
 /// Returns the metadata of an object that the cluster owns and that is garbage collected with it.
 pub(crate) fn owned_object_metadata(desired: &Desired, name: &str) -> Value {
     let identity = &desired.identity;
-    json!({
+    let mut metadata = json!({
         "name": name,
         "namespace": identity.namespace,
         "labels": identity.labels(),
         "ownerReferences": [owner_reference(desired)],
-    })
+    });
+    user_metadata::add_user_metadata(
+        &mut metadata,
+        &user_metadata::metadata_for_object(desired, name),
+    );
+    metadata
 }
 
 /// Adds the user's labels and annotations to `metadata`. `user` must not contain keys reserved for the operator.
@@ -67,7 +73,7 @@ pub(crate) fn metadata_with_velero_exclude_label(desired: &Desired, name: &str) 
     let mut metadata = owned_object_metadata(desired, name);
     metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");
     if let Some(defaults) = desired.defaults.to_annotation_value() {
-        metadata["annotations"] = json!({ETCD_DEFAULTS_PROFILE_ANNOTATION: defaults});
+        metadata["annotations"][ETCD_DEFAULTS_PROFILE_ANNOTATION] = json!(defaults);
     }
     metadata
 }

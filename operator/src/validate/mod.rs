@@ -180,6 +180,7 @@ fn validate_for_running_versions(
         }
         Some((_, Some(invalid))) => return Err(invalid),
     };
+
     Ok(Desired {
         identity: cluster_identity(cluster, domain)?,
         size: spec.size,
@@ -210,8 +211,14 @@ fn validate_for_running_versions(
         trusts_joined_peers: false,
         network_policy: spec.network_policy.clone(),
         client_service: spec.client_service.clone().unwrap_or_default(),
-        claims: spec.storage.metadata.clone(),
-        pod_template: spec.pod_template.with_spec_fields_moved_to_top_level(),
+        claims: spec.claim_metadata(),
+        pod_template: spec.member_pod_template(),
+        client_secret_metadata: spec
+            .tls
+            .as_ref()
+            .and_then(|it| it.client_secret_metadata.clone())
+            .unwrap_or_default(),
+        common_metadata: spec.common_metadata.clone().unwrap_or_default(),
         template_hash: String::new(),
         recovery_token: cluster.annotations().get(RECOVER_QUORUM_ANNOTATION).cloned(),
         followed: None,

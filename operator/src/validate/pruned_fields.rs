@@ -10,13 +10,14 @@ use crate::api::{EtcdCluster, SpecError};
 ///
 /// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields. Fields
 /// that every CRD has are not listed, so that the user can still remove them while an older CRD is installed.
-const FIELDS_RESTORED_IF_PRUNED: [&str; 25] = [
+const FIELDS_RESTORED_IF_PRUNED: [&str; 27] = [
     "tls",
     "networkPolicy",
     "backup",
     "defragmentation",
     "maintenance",
     "clientService",
+    "commonMetadata",
     "backup.encryption",
     "backup.identitySecretRef",
     "backup.continuous",
@@ -33,6 +34,7 @@ const FIELDS_RESTORED_IF_PRUNED: [&str; 25] = [
     "podTemplate.securityContext",
     "podTemplate.spec",
     "storage.metadata",
+    "tls.clientSecretMetadata",
     "tls.issuerRef",
     "tls.trustIssuerForClients",
     "tls.trustJoinedCAForClients",

@@ -57,6 +57,8 @@ fields:
   tls.mode: {valid: [Required, Preferred, Disabled], invalid: [Sometimes], odds: 0.15, latent: true}
   tls.clientCertificates: {valid: [true, false], latent: true}
   tls.dnsNames: {valid: [[etcd.example.org], [etcd.example.org, 192.0.2.7]], latent: true}
+  tls.clientSecretMetadata.labels: {valid: [{replicate: "true"}], odds: 0.02, latent: true}
+  tls.clientSecretMetadata.annotations: {valid: [{example.org/copy-to: shop}], odds: 0.02, latent: true}
   tls.trustIssuerForClients: {valid: [true, false], odds: 0.03, latent: true}
   tls.trustJoinedCAForClients: {valid: [true, false], odds: 0.01, latent: true}
   tls.issuerRef: {needs: [tls.issuerRef.name], excludes: [tls.secretRef], latent: true}
@@ -72,6 +74,11 @@ fields:
   networkPolicy.metricsFrom:
     valid: [[{namespaceSelector: {matchLabels: {team: monitoring}}}]]
     opaque: true
+
+  commonMetadata.labels:
+    valid: [{cost-center: "1"}, {cost-center: "2", example.org/stage: test}]
+    invalid: [{app.kubernetes.io/name: other}, {team: "shop and billing"}]
+  commonMetadata.annotations: {valid: [{example.org/contact: platform}]}
 
   clientService.metadata.labels: {valid: [{team: shop}, {team: billing, tier: data}]}
   clientService.metadata.annotations: {valid: [{example.org/scheme: internal}]}
@@ -283,6 +290,7 @@ actions:
   - {lines: [delete the Secrets by hand, delete the Secret of the certificate authority], needs: [tls], odds: 0.4}
   - {lines: [give the issuer another authority], needs: [tls.issuerRef], odds: 0.5}
   - {lines: [create an EtcdUser, delete the EtcdUser], needs: [tls], odds: 0.2, irreversible: true}
+  - {lines: [run kubectl rollout restart on the StatefulSet], odds: 0.08}
   - {lines: [delete the ConfigMap by hand, empty the ConfigMap by hand], odds: 0.08}
   - {lines: [delete the StatefulSet by hand, set the StatefulSet to 1 replicas by hand, set the StatefulSet to 7 replicas by hand], odds: 0.08}
   - {lines: [delete the Services by hand, delete the disruption budget by hand], odds: 0.08}
@@ -331,6 +339,16 @@ prefixes:
   - reaches: CorruptAlarm
     spec: {size: 2, options: {flags: {corrupt-check-time: 30s}}}
     lines: [wait 10s, flip a bit in the database of the leader, wait 1m, "patch the spec with {size: 3}", wait 5s]
+  - reaches: DataDiffers
+    spec: {size: 3}
+    lines: [wait 10s, flip a bit in the database of a follower, "patch the spec with {size: 1}", wait 5s]
+  - reaches: NoRoomForSpare
+    spec:
+      size: 3
+      storage: {storageClassName: standard}
+      maintenance: null
+      podTemplate: {affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}}]}}}
+    lines: [wait 15s, "patch the spec with {storage: {storageClassName: fast}}", wait 5s]
   # The random operations then overlap with the replacement.
   - reaches: replace outdated volumes
     spec: {size: 3, storage: {size: 2Gi}, maintenance: null}

@@ -7,6 +7,7 @@ mod blocked_backups;
 mod bootstrap;
 mod certificates;
 mod client_checks;
+mod common_habits;
 mod contested_labels;
 mod deferred_actions;
 #[allow(deprecated)]

@@ -79,7 +79,8 @@ impl BackupPodSettings<'_> {
             spec.version,
             self.agent_image
         ]);
-        hex::encode(&Sha1::digest(settings.to_string())[..8])
+        let common = spec.common_metadata.as_ref().map(|it| json!(it).to_string());
+        hex::encode(&Sha1::digest(settings.to_string() + &common.unwrap_or_default())[..8])
     }
 }
 

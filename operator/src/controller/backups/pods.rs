@@ -119,6 +119,10 @@ impl BackupContext {
         let namespace = backup.namespace().unwrap_or_default();
         let name = backup_pod_name(&backup.name_any(), attempt.number);
         let pods = self.namespaced_api(&namespace);
+        let mut pod = pod;
+        if let Some(common) = &effective.cluster.spec.common_metadata {
+            crate::resources::user_metadata::add_user_metadata(&mut pod["metadata"], common);
+        }
         let is_new =
             create_agent_pod_if_absent(&pods, pod, &effective.cluster.spec.resources).await;
         if is_new.map_err(wrap_kube_error("create the backup pod"))? {

@@ -17,10 +17,14 @@ use super::{CertificateError, CertificateReconciler};
 use crate::{
     api::EtcdCluster,
     cluster::identity::ClusterIdentity,
+    error::status_if_permanently_rejected,
     execute::create_from_json_if_missing,
     k8s::{lookup::find_by_name, object::NamespacedResource},
     observe::{approved_predecessor_uid, is_owned_by, uid_of_cluster_that_left},
-    resources::{FIELD_MANAGER, owner_reference},
+    resources::{
+        FIELD_MANAGER, owner_reference,
+        user_metadata::{metadata_for_object, patch_to_update_user_metadata},
+    },
 };
 
 /// Whether `secret` has every entry of the `rendered` Secret. Entries that a user or a tool has added do not count,
@@ -57,7 +61,7 @@ impl CertificateReconciler<'_> {
             return Ok(None);
         };
         if is_owned_by(&found, uid) {
-            return Ok(Some(found));
+            return Ok(Some(self.update_user_metadata(found).await?));
         }
         let identity = &self.desired.identity;
         let left_by = uid_of_cluster_that_left(&found, identity);
@@ -73,6 +77,24 @@ impl CertificateReconciler<'_> {
         Err(CertificateError::Refused(format!(
             "{kind} {name} already exists and is not owned by the operator. Rename or delete it"
         )))
+    }
+
+    /// The content of these objects is rarely written, so their metadata is updated when they are read.
+    async fn update_user_metadata<K: NamespacedResource>(&self, object: K) -> kube::Result<K> {
+        let wanted = metadata_for_object(self.desired, &object.name_any());
+        let patch = patch_to_update_user_metadata(&json!(object.meta()), &wanted);
+        let Some(mut patch) = patch.filter(|_| !self.desired.paused) else { return Ok(object) };
+        patch["uid"] = json!(object.uid());
+        let (patch, params) =
+            (Patch::Merge(json!({"metadata": patch})), PatchParams::apply(FIELD_MANAGER));
+        match self.namespaced_api::<K>().patch(&object.name_any(), &params, &patch).await {
+            // A policy that rejects a label must not stop the renewal of certificates.
+            Err(error) if status_if_permanently_rejected(&error).is_some() => {
+                tracing::warn!(%error, "failed to update the labels and annotations of {}", object.name_any());
+                Ok(object)
+            }
+            patched => patched,
+        }
     }
 
     /// Gives `object` the cluster's labels and an owner, and keeps its content, so that clients keep their CA.

@@ -23,7 +23,10 @@ use crate::{
     execute::{Executor, create_if_missing},
     k8s::quantity,
     observe::{Observed, is_owned_by},
-    resources::{backup::agent_pod::is_istio_label, pod::ETCD_CONTAINER},
+    resources::{
+        backup::agent_pod::{is_istio_label, never_passing_readiness_gates},
+        pod::ETCD_CONTAINER,
+    },
     validate::image_repository,
 };
 
@@ -138,6 +141,10 @@ fn build_drill_cluster(
     (spec.maintenance, spec.client_service) = (None, None);
     remove_user_labels_and_pod_affinity(&mut spec.pod_template);
     isolate_drill_pod(&mut spec.pod_template);
+    // A Service of the user may select these labels, and must not send clients to the drill.
+    if !desired.common_metadata.labels.is_empty() {
+        spec.pod_template.spec.insert("readinessGates".to_owned(), never_passing_readiness_gates());
+    }
     let status = backup.status.as_ref();
     if status.is_some_and(|it| it.authentication == Some(true)) {
         // The backup has authentication enabled, even if the source cluster has since disabled it.
@@ -148,6 +155,7 @@ fn build_drill_cluster(
     if let Some(tls) = &mut spec.tls {
         (tls.secret_ref, tls.issuer_ref) = (None, None);
         tls.dns_names.clear();
+        tls.client_secret_metadata = None;
     }
     let backup = backup.name_any();
     let restore = Restore { identity_secret_ref, ..Restore::from_backup(&backup) };
@@ -158,6 +166,7 @@ fn build_drill_cluster(
         owner_references: original.controller_owner_ref(&()).map(|it| vec![it]),
         ..drill.metadata
     };
+    desired.common_metadata.add_to(&mut drill.metadata);
     drill
 }
 

@@ -199,6 +199,7 @@ impl Executor<'_> {
             annotations: all(&[(annotation, &value), ARGOCD_NO_PRUNE_ANNOTATION]),
             ..backup.metadata
         };
+        self.desired.common_metadata.add_to(&mut backup.metadata);
         create_if_missing(&self.namespaced_api(), &backup).await.map(drop)
     }
 }

@@ -12,8 +12,9 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Action, storage::outdated_volumes::is_unbound_despite_corrected_class, 
-    EmptyClusterBootstrapStep, InitialCluster, Plan, Waiting, bootstrap, describe_first_pod_problem,
+use super::{
+    Action, EmptyClusterBootstrapStep, InitialCluster, Plan, Waiting, bootstrap,
+    describe_first_pod_problem, storage::outdated_volumes::is_unbound_despite_corrected_class,
 };
 use crate::{
     agent::protocol::AgentOutcome,
@@ -86,8 +87,13 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
 }
 
 /// Deletes the restore pod and then its PVC, if that PVC is unbound and the user has corrected the StorageClass.
-fn plan_to_replace_unbound_claim(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
-    let claim = observed.claims.get(&0).filter(|it| is_unbound_despite_corrected_class(desired, it))?;
+fn plan_to_replace_unbound_claim(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Plan> {
+    let claim =
+        observed.claims.get(&0).filter(|it| is_unbound_despite_corrected_class(desired, it))?;
     let action = Some(Action::DeleteClaim { ordinal: 0, uid: claim.uid.clone() });
     let deletion = Plan { action, ..plan_for_restore_in_progress(None, None, false) };
     let pod = observed.restore.as_ref()?.pod.as_ref();

@@ -39,7 +39,10 @@ pub(in crate::plan) fn needs_storage_class_change(desired: &Desired, claim: &Cla
 }
 
 /// Whether `claim` has no volume, and the user has since asked for another StorageClass. It may never be bound.
-pub(in crate::plan) fn is_unbound_despite_corrected_class(desired: &Desired, claim: &ClaimView) -> bool {
+pub(in crate::plan) fn is_unbound_despite_corrected_class(
+    desired: &Desired,
+    claim: &ClaimView,
+) -> bool {
     !claim.has_persistent_volume()
         && !claim.terminating
         && desired.storage_class.is_some()
@@ -128,10 +131,6 @@ pub(crate) fn refused_volume_size(desired: &Desired, observed: &Observed) -> Opt
     let is_refused = is_size_refused(desired, observed)
         || database_size_if_too_large_to_shrink(desired, observed).is_some();
     is_refused.then(|| desired.storage_size.0.clone())
-}
-
-pub(crate) fn has_outdated_volumes(desired: &Desired, observed: &Observed) -> bool {
-    observed.claims.values().any(|it| needs_pvc_replacement(desired, it))
 }
 
 /// Whether the user has lowered `spec.storage.size` and the database fits, so that new PVCs get the smaller size.

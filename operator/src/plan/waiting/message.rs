@@ -455,8 +455,8 @@ impl Waiting {
                 "EarlierClusterKept",
                 Fault,
                 message!(
-                    "EtcdCluster {name} was asked to adopt the PVCs of the deleted cluster with \
-                     the same name. {why}"
+                    "EtcdCluster {name} has not adopted the PVCs of an earlier cluster with the same \
+                     name yet. {why}"
                 ),
             ),
             Self::LoginRequired => (

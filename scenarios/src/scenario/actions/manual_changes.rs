@@ -27,6 +27,16 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
+        words: "run kubectl rollout restart on the StatefulSet",
+        meaning: "the user annotates the StatefulSet's pod template with the current time",
+        act: |user, cluster, it| {
+            let annotations = json!({"kubectl.kubernetes.io/restartedAt": user.now().to_string()});
+            let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
+            Box::pin(user.patch_or_delete_owned_objects(cluster, it, STATEFUL_SETS, Some(patch)))
+        },
+        ..MANUAL_EDIT_DEFAULTS
+    },
+    &ActionDefinition {
         words: "delete the StatefulSet by hand",
         meaning: "the user deletes the StatefulSet and its pods",
         act: |user, cluster, it| {

@@ -31,7 +31,7 @@ const OPERATOR_LABEL_PREFIX: &str = "etcd.etcd.io/";
 
 const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 
-pub(in crate::resources) fn never_passing_readiness_gates() -> Value {
+pub(crate) fn never_passing_readiness_gates() -> Value {
     json!([{"conditionType": NEVER_PASSING_READINESS_GATE}])
 }
 
