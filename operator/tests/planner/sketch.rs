@@ -407,6 +407,8 @@ pub fn desired() -> Desired {
         trusts_joined_peers: false,
         network_policy: Default::default(),
         client_service: Default::default(),
+        common_metadata: Default::default(),
+        client_secret_metadata: Default::default(),
         claims: Default::default(),
         pod_template: Default::default(),
         template_hash: NEW.into(),
