@@ -9,7 +9,7 @@ use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::Condi
 use kube::{ResourceExt, api::ListParams};
 use operator::{
     EtcdCluster,
-    api::{BACKED_UP, DEGRADED, EtcdClusterStatus, PROGRESSING, READY},
+    api::{BACKED_UP, DEGRADED, EtcdClusterStatus, MEMBERS_SPREAD, PROGRESSING, READY},
     error::error_chain_to_string,
     explain::{Explanation, explain},
 };
@@ -29,6 +29,7 @@ pub fn problem_conditions(status: &EtcdClusterStatus) -> Vec<&Condition> {
         PROGRESSING => 2,
         READY => 3,
         DEGRADED => 0,
+        MEMBERS_SPREAD => 4,
         _ => 1,
     };
     let mut all: Vec<_> = status.conditions.iter().filter(|it| needs_attention(it)).collect();
@@ -36,15 +37,15 @@ pub fn problem_conditions(status: &EtcdClusterStatus) -> Vec<&Condition> {
     for condition in all {
         let is_duplicate = found.iter().any(|it| it.message == condition.message);
         // `Ready` only summarizes the other conditions of the members.
-        if !is_duplicate && (are_only_backups_affected(&found) || condition.type_ != READY) {
+        if !is_duplicate && (are_members_unaffected(&found) || condition.type_ != READY) {
             found.push(condition);
         }
     }
     found
 }
 
-fn are_only_backups_affected(problems: &[&Condition]) -> bool {
-    problems.iter().all(|it| it.type_ == BACKED_UP)
+fn are_members_unaffected(problems: &[&Condition]) -> bool {
+    problems.iter().all(|it| [BACKED_UP, MEMBERS_SPREAD].contains(&it.type_.as_str()))
 }
 
 fn needs_attention(condition: &Condition) -> bool {
@@ -120,7 +121,7 @@ fn format_conditions(
     if let Some(paused) = progressing.filter(|it| it.reason == "Paused" && it.status == "False") {
         let _ = writeln!(text, "Paused\n  {}\n", paused.message);
     }
-    if are_only_backups_affected(problems) {
+    if are_members_unaffected(problems) {
         let health = status.conditions.iter().find(|it| it.type_ == DEGRADED);
         let health =
             health.map_or("the operator has not reconciled this cluster yet", |it| &it.message);

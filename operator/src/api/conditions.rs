@@ -14,7 +14,7 @@ pub const BACKED_UP: &str = "BackedUp";
 /// Condition type: the members' server certificates match the spec and have not expired. Set only on clusters with TLS.
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
 /// Condition type: quorum survives the failure of any one node or zone. Set only on clusters of three or more members.
-pub(crate) const MEMBERS_SPREAD: &str = "MembersSpread";
+pub const MEMBERS_SPREAD: &str = "MembersSpread";
 /// Condition type: the external members have bootstrapped a second cluster. Absent unless that is suspected or confirmed.
 pub(crate) const SPLIT_BRAIN: &str = "SplitBrain";
 /// Condition type: the cluster has yet to restore a backup or join another cluster. Absent otherwise.

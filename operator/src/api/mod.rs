@@ -61,11 +61,13 @@ pub use cluster::{
     DesiredStateFingerprint, EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, MAX_CLUSTER_SIZE,
     PAUSED_ANNOTATION,
 };
-pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
+pub use conditions::{
+    AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, MEMBERS_SPREAD, PROGRESSING, READY,
+};
 pub(crate) use conditions::{
-    BOOTSTRAP_SOURCE_PENDING, MEMBERS_SPREAD, REASON_BOOTSTRAPPING, REASON_JOINING,
-    REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING,
-    REASON_RESUMING, REASON_STOPPED, SPLIT_BRAIN,
+    BOOTSTRAP_SOURCE_PENDING, REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT,
+    REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED,
+    SPLIT_BRAIN,
 };
 pub use defragmentation::Defragmentation;
 pub(crate) use encryption::{
@@ -97,6 +99,7 @@ pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
 pub use user::{
     Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, MAX_USERS_PER_CLUSTER, user_crd,
 };
+pub(crate) use user_metadata::{VELERO_EXCLUDE_LABEL, VELERO_RESTORE_LABEL};
 pub(crate) use workload_identity::google_token_audiences;
 
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.

@@ -138,15 +138,24 @@ impl PodTemplate {
         if let Some(directive) = find_patch_directive(&self.spec) {
             reject(path, &format!("has the patch directive {directive}"), REMOVE_SETTING_ADVICE);
         }
-        for (key, profile) in &self.metadata.annotations {
+        self.metadata.reject_unconfined_profiles("spec.podTemplate.metadata.annotations", reject);
+    }
+}
+
+impl super::PodMetadata {
+    pub(super) fn reject_unconfined_profiles(
+        &self,
+        path: &str,
+        reject: &mut ReportViolationFn<'_>,
+    ) {
+        for (key, profile) in &self.annotations {
             let is_confined = ["", "runtime/default", "docker/default"].contains(&profile.as_str())
                 || profile.starts_with("localhost/");
             if !is_confined
                 && SECURITY_PROFILE_ANNOTATION_PREFIXES.iter().any(|it| key.starts_with(it))
             {
                 let setting = format!("sets {key} to {profile:?}");
-                let advice = "use runtime/default or localhost/PROFILE";
-                reject("spec.podTemplate.metadata.annotations", &setting, advice);
+                reject(path, &setting, "use runtime/default or localhost/PROFILE");
             }
         }
     }

@@ -120,8 +120,8 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard_lease: Option<String>,
     /// Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
-    /// CertificatesValid if TLS is used, BootstrapSourcePending until a new cluster has restored or joined its source,
-    /// and SplitBrain if external members have formed a second cluster.
+    /// CertificatesValid if TLS is used, MembersSpread with three or more members, BootstrapSourcePending until a new
+    /// cluster has restored or joined its source, and SplitBrain if external members have formed a second cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions_schema")]
     pub conditions: Vec<Condition>,

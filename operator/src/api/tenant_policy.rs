@@ -42,6 +42,9 @@ impl TenantPolicy {
         let reject: &mut ReportViolationFn<'_> =
             &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
         spec.pod_template.reject_privileged_settings(reject);
+        if let Some(common) = &spec.common_metadata {
+            common.reject_unconfined_profiles("spec.commonMetadata.annotations", reject);
+        }
         for field in ["serviceAccountName", "serviceAccount"] {
             let found = select_fields(&spec.pod_template.spec, "spec.podTemplate.spec", field);
             let names = found.into_iter().filter_map(|(path, name)| Some((path, name.as_str()?)));

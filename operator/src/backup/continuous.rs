@@ -77,8 +77,8 @@ pub(super) fn describe_stall(backups: &ObservedBackupState) -> Option<String> {
         None => "Reason: the continuous backup pod does not exist".to_owned(),
         Some(Some(why)) => format!("Reason: {why}"),
         Some(None) => {
-            "Check that the cluster has quorum, and the log and events of the continuous \
-            backup pod, whose name ends with -follow"
+            "Check that the cluster has quorum. Then read the log and events of the pod whose name \
+            ends with -follow"
                 .to_owned()
         }
     };

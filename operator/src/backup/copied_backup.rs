@@ -8,12 +8,11 @@ use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt;
 
 use super::SCHEDULED_BACKUP_ANNOTATION;
+use crate::api::VELERO_RESTORE_LABEL;
 use crate::{
     api::{EtcdBackup, EtcdCluster},
     observe::{PRE_UPGRADE_BACKUP_ANNOTATION, ParsedBeforeRestoreAnnotation},
 };
-
-const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
 /// The largest offset by which a time zone is behind UTC. The timestamp in a backup's name has no time zone. Adding
 /// this offset to the timestamp gives an upper bound for the backup's time in UTC.

@@ -108,7 +108,9 @@ fn freshness_condition(backups: &ObservedBackupState, now: Timestamp) -> Option<
     let Some((name, _)) = usable else {
         let note = match failing {
             Some(why) => format!(". Reason: {why}"),
-            None if latest.name.is_some() => ". To take one, run `kubectl etcd backup`".to_owned(),
+            None if latest.name.is_some() => {
+                ". To take one, run `kubectl etcd backup CLUSTER`".to_owned()
+            }
             None if now < until => ", which is normal for a new cluster".to_owned(),
             None => String::new(),
         };

@@ -292,6 +292,10 @@ impl MemberClient {
     pub async fn hash_kv_at_revision(&self, revision: i64) -> Result<KvHash, EtcdCallError> {
         let mut client = self.client.clone();
         let hashed = call_with_timeout(HASH_KV_TIMEOUT, client.hash_kv(revision)).await?;
+        // Revision 0 stands for the current one.
+        let current =
+            hashed.header().map(etcd_client::ResponseHeader::revision).filter(|_| revision == 0);
+        let revision = current.unwrap_or(revision);
         Ok(KvHash { revision, compact_revision: hashed.compact_version(), hash: hashed.hash() })
     }
 

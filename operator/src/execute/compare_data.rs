@@ -20,17 +20,21 @@ impl Executor<'_> {
         &self,
         observed: &Observed,
     ) -> Result<(), ActionDeferralReason> {
-        let mut groups = self.memory.voters_by_equal_data(self.cluster, |_| true);
-        if groups.is_empty() {
-            let began = Instant::now();
-            groups = self.group_voters_by_hash(observed).await?;
-            self.memory.record_data_comparison(self.cluster, groups.clone(), began.elapsed());
-        }
-        // The next plan reports the difference.
-        if groups.len() > 1 { Err(INCONCLUSIVE) } else { Ok(()) }
+        let groups = match self.memory.voters_by_equal_data(self.cluster, |_| true) {
+            Some(groups) => groups,
+            None => {
+                let began = Instant::now();
+                let found = self.group_voters_by_hash(observed).await;
+                let groups = found.as_ref().cloned().unwrap_or_default();
+                self.memory.record_data_comparison(self.cluster, groups, began.elapsed());
+                found?
+            }
+        };
+        // The next plan reports a difference.
+        if groups.len() == 1 { Ok(()) } else { Err(INCONCLUSIVE) }
     }
 
-    /// Hashes one voter at a time, because hashing slows a member down.
+    /// Hashes one voter at a time, because a member applies no writes meanwhile.
     async fn group_voters_by_hash(
         &self,
         observed: &Observed,
@@ -38,7 +42,7 @@ impl Executor<'_> {
         let mut voters = observed.responding_voters();
         voters.retain(|(_, report)| report.leader.is_some());
         if voters.len() < 2 {
-            return Ok(Vec::new());
+            return Ok(vec![voters.iter().map(|(_, report)| report.member_id).collect()]);
         }
         let (mut first, mut groups) = (None, BTreeMap::<u32, BTreeSet<u64>>::new());
         for (pod, report) in voters {
@@ -61,13 +65,12 @@ async fn hash_like(
     let current = member.linearizable_revision().await?;
     let revision = first.map_or(current, |it| it.revision);
     // etcd cannot hash at the compact revision, which is the current one in an idle cluster. 0 means the current one.
-    let latest =
-        if revision == current { Some(member.hash_kv_at_revision(0).await?) } else { None };
-    let hash = match latest {
-        Some(it) if member.linearizable_revision().await? == revision => KvHash { revision, ..it },
-        _ => member.hash_kv_at_revision(revision).await?,
+    let hash = member.hash_kv_at_revision(if revision == current { 0 } else { revision }).await?;
+    let hash = match first {
+        Some(_) if hash.revision != revision => member.hash_kv_at_revision(revision).await?,
+        _ => hash,
     };
-    let is_comparable = hash.compact_revision <= revision
+    let is_comparable = hash.compact_revision <= hash.revision
         && first.is_none_or(|it| it.compact_revision == hash.compact_revision);
     is_comparable.then_some(hash).ok_or(INCONCLUSIVE)
 }

@@ -51,6 +51,9 @@ use crate::{
     validate::Desired,
 };
 
+/// How long a withdrawn spare member stays away.
+const SPARE_RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(5 * 60);
+
 /// The result of a step: done, deferred, or a failed Kubernetes request.
 type ExecutionStepResult = Result<Result<(), ActionDeferralReason>, WriteFailed>;
 
@@ -169,10 +172,10 @@ impl Executor<'_> {
         {
             let why = observed.unresponsive_reason(*ordinal);
             let why = format!(
-                "the operator withdrew it, and tries again after 5 minutes or a spec edit. Its problem was: {}",
+                "the operator withdrew it for 5 minutes. Its problem was: {}",
                 why.trim_end_matches('.')
             );
-            self.memory.record_withdrawn_spare(self.cluster, why);
+            self.memory.record_spare_obstacle(self.cluster, why, SPARE_RETRY_DELAY);
         }
         Ok(self.retry_add_on_newest_voter(action, result, observed).await)
     }
@@ -189,8 +192,10 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> ExecutionStepResult {
         let mut preconditions = action.preconditions(observed);
-        // A spare member copies the leader, so a later comparison might not tell which copy is corrupt.
-        if matches!(action, Action::AddLearner { ordinal } if *ordinal >= self.desired.size) {
+        // A new member copies the leader, so a later comparison might not tell which copy is corrupt.
+        if let Action::AddLearner { ordinal } = action
+            && (*ordinal >= self.desired.size || self.memory.has_data_differed(self.cluster))
+        {
             preconditions.insert(0, Precondition::HaveSameData);
         }
         match self.check_preconditions(preconditions, observed_at, observed).await? {

@@ -59,7 +59,10 @@ pub(crate) fn is_valid_label(key: &str, value: &str) -> bool {
             && has_valid_label_characters(text)
     };
     let is_domain = |text: &str| {
-        text.len() <= 253 && text.split('.').all(|it| is_name(it) && !it.contains('_'))
+        text.len() <= 253
+            && text.split('.').all(|it| {
+                is_name(it) && !it.contains(|it: char| it == '_' || it.is_ascii_uppercase())
+            })
     };
     let is_key = key
         .split_once('/')

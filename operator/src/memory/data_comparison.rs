@@ -11,6 +11,9 @@ use crate::api::EtcdCluster;
 /// only once for a whole scale-down or volume replacement.
 const VALIDITY_FACTOR: u32 = 100;
 
+/// A comparison without a result is repeated after this many times its duration.
+const RETRY_FACTOR: u32 = 10;
+
 /// Covers the drain that comes between the comparison and the removal.
 const MIN_VALIDITY_PERIOD: Duration = Duration::from_secs(3);
 
@@ -20,36 +23,51 @@ const MIN_DIFFERENCE_VALIDITY_PERIOD: Duration = Duration::from_secs(5 * 60);
 pub(super) struct DataComparison {
     groups: Vec<BTreeSet<u64>>,
     valid_until: Instant,
+    has_differed: bool,
 }
 
 impl ReconcileMemory {
-    /// `groups` has the IDs of the voters, grouped by equal data.
+    /// `groups` has the IDs of the voters, grouped by equal data. It is empty if the comparison had no result.
     pub(crate) fn record_data_comparison(
         &self,
         cluster: &EtcdCluster,
         groups: Vec<BTreeSet<u64>>,
         took: Duration,
     ) {
-        let least =
-            if groups.len() > 1 { MIN_DIFFERENCE_VALIDITY_PERIOD } else { MIN_VALIDITY_PERIOD };
-        let valid_until = Instant::now() + least.max(took * VALIDITY_FACTOR);
-        let comparison = Box::new(DataComparison { groups, valid_until });
-        self.with_cluster_memory(cluster, |state| state.data_comparison = Some(comparison));
+        let period = match groups.len() {
+            0 => took * RETRY_FACTOR,
+            1 => MIN_VALIDITY_PERIOD.max(took * VALIDITY_FACTOR),
+            _ => MIN_DIFFERENCE_VALIDITY_PERIOD.max(took * VALIDITY_FACTOR),
+        };
+        self.with_cluster_memory(cluster, |state| {
+            let earlier = state.data_comparison.take().is_some_and(|it| it.has_differed);
+            let has_differed = groups.len() > 1 || groups.is_empty() && earlier;
+            let valid_until = Instant::now() + period;
+            state.data_comparison =
+                Some(Box::new(DataComparison { groups, valid_until, has_differed }));
+        });
     }
 
-    /// Returns the groups of the last comparison, or none if it is outdated. A difference is outdated as soon as one of
-    /// the compared members has left.
+    /// Returns the groups of the last comparison, unless it is outdated. A difference is outdated as soon as one of the
+    /// compared members has left.
     pub(crate) fn voters_by_equal_data(
         &self,
         cluster: &EtcdCluster,
         is_member: impl Fn(&u64) -> bool,
-    ) -> Vec<BTreeSet<u64>> {
+    ) -> Option<Vec<BTreeSet<u64>>> {
         self.with_cluster_memory(cluster, |state| {
-            state.data_comparison.take_if(|it| {
-                Instant::now() >= it.valid_until
-                    || it.groups.len() > 1 && !it.groups.iter().flatten().all(&is_member)
-            });
-            state.data_comparison.as_ref().map(|it| it.groups.clone()).unwrap_or_default()
+            let last = state.data_comparison.as_mut()?;
+            if last.groups.len() > 1 && !last.groups.iter().flatten().all(&is_member) {
+                last.valid_until = Instant::now();
+            }
+            (Instant::now() < last.valid_until).then(|| last.groups.clone())
+        })
+    }
+
+    /// Whether the last comparison with a result found a difference, however long ago.
+    pub(crate) fn has_data_differed(&self, cluster: &EtcdCluster) -> bool {
+        self.with_cluster_memory(cluster, |state| {
+            state.data_comparison.as_ref().is_some_and(|it| it.has_differed)
         })
     }
 }

@@ -1,4 +1,4 @@
-//! Remembers the zones of nodes, and when a cluster's spare member was withdrawn.
+//! Remembers the zones of nodes, and why a cluster has no room for a spare member.
 
 use std::{sync::PoisonError, time::Duration};
 
@@ -10,18 +10,15 @@ use crate::api::EtcdCluster;
 /// A node does not move, but an administrator may label it late.
 const ZONE_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// How long a withdrawn spare member stays away. Restarts and defragmentation, which wait for a learner, run meanwhile.
-const SPARE_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
-
 pub(super) struct ZoneOfNode {
     zone: Option<String>,
     read_at: Instant,
 }
 
-pub(super) struct WithdrawnSpare {
+pub(super) struct SpareObstacle {
     why: String,
     generation: Option<i64>,
-    at: Instant,
+    until: Instant,
 }
 
 impl ReconcileMemory {
@@ -39,19 +36,24 @@ impl ReconcileMemory {
         zones.insert(node.to_owned(), ZoneOfNode { zone, read_at: Instant::now() });
     }
 
-    pub(crate) fn record_withdrawn_spare(&self, cluster: &EtcdCluster, why: String) {
-        let spare =
-            WithdrawnSpare { why, generation: cluster.metadata.generation, at: Instant::now() };
-        self.with_cluster_memory(cluster, |state| state.withdrawn_spare = Some(Box::new(spare)));
+    /// Records why the cluster gets no spare member for `period`, or until the user edits the spec.
+    pub(crate) fn record_spare_obstacle(
+        &self,
+        cluster: &EtcdCluster,
+        why: String,
+        period: Duration,
+    ) {
+        let (generation, until) = (cluster.metadata.generation, Instant::now() + period);
+        let obstacle = Box::new(SpareObstacle { why, generation, until });
+        self.with_cluster_memory(cluster, |state| state.spare_obstacle = Some(obstacle));
     }
 
-    /// Returns why the spare member was withdrawn, until it is time to try again or the user edits the spec.
-    pub(crate) fn why_spare_was_withdrawn(&self, cluster: &EtcdCluster) -> Option<String> {
+    pub(crate) fn spare_obstacle(&self, cluster: &EtcdCluster) -> Option<String> {
         self.with_cluster_memory(cluster, |state| {
-            state.withdrawn_spare.take_if(|it| {
-                it.at.elapsed() >= SPARE_RETRY_DELAY || it.generation != cluster.metadata.generation
+            state.spare_obstacle.take_if(|it| {
+                Instant::now() >= it.until || it.generation != cluster.metadata.generation
             });
-            state.withdrawn_spare.as_ref().map(|it| it.why.clone())
+            state.spare_obstacle.as_ref().map(|it| it.why.clone())
         })
     }
 }

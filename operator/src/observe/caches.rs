@@ -25,7 +25,6 @@ use super::{
     AgentPod, AgentState, CompressedObject, LatestBackupTracker, LiveObjects, LogArchiverPodView,
     Observed, PodView, agent_pod_view,
     indexes::{ClusterIndexes, PvcIndex, cluster_name_of_pvc, cluster_name_of_user},
-    predecessor::is_restored_by_velero,
     retained_claims::{belongs_to_other_cluster, pvc_name_prefix_for_cluster_uid},
     seeds::seed_pod_views,
     unowned, views,
@@ -157,7 +156,7 @@ impl ObjectCaches {
         let observed = Observed {
             earlier: newest.filter(|it| !given && !starts_empty && start_empty != Some(&it.uid)),
             awaits_restored_pvcs: is_new
-                && is_restored_by_velero(cluster)
+                && cluster.labels().contains_key(crate::api::VELERO_RESTORE_LABEL)
                 && !starts_empty
                 && live.claims.is_empty()
                 && live.left.is_empty(),

@@ -83,7 +83,11 @@ pub(crate) async fn observe_members_and_authorize_join(
     }
     let dial = backend.etcd.as_ref();
     let mut observed = observe_etcd_members(identity, observed, dial, connections).await;
-    super::restart_marks::mark_pods_with_requested_restart(desired, &mut observed);
+    super::restart_marks::mark_pods_with_requested_restart(
+        desired,
+        &mut observed,
+        backend.clock.now(),
+    );
     join_access::record_auth_found_in_restored_data(&mut observed, dial, connections).await;
     let is_tls_edit_held = desired.tls.as_ref().is_some_and(|it| it.kept.is_some());
     if is_tls_edit_held && observed.status.join.authentication {

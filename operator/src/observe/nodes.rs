@@ -32,7 +32,8 @@ pub(crate) async fn why_anti_affinity_leaves_no_room(
     terms.first()?;
     let selector: Selector = desired.pod_template.node_selector.clone().into_iter().collect();
     let all = Api::<Node>::all(kube.clone());
-    let nodes = all.list_metadata(&ListParams::default().labels_from(&selector)).await.ok()?;
+    let from_cache = ListParams::default().labels_from(&selector).match_any();
+    let nodes = all.list_metadata(&from_cache).await.ok()?;
     terms.into_iter().find_map(|term| {
         let key = &term.topology_key;
         // The term does not restrict a node that lacks the label.
@@ -40,8 +41,7 @@ pub(crate) async fn why_anti_affinity_leaves_no_room(
         let count = domains?.len();
         (count <= desired.size as usize).then(|| {
             format!(
-                "required pod anti-affinity allows one member for each value of the node label \
-                 {key}, and the nodes have only {count} values"
+                "required pod anti-affinity allows one member per {key}, and all {count} are taken"
             )
         })
     })

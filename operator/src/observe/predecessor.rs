@@ -17,10 +17,6 @@ use crate::{
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity, USE_VOLUMES_ANNOTATION},
 };
 
-pub(super) fn is_restored_by_velero(cluster: &EtcdCluster) -> bool {
-    cluster.labels().contains_key("velero.io/restore-name")
-}
-
 /// Returns the UID in the `use-volumes` annotation, if the cluster is adopting PVCs or has done so.
 pub(crate) fn approved_predecessor_uid<'a>(
     cluster: &'a EtcdCluster,

@@ -3,11 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Pod};
 use kube::ResourceExt;
 
 use super::Observed;
 use crate::cluster::desired::Desired;
+
+/// A requested restart ignores the maintenance window, so an old request must not surprise the user. Earlier releases
+/// left such marks on the StatefulSet without acting on them.
+const REQUEST_LIFETIME: SignedDuration = SignedDuration::from_hours(24);
 
 /// The annotations of a pod or pod template that request a restart when they change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,18 +50,47 @@ impl RestartMarks {
 
     /// Whether this template has a mark that is newer than `pod`, other than the spec's, which are an edit. Comparing revisions
     /// prevents endless restarts if a webhook removes the mark from pods.
-    fn requests_restart_of(&self, pod: &Self, from_spec: &BTreeMap<String, String>) -> bool {
+    fn requests_restart_of(
+        &self,
+        pod: &Self,
+        from_spec: &BTreeMap<String, String>,
+        now: Timestamp,
+    ) -> bool {
         let is_new = |(key, value): (&String, &String)| {
-            pod.annotations.get(key) != Some(value) && !from_spec.contains_key(key)
+            let has_expired =
+                value.parse().is_ok_and(|at| now.duration_since(at) > REQUEST_LIFETIME);
+            pod.annotations.get(key) != Some(value) && !from_spec.contains_key(key) && !has_expired
         };
         self.revision != pod.revision && self.annotations.iter().any(is_new)
     }
 }
 
-pub(super) fn mark_pods_with_requested_restart(desired: &Desired, observed: &mut Observed) {
+pub(super) fn mark_pods_with_requested_restart(
+    desired: &Desired,
+    observed: &mut Observed,
+    now: Timestamp,
+) {
     let Some(set) = &observed.stateful_set else { return };
     let from_spec = &desired.pod_template.metadata.annotations;
     for pod in observed.pods.values_mut() {
-        pod.restart_asked |= set.restart_marks.requests_restart_of(&pod.restart_marks, from_spec);
+        pod.restart_asked |=
+            set.restart_marks.requests_restart_of(&pod.restart_marks, from_spec, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_expires_after_a_day() {
+        let at: Timestamp = "2026-01-01T00:00:00Z".parse().expect("a time");
+        let mark = [("kubectl.kubernetes.io/restartedAt".to_owned(), at.to_string())].into();
+        let template = RestartMarks::new(Some(&mark), Some(&"new".to_owned()));
+        for (hours, is_requested) in [(23, true), (25, false)] {
+            let now = at + SignedDuration::from_hours(hours);
+            let found = template.requests_restart_of(&RestartMarks::default(), &[].into(), now);
+            assert_eq!(found, is_requested);
+        }
     }
 }

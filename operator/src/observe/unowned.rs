@@ -226,9 +226,9 @@ pub(super) fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
-            "an earlier EtcdCluster {} (UID {uid}). Its members may still be running. If they \
-             must keep running, join them from an EtcdCluster with another name \
-             (spec.bootstrap.join). Otherwise delete this {}, which keeps the PVCs",
+            "an earlier EtcdCluster {} (UID {uid}). Its members may still be running, and an \
+             EtcdCluster with another name can join them (spec.bootstrap.join). Its PVCs outlast \
+             this {}",
             identity.name,
             K::kind(&())
         ),

@@ -256,7 +256,7 @@ impl fmt::Display for RestartReason {
             Self::HeldBack => {
                 "its container was killed, and a new pod avoids the kubelet's restart back-off"
             }
-            Self::Stranded => "it is isolated from the other members",
+            Self::Stranded => "it has had no leader for too long",
             Self::Standoff => {
                 "this member and another are deadlocked, each waiting for the other to start"
             }

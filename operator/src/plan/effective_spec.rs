@@ -45,6 +45,8 @@ const REPAIRS_BY_SYMPTOM: [(&str, TemplateRepair); 9] = [
     ("ImagePull", TemplateRepair::Image),
 ];
 
+const CORDONED_NODE_SYMPTOM: &str = "were unschedulable";
+
 /// The spec that new pods are rendered from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SpecSourceForNewPods {
@@ -210,7 +212,10 @@ pub(super) fn repairs_of_kept_template(
     let mut repairs = BTreeSet::new();
     for pod in broken_pods(desired, observed, now) {
         let problem = pod.trouble.as_deref().unwrap_or_default();
-        let matching = REPAIRS_BY_SYMPTOM.iter().filter(|(symptom, _)| problem.contains(symptom));
+        // The scheduler names an obstacle for every node. During a drain, those of the other nodes are not the cause.
+        let awaits_node = problem.contains(CORDONED_NODE_SYMPTOM);
+        let matching =
+            REPAIRS_BY_SYMPTOM.iter().filter(|it| !awaits_node && problem.contains(it.0));
         repairs.extend(matching.map(|(_, repair)| *repair));
         if pod.last_exit.as_ref().is_some_and(|it| it.reason == "OOMKilled") {
             repairs.insert(TemplateRepair::Resources);

@@ -8,7 +8,11 @@
 use std::collections::BTreeMap;
 
 use super::{ClusterWithKnownMembers, PreferredPlace, Waiting, quorum_size};
-use crate::{api::FailureTolerance, etcd::Member, observe::Observed};
+use crate::{
+    api::{FailureTolerance, PROGRESSING},
+    etcd::Member,
+    observe::{Observed, PodView},
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailureDomain {
@@ -109,24 +113,50 @@ pub(super) fn why_learner_is_misplaced(
     })
 }
 
-/// Chooses the voter that a scale-down removes next: the one with the highest ordinal, unless the remaining voters
-/// would then be less tolerant than others would be. The operator refills the gap that another choice leaves.
+/// Whether a membership change delays restarts, fencing and defragmentation. A learner without a suitable node does not,
+/// while the cluster has `spec.size` voters, because it may wait indefinitely.
+pub(super) fn is_resize_in_progress(cluster: &ClusterWithKnownMembers<'_>) -> bool {
+    let has_no_place = |(ordinal, learner): (u32, &Member)| {
+        cluster.observed.pods.get(&ordinal).is_some_and(PodView::is_unschedulable)
+            || why_learner_is_misplaced(cluster, ordinal, learner).is_some()
+    };
+    let only_waits = cluster.voter_count() == cluster.desired.size
+        && cluster.external_members.is_empty()
+        && cluster.learners().all(has_no_place);
+    cluster.is_resizing() && !only_waits
+}
+
+/// Chooses the voter that a scale-down removes next: the one with the highest ordinal, unless the cluster would then be
+/// less tolerant than it was. The operator refills the gap that another choice leaves.
 pub(super) fn choose_leaving_voter(cluster: &ClusterWithKnownMembers<'_>) -> Option<u32> {
     let (observed, size) = (cluster.observed, cluster.desired.size);
     let voters: Vec<u32> = cluster.voters().map(|it| it.0).collect();
     // Promoting its successor has decided on the last surplus voter.
-    if size < 3 || voters.iter().copied().eq(0..=size) {
+    let has_choice = size >= 3 && !voters.iter().copied().eq(0..=size);
+    let Some(before) = observed.status.failure_tolerance.filter(|_| has_choice) else {
         return voters.last().copied();
-    }
+    };
+    // Refilling a gap may not help, so a new gap afterwards could repeat forever.
+    let low = || voters.iter().filter(|it| **it < size);
+    let has_refilled = low().any(|it| was_added_during_this_change(observed, *it));
     let subsets = (0..1_u32 << voters.len()).filter(|it| it.count_ones() == size).map(|bits| {
         let chosen = voters.iter().enumerate().filter(|(index, _)| bits >> index & 1 == 1);
         chosen.map(|it| *it.1).collect::<Vec<u32>>()
     });
+    let subsets = subsets.filter(|subset| !has_refilled || low().all(|it| subset.contains(it)));
     let staying = subsets.min_by_key(|subset| {
-        let tolerance = FailureDomain::ALL.map(|it| it.tolerance(observed, subset));
+        let tolerance =
+            FailureDomain::ALL.map(|it| it.tolerance(observed, subset).min(it.recorded_in(before)));
         (std::cmp::Reverse(tolerance), subset.iter().filter(|it| **it >= size).count())
     })?;
     // A gap comes first, or the last step would see consecutive ordinals and remove the highest.
-    let leaving = voters.into_iter().filter(|it| !staying.contains(it));
+    let leaving = voters.iter().copied().filter(|it| !staying.contains(it));
     leaving.max_by_key(|it| (*it < size, *it))
+}
+
+fn was_added_during_this_change(observed: &Observed, ordinal: u32) -> bool {
+    let mut conditions = observed.status.conditions.iter();
+    let change = conditions.find(|it| it.type_ == PROGRESSING && it.status == "True");
+    let created = observed.claims.get(&ordinal).and_then(|it| it.created);
+    change.zip(created).is_some_and(|(change, created)| created >= change.last_transition_time.0)
 }

@@ -10,7 +10,6 @@ mod external_members;
 mod members;
 mod mismatch;
 mod nospace;
-mod placement;
 mod restore;
 mod stopped;
 mod transitions;
@@ -93,7 +92,7 @@ pub fn compute_status(
             .or_else(|| seeded.and_then(|_| restore::version_of_restored_data(desired, observed))),
         volume_size: largest_volume_size(observed),
         refused_volume_size: refused_volume_size(desired, observed),
-        failure_tolerance: placement::failure_tolerance(desired, observed),
+        failure_tolerance: conditions::placement::failure_tolerance(desired, observed),
         retention_policy: effective_retention_policy(desired, observed),
         leader_id: observed.leader().map(|id| format!("{id:x}")),
         endpoints: connections::client_endpoints(desired, observed),

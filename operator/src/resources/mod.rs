@@ -25,7 +25,10 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 pub use crate::compat::resources::*;
-use crate::{api::PodMetadata, cluster::desired::Desired};
+use crate::{
+    api::{PodMetadata, VELERO_EXCLUDE_LABEL},
+    cluster::desired::Desired,
+};
 
 pub const FIELD_MANAGER: &str = "etcd-operator";
 
@@ -53,10 +56,6 @@ pub(crate) fn add_user_labels_and_annotations(metadata: &mut Value, user: &PodMe
         }
     }
 }
-
-/// The label that excludes an object from Velero backups. If Velero restored the members' objects into another
-/// namespace, duplicate members would start there and connect to the peers of the original cluster.
-const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
 /// The annotation that records which set of default etcd settings (`EtcdDefaultsProfile`) a cluster was created with.
 ///

@@ -123,21 +123,13 @@ fn compute_template_hash(desired: &Desired) -> String {
 
 /// The label with the EtcdCluster's UID that member pods have, and seed pods do not.
 pub(super) const MEMBER_OF_LABEL: &str = "etcd.etcd.io/member-of";
-/// The label with the EtcdCluster's UID that seed pods have, and member pods do not.
-pub(super) const SEED_OF_LABEL: &str = "etcd.etcd.io/seed-of";
 pub(super) const POD_INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
 
-/// Renders the StatefulSet's pod template. A member prefers the node of its seed pod, where its volume is already
-/// attached. That matters only at the first start, so it is not part of [`template_hash`].
+/// Renders the StatefulSet's pod template. Its label lets a seed pod attract the member to the node where the volume is
+/// already attached. That matters only at the first start, so it is not part of [`template_hash`].
 pub(super) fn member_pod_template(desired: &Desired) -> Value {
-    let (mut template, uid) = (template_for_members_and_seeds(desired), &desired.identity.uid);
-    template["metadata"]["labels"][MEMBER_OF_LABEL] = json!(uid);
-    let seed = json!({
-        "topologyKey": HOSTNAME_LABEL,
-        "labelSelector": {"matchLabels": {SEED_OF_LABEL: uid}},
-        "matchLabelKeys": [POD_INDEX_LABEL],
-    });
-    add_preference(&mut template["spec"]["affinity"]["podAffinity"], "podAffinityTerm", seed);
+    let mut template = template_for_members_and_seeds(desired);
+    template["metadata"]["labels"][MEMBER_OF_LABEL] = json!(desired.identity.uid);
     template
 }
 

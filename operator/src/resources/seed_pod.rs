@@ -16,9 +16,10 @@ use serde_json::{Value, json};
 
 use super::{
     VELERO_EXCLUDE_LABEL, annotation_patch,
+    backup::agent_template::common_metadata_for_other_pods,
     backup::agent_template::never_passing_readiness_gates,
     member_config, metadata_with_velero_exclude_label,
-    pod::{self, HOSTNAME_LABEL, MEMBER_OF_LABEL, POD_INDEX_LABEL, SEED_OF_LABEL},
+    pod::{self, HOSTNAME_LABEL, MEMBER_OF_LABEL, POD_INDEX_LABEL},
 };
 use crate::{
     api::mounts::CONFIG_VOLUME,
@@ -177,7 +178,7 @@ fn seed_pod_metadata(desired: &Desired, ordinal: u32, template: &Value) -> Value
             metadata[field][key] = value.clone();
         }
     }
-    metadata["labels"][SEED_OF_LABEL] = json!(identity.uid);
+
     // The user's init containers may read these, as well as the host name.
     metadata["labels"][POD_INDEX_LABEL] = json!(ordinal.to_string());
     metadata["labels"]["statefulset.kubernetes.io/pod-name"] = json!(identity.member_name(ordinal));
@@ -185,23 +186,28 @@ fn seed_pod_metadata(desired: &Desired, ordinal: u32, template: &Value) -> Value
 }
 
 /// Returns the patch that removes the members' labels from a seed pod, so that their anti-affinity, spread constraints
-/// and Services ignore it. The pod keeps the labels that the members' affinity and the operator's watch select.
+/// and Services ignore it. The pod keeps the label that the operator's watch selects, and those that a policy may require.
 pub(crate) fn patch_to_remove_member_labels(desired: &Desired, ordinal: u32, uid: &str) -> Value {
     let metadata =
         seed_pod_metadata(desired, ordinal, &pod::template_for_members_and_seeds(desired));
-    let kept =
-        [SEED_OF_LABEL, POD_INDEX_LABEL, "app.kubernetes.io/managed-by", VELERO_EXCLUDE_LABEL];
+    let common = common_metadata_for_other_pods(
+        &desired.pod_template,
+        &desired.common_metadata,
+        &desired.identity,
+    );
+    let is_kept = |key: &str| {
+        ["app.kubernetes.io/managed-by", VELERO_EXCLUDE_LABEL].contains(&key)
+            || common.labels.contains_key(key)
+    };
     let keys = metadata["labels"].as_object().into_iter().flat_map(|it| it.keys());
-    let removed: Value =
-        keys.filter(|it| !kept.contains(&it.as_str())).map(|it| (it, Value::Null)).collect();
+    let removed: Value = keys.filter(|it| !is_kept(it)).map(|it| (it, Value::Null)).collect();
     json!({"metadata": {"uid": uid, "labels": removed}})
 }
 
 /// Makes a seed pod's `affinity` attract its member, and repel none of the cluster's members.
 ///
 /// The scheduler also applies the terms of running pods to a new pod. So the seed pod's copy of the anti-affinity would
-/// cancel the member's preference for this node or, if it is required, forbid the node. In the same way, the affinity
-/// term added here selects the right member on Kubernetes 1.29 and 1.30, which ignore the members' `matchLabelKeys`.
+/// cancel the attraction or, if it is required, forbid the node.
 fn attract_member(affinity: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     let no_member = json!({"key": MEMBER_OF_LABEL, "operator": "NotIn", "values": [identity.uid]});
     let lists =
@@ -342,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_and_its_seed_pod_attract_and_do_not_repel_each_other() {
+    fn a_seed_pod_attracts_its_member_and_neither_repels_the_other() {
         let labels = json!({"app.kubernetes.io/instance": "demo"});
         let term = json!({"topologyKey": "zone", "labelSelector": {"matchLabels": labels}});
         let own = json!({"weight": 1, "podAffinityTerm": term});
@@ -355,19 +361,29 @@ mod tests {
         let patch = patch_to_remove_member_labels(&with_affinity(&affinity), 1, "uid");
         let labels = released["metadata"]["labels"].as_object_mut().expect("labels");
         labels.retain(|key, _| patch["metadata"]["labels"].get(key).is_none());
-        assert_eq!(labels.len(), 4, "{labels:?}");
+        assert_eq!(labels.len(), 2, "{labels:?}");
+        let near = &seed["spec"]["affinity"]["podAffinity"][PREFERRED];
+        assert_eq!(near[0], own);
+        assert!(selects(&near[1]["podAffinityTerm"], &member));
+        assert!(!selects(&near[1]["podAffinityTerm"], &seed));
         for (pod, other) in [(&seed, &member), (&member, &released)] {
-            let affinity = &pod["spec"]["affinity"];
-            let (near, apart) = (&affinity["podAffinity"][PREFERRED], &affinity["podAntiAffinity"]);
-            assert_eq!(near[0], own);
-            assert!(selects(&near[1]["podAffinityTerm"], other));
-            assert!(!selects(&near[1]["podAffinityTerm"], pod));
+            let apart = &pod["spec"]["affinity"]["podAntiAffinity"];
             for term in [&apart[REQUIRED][0], &apart[PREFERRED][0]["podAffinityTerm"]] {
                 assert!(selects(term, pod) && !selects(term, other), "{term}");
             }
         }
-        let term = &member["spec"]["affinity"]["podAffinity"][PREFERRED][1]["podAffinityTerm"];
-        assert_eq!(term["matchLabelKeys"], json!([POD_INDEX_LABEL]));
+    }
+
+    #[test]
+    fn a_released_seed_pod_keeps_the_common_labels_that_no_scheduling_rule_selects() {
+        let term =
+            json!({"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "shop"}}});
+        let mut desired = with_affinity(&json!({"podAntiAffinity": {REQUIRED: [term]}}));
+        let labels = [("app", "shop"), ("team", "a")].map(|(key, it)| (key.into(), it.into()));
+        desired.common_metadata.labels = labels.into();
+        desired.pod_template.metadata = desired.common_metadata.clone();
+        let removed = &patch_to_remove_member_labels(&desired, 1, "uid")["metadata"]["labels"];
+        assert!(removed.get("app").is_some() && removed.get("team").is_none(), "{removed}");
     }
 
     #[test]

@@ -337,6 +337,9 @@ pub(crate) fn cert_manager_certificate(
             "issuerRef": issuer,
         },
     });
+    if !desired.common_metadata.is_empty() {
+        certificate["spec"]["secretTemplate"] = json!(desired.common_metadata);
+    }
     // Vault and Venafi require a common name, and X.509 limits it to 64 characters.
     if let Some(name) = names.iter().find(|it| it.len() <= 64) {
         certificate["spec"]["commonName"] = json!(name);

@@ -180,6 +180,7 @@ fn a_pod_that_cannot_start_releases_only_the_fields_that_its_problem_names() {
 fn a_fenced_member_releases_no_pending_edit() {
     let sketch = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down old crashes 3");
     let mut cluster = with_pending_edit(&sketch);
+    cluster.1.pods.get_mut(&2).expect("a pod").template = Some("broken".to_owned());
     assert!(!keeps_template(&cluster));
     let file = cluster.1.config.as_mut().and_then(|it| it.get_mut("demo-2.yaml")).expect("a file");
     *file = member_config::config_with_startup_blocked(file);
@@ -188,10 +189,11 @@ fn a_fenced_member_releases_no_pending_edit() {
 
 #[test]
 fn repair_does_not_apply_a_pending_upgrade() {
-    let sketch = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down old pending away");
+    let sketch = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down old crashes 3");
     let mut cluster = with_pending_edit(&sketch);
+    cluster.1.pods.get_mut(&2).expect("a pod").template = Some("broken".to_owned());
     cluster.1.status.version = Some("3.5.21".to_owned());
-    assert!(!keeps_template(&cluster), "the edit may let the pod be scheduled");
+    assert!(!keeps_template(&cluster), "the edit may let the pod start");
     for version in ["3.5.26", "3.6.16"] {
         cluster.0.version = version.parse().expect("a version");
         assert!(keeps_template(&cluster), "{version}");
@@ -254,7 +256,9 @@ fn members_on_reused_volumes_start_on_their_old_release_until_the_backup_is_made
 #[test]
 fn an_edit_reaches_two_members_that_never_get_ready() {
     let broken = HEALTHY_CLUSTER.replace(" voter", " voter unready old");
-    assert!(!keeps_template(&with_pending_edit(&broken)));
+    let mut cluster = with_pending_edit(&broken);
+    cluster.1.pods.get_mut(&0).expect("a pod").template = Some("working".to_owned());
+    assert!(!keeps_template(&cluster));
 }
 
 #[test]

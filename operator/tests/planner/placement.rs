@@ -3,9 +3,9 @@
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time};
 use operator::{
-    api::{EtcdClusterStatus, FailureTolerance},
+    api::{EtcdClusterStatus, FailureTolerance, Maintenance},
     execute::ActionOutcome,
-    observe::Observed,
+    observe::{DroppedMemberDataRetention, Observed},
     plan::{Action, Precondition, RemovalReason, plan},
     report::compute_status,
     validate::Desired,
@@ -88,12 +88,42 @@ fn a_member_that_the_cluster_needs_is_promoted_wherever_it_is() {
     assert_step(&cluster, "promote member 0");
 }
 
+fn scaling_down(sketch: &str, zones: &str, before: &str) -> Cluster {
+    let mut cluster = in_zones(read(sketch), zones);
+    cluster.1.status.failure_tolerance = tolerance_in(before);
+    cluster
+}
+
 #[test]
 fn a_scale_down_keeps_a_voter_in_each_zone() {
     let five = format!("{THREE}\n demo-3 voter\n demo-4 voter");
-    assert_step(&in_zones(read(&five), "abcab"), "remove member 4");
-    assert_step(&in_zones(read(&five), "aabbc"), "remove member 1");
-    assert_step(&in_zones(read(&five.replace("\n demo-1 voter", "")), "a-bbc"), "remove member 3");
+    assert_step(&scaling_down(&five, "abcab", "abc"), "remove member 4");
+    assert_step(&scaling_down(&five, "aabbc", "abc"), "remove member 1");
+    let four = five.replace("\n demo-1 voter", "");
+    assert_step(&scaling_down(&four, "a-bbc", "abc"), "remove member 3");
+}
+
+#[test]
+fn a_scale_down_replaces_no_member_twice_and_none_to_improve_the_placement() {
+    let five = format!("{THREE}\n demo-3 voter\n demo-4 voter");
+    assert_step(&scaling_down(&five, "aaabc", "aaa"), "remove member 4");
+
+    let mut refilled = scaling_down(&five.replace("\n demo-3 voter", ""), "aab-c", "abc");
+    assert_step(&refilled, "remove member 1");
+    refilled.1.status.conditions = status(&refilled).conditions;
+    refilled.1.claims.get_mut(&1).expect("a PVC").created = Some(NOW);
+    assert_step(&refilled, "remove member 4");
+}
+
+#[test]
+fn a_misplaced_replacement_is_reported_and_delays_no_restart() {
+    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter old\n demo-2 leader\n demo-3 voter";
+    let mut cluster = in_zones(read(sketch), "bbcb");
+    cluster.1.status.failure_tolerance = tolerance_in("abc");
+    let spread = status(&cluster).conditions.into_iter().find(|it| it.type_ == "MembersSpread");
+    assert_eq!(spread.expect("the condition").reason, "MajorityInOneZone");
+    let action = plan(&cluster.0, &cluster.1, NOW).action;
+    assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
 }
 
 #[test]
@@ -132,6 +162,8 @@ fn no_voter_is_removed_while_the_data_differs() {
 
     let ids: Vec<u64> = cluster.1.reports.values().flatten().map(|it| it.member_id).collect();
     cluster.1.diverged_voters = vec![[ids[0], ids[1], ids[3]].into(), [ids[2]].into()];
+    assert_step(&cluster, "member 2");
+    cluster.1.claims.get_mut(&2).expect("a PVC").kept = Some(DroppedMemberDataRetention::Volume);
     assert_step(&cluster, "nothing to do; waits: DataCorrupt");
     let message = plan(&cluster.0, &cluster.1, NOW).waiting.expect("a wait").to_string();
     assert!(message.contains("`kubectl delete pod demo-2 "), "{message}");
@@ -154,4 +186,18 @@ fn a_refused_shrink_does_not_start_once_the_database_fits() {
     assert_step(&cluster, "nothing to do; waits: VolumeShrinkRefused");
     cluster.0.storage_size = Quantity("2Gi".to_owned());
     assert_eq!(status(&cluster).refused_volume_size, None);
+}
+
+#[test]
+fn during_a_drain_the_obstacles_on_other_nodes_release_no_edit() {
+    let repairs = |obstacles: &str| {
+        let sketch = THREE.replace("demo-1 voter", "demo-1 voter down old pending no-node");
+        let (mut desired, mut observed) = read(&sketch);
+        desired.maintenance = Some(Maintenance::default());
+        let trouble = format!("Unschedulable: 0/4 nodes are available: {obstacles}");
+        observed.pods.get_mut(&1).expect("a pod").trouble = Some(trouble);
+        plan(&desired, &observed, NOW).template_repairs.len()
+    };
+    assert_eq!(repairs("4 Insufficient memory"), 2);
+    assert_eq!(repairs("1 node(s) were unschedulable, 3 Insufficient memory"), 0);
 }

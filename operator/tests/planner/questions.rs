@@ -21,6 +21,7 @@ fn removing_a_healthy_member_rechecks_size_volumes_and_health() {
          demo-3 voter",
     );
     let all = [
+        "the voters have the same data",
         "spec.size is unchanged; no other member's PVC is being deleted",
         "the other members still answer",
     ];

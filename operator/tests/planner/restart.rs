@@ -112,7 +112,7 @@ fn a_member_that_was_killed_does_not_sit_out_the_kubelets_back_off() {
 #[test]
 fn a_member_that_was_cut_off_for_long_gets_a_pod_that_dials_anew() {
     let stranded =
-        "3 pods, 3 configs, restart the pod of member 2: it is isolated from the other members";
+        "3 pods, 3 configs, restart the pod of member 2: it has had no leader for too long";
     third("demo-2 voter alone withdrawn 10s", stranded);
     let waits = "3 pods, 3 configs, nothing to do; waits: MemberUnhealthy";
     third("demo-2 voter alone withdrawn 9s", waits);
@@ -136,7 +136,7 @@ fn members_that_run_and_do_not_find_each_other_are_started_anew_one_at_a_time() 
     };
     check(
         &sketch("demo-2 voter down silent 60s"),
-        "3 pods, 3 configs, restart the pod of member 1: it is isolated from the other members; waits: MembershipUnknown",
+        "3 pods, 3 configs, restart the pod of member 1: it has had no leader for too long; waits: MembershipUnknown",
     );
     let alone = "3 pods, 3 configs, nothing to do; waits: MembershipUnknown";
     // The one before has just come back.

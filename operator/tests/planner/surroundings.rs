@@ -114,7 +114,7 @@ fn isolated_member_restart_respects_the_election_timeout() {
         demo-2 voter alone withdrawn 15s";
     check(
         withdrawn,
-        "3 pods, 3 configs, restart the pod of member 2: it is isolated from the other members",
+        "3 pods, 3 configs, restart the pod of member 2: it has had no leader for too long",
     );
     let (mut desired, observed) = read(withdrawn);
     desired.options.election_timeout_ms = Some(10_000);

@@ -349,6 +349,9 @@ prefixes:
       maintenance: null
       podTemplate: {affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}}]}}}
     lines: [wait 15s, "patch the spec with {storage: {storageClassName: fast}}", wait 5s]
+  - reaches: Misplaced
+    spec: {size: 3, storage: {size: 2Gi}, maintenance: null}
+    lines: [wait 15s, cordon the node of a follower for 90s, "patch the spec with {storage: {size: 1Gi}}", wait 1m]
   # The random operations then overlap with the replacement.
   - reaches: replace outdated volumes
     spec: {size: 3, storage: {size: 2Gi}, maintenance: null}

@@ -28,6 +28,9 @@ use crate::{
         },
         image_check::add_etcdutl_check_container,
     },
+    resources::{
+        backup::agent_template::common_metadata_for_other_pods, user_metadata::add_user_metadata,
+    },
     validate::{SpecForBackups, validate},
 };
 
@@ -119,10 +122,6 @@ impl BackupContext {
         let namespace = backup.namespace().unwrap_or_default();
         let name = backup_pod_name(&backup.name_any(), attempt.number);
         let pods = self.namespaced_api(&namespace);
-        let mut pod = pod;
-        if let Some(common) = &effective.cluster.spec.common_metadata {
-            crate::resources::user_metadata::add_user_metadata(&mut pod["metadata"], common);
-        }
         let is_new =
             create_agent_pod_if_absent(&pods, pod, &effective.cluster.spec.resources).await;
         if is_new.map_err(wrap_kube_error("create the backup pod"))? {
@@ -168,6 +167,14 @@ impl BackupContext {
                 .concat(),
         };
         let mut pod = backup_pod(backup, attempt.number, &source);
+        if let Some(common) = &cluster.spec.common_metadata {
+            let common = common_metadata_for_other_pods(
+                &cluster.spec.member_pod_template(),
+                common,
+                &identity,
+            );
+            add_user_metadata(&mut pod["metadata"], &common);
+        }
         BackupPodSettings { backup, cluster, agent_image: self.image.as_deref() }
             .annotate_pod_with_settings(&mut pod);
         pod["metadata"]["annotations"][STORE_ANNOTATION] = json!(json!(attempt.store).to_string());

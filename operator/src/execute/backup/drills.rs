@@ -23,6 +23,7 @@ use crate::{
     execute::{Executor, create_if_missing},
     k8s::quantity,
     observe::{Observed, is_owned_by},
+    resources::backup::agent_template::common_metadata_for_other_pods,
     resources::{
         backup::agent_pod::{is_istio_label, never_passing_readiness_gates},
         pod::ETCD_CONTAINER,
@@ -141,6 +142,9 @@ fn build_drill_cluster(
     (spec.maintenance, spec.client_service) = (None, None);
     remove_user_labels_and_pod_affinity(&mut spec.pod_template);
     isolate_drill_pod(&mut spec.pod_template);
+    if let Some(common) = &mut spec.common_metadata {
+        *common = common_metadata_for_other_pods(&desired.pod_template, common, &desired.identity);
+    }
     // A Service of the user may select these labels, and must not send clients to the drill.
     if !desired.common_metadata.labels.is_empty() {
         spec.pod_template.spec.insert("readinessGates".to_owned(), never_passing_readiness_gates());

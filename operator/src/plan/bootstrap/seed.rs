@@ -261,8 +261,12 @@ impl InitialDataDirectoryPlanner<'_> {
         };
         let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
         let is_majority = seeded.len() >= quorum_size(usize::try_from(self.desired.size).ok()?);
-        let is_possible =
-            !needs_new_pvcs || self.observed.claims.values().all(|it| self.can_delete_pvc(it));
+        // A hand-made volume is not bound again after its PVC is deleted. A provisioned one has the PVC's UID in its name.
+        let can_be_replaced = |claim: &ClaimView| {
+            self.can_delete_pvc(claim)
+                && claim.volume.as_ref().is_none_or(|it| it.ends_with(&claim.uid))
+        };
+        let is_possible = !needs_new_pvcs || self.observed.claims.values().all(can_be_replaced);
         if !is_majority || !is_possible || self.now.duration_since(latest) < timeout {
             return None;
         }

@@ -27,8 +27,21 @@ pub(in crate::plan) fn block_scaling_while_data_differs(
     }
     // A member whose PVC was deleted cannot be replaced now, and an eviction would destroy its copy.
     let retain = recover::retain_volume_of_deleted_pvc(desired, observed, None);
+    // The status tells the user how to replace the outvoted member, whose copy may be the intact one.
+    let retain = retain.or_else(|| {
+        let ordinal = outvoted_ordinal(cluster).filter(|_| !has_alarm)?;
+        let claim = observed.claims.get(&ordinal).filter(|it| it.bound && it.kept.is_none())?;
+        Some(recover::retain_volume(ordinal, claim))
+    });
     retain
         .ok_or_else(|| if has_alarm { Waiting::CorruptAlarm } else { describe_difference(cluster) })
+}
+
+fn outvoted_ordinal(cluster: &ClusterWithKnownMembers<'_>) -> Option<u32> {
+    let groups = &cluster.observed.diverged_voters;
+    let is_alone = |id| groups.iter().any(|it| it.len() == 1 && it.contains(&id));
+    let has_majority = groups.iter().any(|it| it.len() > cluster.gate.voter_count() / 2);
+    cluster.voters().find(|(_, it)| has_majority && is_alone(it.id)).map(|(ordinal, _)| ordinal)
 }
 
 fn describe_difference(cluster: &ClusterWithKnownMembers<'_>) -> Waiting {
@@ -36,19 +49,16 @@ fn describe_difference(cluster: &ClusterWithKnownMembers<'_>) -> Waiting {
     let names = |ids: &BTreeSet<u64>| {
         let mut names: Vec<String> = ids.iter().map(|id| cluster.member_name(*id)).collect();
         names.sort();
-        names.join(", ")
+        format!("[{}]", names.join(", "))
     };
-    let is_alone = |id| groups.iter().any(|it| it.len() == 1 && it.contains(&id));
-    let has_majority = groups.iter().any(|it| it.len() > cluster.gate.voter_count() / 2);
-    let outvoted = cluster.voters().find(|(_, it)| has_majority && is_alone(it.id));
-    let commands = outvoted.map(|(ordinal, _)| {
+    let commands = outvoted_ordinal(cluster).map(|ordinal| {
         let (claim, pod) = (identity.pvc_name(ordinal), identity.member_name(ordinal));
         let namespace = &identity.namespace;
         format!("`kubectl delete pvc {claim} -n {namespace} --wait=false` and `kubectl delete pod {pod} -n {namespace}`")
     });
     let mut groups: Vec<String> = groups.iter().map(names).collect();
     groups.sort();
-    Waiting::DataDiffers { groups: groups.join("; "), commands }
+    Waiting::DataDiffers { groups: groups.join(", "), commands }
 }
 
 fn could_change_voter_majority(cluster: &ClusterWithKnownMembers<'_>, action: &Action) -> bool {

@@ -15,6 +15,7 @@ use crate::{
         Action, ClusterWithKnownMembers, RestartReason, TooFewHealthyVotersError, Waiting,
         membership::{data_loss, steps},
         outcome::PlannerRuleOutcome,
+        placement,
     },
     resources::member_config,
     validate::Desired,
@@ -183,7 +184,7 @@ fn check_can_fence_member(
     {
         return Ok(());
     }
-    if cluster.is_resizing() {
+    if placement::is_resize_in_progress(cluster) {
         return Err("members are being added or removed. The operator waits until that has \
             finished"
             .to_owned());

@@ -25,6 +25,7 @@ use crate::{
         effective_spec,
         membership::{deleted_claim, external_members, steps},
         outcome::PlannerRuleOutcome,
+        placement,
         recovery::{approval, quorum_loss},
         storage::database_format,
         text::describe_rollout,
@@ -180,7 +181,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
     let Some((ordinal, member)) = follower.or(outdated.first()).copied() else {
         return PlannerRuleOutcome::Settled;
     };
-    if cluster.is_resizing() {
+    if placement::is_resize_in_progress(cluster) {
         return PlannerRuleOutcome::Settled;
     }
     restart_healthy_member(cluster, (ordinal, member), outdated.len(), now)

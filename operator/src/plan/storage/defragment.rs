@@ -16,6 +16,7 @@ use crate::{
         Action, ClusterWithKnownMembers, Waiting,
         membership::steps,
         outcome::PlannerRuleOutcome,
+        placement,
         pods::{maintenance, rollout, template},
     },
     resources::{member_config, pod::max_defragmentable_bytes},
@@ -52,7 +53,9 @@ pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
     if let Some(id) = member_with_stale_nospace_alarm(cluster) {
         return PlannerRuleOutcome::Act(Action::DisarmSpaceAlarm { id });
     }
-    if desired.defragmentation == Defragmentation::Disabled || cluster.is_resizing() {
+    if desired.defragmentation == Defragmentation::Disabled
+        || placement::is_resize_in_progress(cluster)
+    {
         return PlannerRuleOutcome::Settled;
     }
     let Some((ordinal, member)) = next_member_to_defragment(cluster) else {

@@ -155,10 +155,13 @@ impl Waiting {
                 "DataCorrupt",
                 Fault,
                 message!(
-                    "the members' data differs, so the operator adds and removes no member. Equal \
-                     data is on: {groups}. {}. For details, run `kubectl etcd manual DataCorrupt`",
+                    "the members' data differs, so the operator adds and removes no member. Members \
+                     with equal data: {groups}. {}. For details, run `kubectl etcd manual DataCorrupt`",
                     commands.as_ref().map_or("No majority shows which copy is intact, so delete none".to_owned(), |it| {
-                        format!("To replace the member that differs from the majority, save a snapshot of it, then run {it}")
+                        format!(
+                            "The majority is wrong if it copied a corrupt leader, so check its data. To \
+                             replace the other member, whose volume the operator retains, run {it}"
+                        )
                     })
                 ),
             ),
@@ -166,9 +169,9 @@ impl Waiting {
                 "NoRoomForSpare",
                 Refused,
                 message!(
-                    "replacing the volumes needs one spare member, but {why}. Make room for one \
-                     more pod and PVC, or undo the change of spec.storage"
-                ),
+                    "replacing the volumes needs one spare member, but {why}. Remove that obstacle, \
+                     or undo the change of spec.storage"
+),
             ),
             Self::Misplaced { member, id, place } => (
                 "MemberMisplaced",
@@ -276,8 +279,8 @@ impl Waiting {
                 message!(
                     "volumes of {wanted} were too small for the database, now about {} MiB. A volume \
                      also needs room for the WAL and for defragmentation. Set spec.storage.size \
-                     back to {has}. To shrink the volumes after all, then delete keys, compact \
-                     and defragment, and lower the size again",
+                     back to {has}. To shrink the volumes later, delete keys, compact and \
+                     defragment, then lower the size again",
                     round_down_to_one_significant_digit(bytes.unsigned_abs() >> 20)
                 ),
             ),
@@ -443,8 +446,8 @@ impl Waiting {
                     "a {kind} named {name} already exists and belongs to {owner}. This EtcdCluster \
                      needs the name for its own {kind}. Option 1, only if this EtcdCluster has no \
                      data yet: recreate it under another name. Option 2: free the name by \
-                     recreating the existing {kind} under another name"
-                ),
+                     deleting the existing {kind}, or recreating it under another name"
+),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
                 "EarlierClusterKept",

@@ -5,6 +5,7 @@
 
 mod certificates;
 mod degraded;
+pub(super) mod placement;
 mod ready;
 
 use jiff::{SignedDuration, Timestamp};
@@ -67,7 +68,7 @@ pub(super) fn compute_conditions(
     );
     all.extend(observed.certificates.as_ref().map(|it| certificates_condition(desired, it, now)));
     all.extend(split_brain_condition(desired, observed));
-    all.extend(super::placement::members_spread_condition(desired, observed));
+    all.extend(placement::members_spread_condition(desired, observed));
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
 }
 

@@ -99,10 +99,12 @@ pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option
     if let Some(affinity) = template::preferred_node_affinity(&desired.pod_template) {
         pod["spec"]["affinity"] = affinity;
     }
-    crate::resources::user_metadata::add_user_metadata(
-        &mut pod["metadata"],
+    let common = template::common_metadata_for_other_pods(
+        &desired.pod_template,
         &desired.common_metadata,
+        identity,
     );
+    crate::resources::user_metadata::add_user_metadata(&mut pod["metadata"], &common);
     let mut pod = with_workload_identity(pod, store);
     let hash = hex::encode(&Sha256::digest(pod.to_string())[..8]);
     pod["metadata"]["annotations"][ARCHIVER_POD_HASH_ANNOTATION] = json!(hash);
@@ -121,10 +123,7 @@ fn choose_labels_and_drop_unneeded_gate(
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();
     let apart = template::labels_not_selected_by_member_services(pod, own.clone(), &member);
-    if let Some(fields) = spec
-        .as_object_mut()
-        .filter(|_| apart.is_some() && desired.common_metadata.labels.is_empty())
-    {
+    if let Some(fields) = spec.as_object_mut().filter(|_| apart.is_some()) {
         fields.remove("readinessGates");
     }
     apart.unwrap_or_else(|| template::agent_labels_distinct_from_members(pod, own, &member))

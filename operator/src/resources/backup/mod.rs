@@ -2,7 +2,7 @@
 
 pub(crate) mod agent_keys;
 pub mod agent_pod;
-pub(super) mod agent_template;
+pub(crate) mod agent_template;
 pub mod archiver_pod;
 pub(crate) mod image_check;
 mod workload_identity;

@@ -82,8 +82,10 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
         json_patch::merge(&mut self.spec, patch.value());
         let was_done =
             |line: &String| parse_instruction(line).is_some_and(|it| self.done.contains(&&it));
-        let mut needed =
-            INPUT_TABLE.fields_set_in_spec(&self.spec).flat_map(|(_, field)| &field.prepare);
+        let valid = INPUT_TABLE.fields_set_in_spec(&self.spec).filter(|(path, field)| {
+            chaos::json_path::get(&self.spec, path).is_none_or(|it| !field.invalid.contains(it))
+        });
+        let mut needed = valid.flat_map(|(_, field)| &field.prepare);
         if !needed.all(|name| INPUT_TABLE.prerequisites[name].iter().any(was_done)) {
             return Err("the spec refers to an object that does not exist");
         }

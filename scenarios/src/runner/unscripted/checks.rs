@@ -257,6 +257,12 @@ impl ScenarioRun<'_> {
                  incompatible with the spec. The restore has not finished",
             )),
             "JoinRefused" => self.why_join_is_impossible(observed).map(|it| (ImpossibleJoin, it)),
+            "EarlierClusterKept" if advice::mentions_manual_step(resource, "delete this PVC") => {
+                Some((
+                    ManualRecovery,
+                    "the user must decide about a PVC of the earlier cluster that has no member ID",
+                ))
+            }
             _ => None,
         };
         if let Some((kind, cause)) = cause {

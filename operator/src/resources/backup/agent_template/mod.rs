@@ -13,7 +13,12 @@ use k8s_openapi::{
 use kube::core::{Expression, Selector, SelectorExt};
 use serde_json::{Value, json};
 
-use crate::{api::PodTemplate, k8s::quantity::max_quantity, resources::pod::ETCD_CONTAINER};
+use crate::{
+    api::{PodMetadata, PodTemplate},
+    cluster::identity::ClusterIdentity,
+    k8s::quantity::max_quantity,
+    resources::pod::ETCD_CONTAINER,
+};
 
 type Labels = BTreeMap<String, String>;
 
@@ -68,6 +73,25 @@ pub(super) fn agent_labels_distinct_from_members(
         }
     }
     beside
+}
+
+/// Returns `common` without the labels that the members' scheduling rules select. With those, the members'
+/// anti-affinity would keep any other pod off their nodes.
+pub(crate) fn common_metadata_for_other_pods(
+    template: &PodTemplate,
+    common: &PodMetadata,
+    identity: &ClusterIdentity,
+) -> PodMetadata {
+    let mut of_member = common.labels.clone();
+    of_member.extend(merged_labels(template, identity.labels()));
+    let selected = make_matching_selector_counter(template, &of_member);
+    let mut kept = common.clone();
+    kept.labels.retain(|key, _| {
+        let mut without = of_member.clone();
+        without.remove(key);
+        selected(&without) >= selected(&of_member)
+    });
+    kept
 }
 
 /// Returns a function that takes a pod's labels and counts the label selectors that match them. The selectors are those

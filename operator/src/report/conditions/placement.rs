@@ -1,7 +1,7 @@
 //! Computes `status.failureTolerance` and the condition `MembersSpread`.
 //!
-//! Both keep their values while a member has no node, or while members are added or removed. The planner thus knows
-//! what the cluster could survive before a change.
+//! The tolerance keeps its value while members are added or removed, so the planner knows what the cluster could survive
+//! before the change. The condition follows the voters throughout. Both keep their values while a voter has no node.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -16,30 +16,37 @@ use crate::{
 /// A smaller cluster survives no failure, wherever its members are.
 const MIN_SIZE: u32 = 3;
 
-/// Returns the voters' ordinals, if the cluster has exactly its desired members and all have a node.
-fn settled_voters(desired: &Desired, observed: &Observed) -> Option<Vec<u32>> {
-    let members = observed.membership.members()?.iter();
-    let ordinals = members.map(|it| {
+/// Returns the voters' ordinals, if all are managed members and have a node.
+fn placed_voters(desired: &Desired, observed: &Observed) -> Option<Vec<u32>> {
+    let voters = observed.membership.members()?.iter().filter(|it| !it.learner);
+    let ordinals = voters.map(|it| {
         let ordinal = desired.identity.ordinal_of_member(&it.peer_urls)?;
-        (!it.learner && ordinal < desired.size && Node.of_pod(observed, ordinal).is_some())
-            .then_some(ordinal)
+        Node.of_pod(observed, ordinal).map(|_| ordinal)
     });
     let mut voters = ordinals.collect::<Option<Vec<u32>>>()?;
     voters.sort_unstable();
-    (voters.len() == desired.size as usize).then_some(voters)
+    (voters.len() >= MIN_SIZE as usize).then_some(voters)
 }
 
-pub(super) fn failure_tolerance(
+fn is_settled(desired: &Desired, observed: &Observed, voters: &[u32]) -> bool {
+    voters.iter().copied().eq(0..desired.size)
+        && observed.membership.members().is_some_and(|it| it.len() == voters.len())
+}
+
+fn tolerance_of(observed: &Observed, voters: &[u32]) -> FailureTolerance {
+    let knows_zones = voters.iter().all(|it| Zone.of_pod(observed, *it).is_some());
+    FailureTolerance {
+        nodes: Node.tolerance(observed, voters),
+        zones: knows_zones.then(|| Zone.tolerance(observed, voters)),
+    }
+}
+
+pub(in crate::report) fn failure_tolerance(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<FailureTolerance> {
-    let current = settled_voters(desired, observed).map(|voters| {
-        let knows_zones = voters.iter().all(|it| Zone.of_pod(observed, *it).is_some());
-        FailureTolerance {
-            nodes: Node.tolerance(observed, &voters),
-            zones: knows_zones.then(|| Zone.tolerance(observed, &voters)),
-        }
-    });
+    let settled = placed_voters(desired, observed).filter(|it| is_settled(desired, observed, it));
+    let current = settled.map(|voters| tolerance_of(observed, &voters));
     current.or(observed.status.failure_tolerance).filter(|_| desired.size >= MIN_SIZE)
 }
 
@@ -47,10 +54,11 @@ pub(super) fn members_spread_condition(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Condition> {
-    let tolerance = failure_tolerance(desired, observed)?;
-    let Some(voters) = settled_voters(desired, observed) else {
+    failure_tolerance(desired, observed)?;
+    let Some(voters) = placed_voters(desired, observed) else {
         return observed.status.conditions.iter().find(|it| it.type_ == MEMBERS_SPREAD).cloned();
     };
+    let tolerance = tolerance_of(observed, &voters);
     let crowded = |domain, reason| {
         let message = describe_crowded_domain(desired, observed, &voters, domain)?;
         Some(new_condition(MEMBERS_SPREAD, false, reason, message))
@@ -80,13 +88,22 @@ fn describe_crowded_domain(
     let crowd = voters.iter().map(beside).max_by_key(Vec::len)?;
     let (last, noun) = (**crowd.last()?, domain.noun());
     let names: Vec<String> = crowd.iter().map(|it| identity.member_name(**it)).collect();
+    let remedy = if is_settled(desired, observed, voters) {
+        format!(
+            "The operator does not move members by itself. Provide a {noun} without members, then \
+             delete pod {}. If its volume cannot move, leave the pod running and run `kubectl \
+             delete pvc {} -n {} --wait=false` instead. For details, run `kubectl etcd manual \
+             MembersSpread`",
+            identity.member_name(last),
+            identity.pvc_name(last),
+            identity.namespace,
+        )
+    } else {
+        "The operator is adding or removing members; see the condition Progressing".to_owned()
+    };
     Some(format!(
-        "the cluster loses quorum if {noun} {} fails, because it runs {}. The operator moves no \
-         member for this. Provide a {noun} without members, then recreate the pod of {}. If its \
-         volume cannot follow, delete its PVC instead, and the operator replaces the member. For \
-         details, run `kubectl etcd manual MembersSpread`",
+        "the cluster loses quorum if {noun} {} fails, because it runs {}. {remedy}",
         domain.of_pod(observed, last)?,
         names.join(", "),
-        identity.member_name(last),
     ))
 }
