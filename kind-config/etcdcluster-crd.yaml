@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "43"
+    etcd.etcd.io/crd-revision: "44"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -553,6 +553,26 @@ spec:
                       ports.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              commonMetadata:
+                description: |-
+                  Labels and annotations for every object that the operator creates. The same key in `podTemplate`, `storage` or
+                  `clientService` takes precedence. A change restarts the members, like one of `podTemplate.metadata`.
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      description: A string.
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Annotations to add.
+                    type: object
+                  labels:
+                    additionalProperties:
+                      description: A string.
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Labels to add.
+                    type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               defragmentation:
@@ -1608,6 +1628,26 @@ spec:
                       Whether clients must present a certificate. The Secret named in
                       `status.tls.clientSecretName` contains one. Either true or false.
                     x-kubernetes-preserve-unknown-fields: true
+                  clientSecretMetadata:
+                    description: >-
+                      Labels and annotations for the client Secret alone, for example to let a
+                      replicator copy it to another namespace.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          description: A string.
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: Annotations to add.
+                        type: object
+                      labels:
+                        additionalProperties:
+                          description: A string.
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: Labels to add.
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   dnsNames:
                     description: >-
                       Additional DNS names and IP addresses at which clients reach the cluster, for
@@ -1687,8 +1727,15 @@ spec:
                         type: boolean
                       since:
                         description: |-
-                          Earliest time available for point-in-time recovery. The actual earliest time may be later, because data older
-                          than the retention period (`spec.backup.continuous.keep`) may have been deleted.
+                          Earliest time available for point-in-time recovery, within the retention period (`spec.backup.continuous.keep`).
+                          Times before `uninterruptedSince` cannot be restored if archiving was interrupted then.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      uninterruptedSince:
+                        description: |-
+                          End of the last interruption of archiving, such as a restart of the continuous backup pod. While `following` is
+                          true, every later time within the retention period can be restored.
                         format: date-time
                         nullable: true
                         type: string
@@ -1754,8 +1801,8 @@ spec:
               conditions:
                 description: |-
                   Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
-                  CertificatesValid if TLS is used, BootstrapSourcePending until a new cluster has restored or joined its source,
-                  and SplitBrain if external members have formed a second cluster.
+                  CertificatesValid if TLS is used, MembersSpread with three or more members, BootstrapSourcePending until a new
+                  cluster has restored or joined its source, and SplitBrain if external members have formed a second cluster.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1810,6 +1857,27 @@ spec:
                 items:
                   type: string
                 type: array
+              failureTolerance:
+                description: >-
+                  How many nodes and zones can fail without a loss of quorum. It keeps its value
+                  while members are added or replaced.
+                nullable: true
+                properties:
+                  nodes:
+                    default: 0
+                    description: Number of nodes that can fail.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  zones:
+                    description: |-
+                      Number of zones that can fail. Absent unless the operator can read the label `topology.kubernetes.io/zone` of
+                      every member's node.
+                    format: int64
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                type: object
               guest:
                 description: |-
                   Whether this EtcdCluster only adds members to an etcd cluster that is managed elsewhere, as after
@@ -2009,6 +2077,12 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              refusedVolumeSize:
+                description: |-
+                  A value of `spec.storage.size` that the operator refused because the database did not fit. The refusal stands
+                  until the spec has another size.
+                nullable: true
+                type: string
               replicas:
                 default: 0
                 description: Number of members, including learners, as reported by etcd.

@@ -47,8 +47,10 @@ fn common_metadata_reaches_every_object_and_can_be_changed() {
         let tls = json!({"clientSecretMetadata": {"annotations": {"copy": "yes"}}});
         let spec = json!({"size": 3, "commonMetadata": common, "tls": tls, "networkPolicy": {}});
         stage.create_with(spec).await;
-        stage.until_settled(3).await;
-        sleep(Duration::from_secs(5)).await;
+        let is_ready = async || {
+            stage.condition("Ready").await.0 == "True" && stage.all::<Pod>().await.len() == 3
+        };
+        stage.until("ready, without seed pods", is_ready).await;
         let mut objects = owned_objects(&stage).await;
         objects
             .extend(stage.all::<PersistentVolumeClaim>().await.into_iter().map(|it| it.metadata));

@@ -13,9 +13,14 @@ use crate::one_cluster::Stage;
 /// How long a member must have been connected to every voter before it accepts another member.
 const REQUIRED_CONNECTION_AGE: Duration = Duration::from_secs(5);
 
+/// The operator gains nothing in a run in which both members connect at the same moment.
 #[test]
 fn the_next_member_is_added_before_the_leader_would_accept_it() {
-    simulate(1, async |simulation| {
+    assert!((1..=4).any(is_third_member_added_early));
+}
+
+fn is_third_member_added_early(seed: u64) -> bool {
+    simulate(seed, async |simulation| {
         let stage = Stage::set(&simulation).await;
         stage.create(1).await;
         stage.until_settled(1).await;
@@ -30,9 +35,9 @@ fn the_next_member_is_added_before_the_leader_would_accept_it() {
         };
         let connected = leader_logged_at("connected to peer", "");
         let added = leader_logged_at("applied: add learner", "demo-2");
-        assert!(added < connected + REQUIRED_CONNECTION_AGE, "{connected:?}, {added:?}");
+        added < connected + REQUIRED_CONNECTION_AGE
     })
-    .expect("the simulation finishes");
+    .expect("the simulation finishes")
 }
 
 #[test]

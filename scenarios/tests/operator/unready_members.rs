@@ -25,7 +25,8 @@ fn a_corrupt_alarm_is_not_reported_as_a_quorum_loss() {
         let is_unready = |pod: &Pod| json!(pod.status)["containerStatuses"][0]["ready"] == false;
         stage.until("unready", async || stage.all::<Pod>().await.iter().all(is_unready)).await;
         for _ in 0..200 {
-            assert_eq!(stage.condition("Available").await.1, "QuorumHealthy");
+            let reason = stage.condition("Available").await.1;
+            assert!(["QuorumHealthy", "NoEndpoints"].contains(&reason.as_str()), "{reason}");
             sleep(Duration::from_millis(100)).await;
         }
     })

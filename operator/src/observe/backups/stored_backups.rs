@@ -24,6 +24,9 @@ struct CompletedBackup {
     cluster_id: Option<String>,
 }
 
+/// Each on-demand backup may name a location of its own.
+const MAX_REMEMBERED_LOCATIONS: usize = 100;
+
 /// Identifies where a store keeps its files, whatever its credentials and options are.
 fn location_of(store: &Store) -> String {
     let azure = store.azure.as_ref().and_then(|it| it.endpoint.as_ref().or(it.account.as_ref()));
@@ -45,6 +48,10 @@ impl LatestBackupByStore {
             Some(old) if (old.completed, old.time) < (completed, time) => *old = new,
             Some(_) => {}
             None => self.0.push(new),
+        }
+        if self.0.len() > MAX_REMEMBERED_LOCATIONS {
+            self.0.sort_by_key(|it| std::cmp::Reverse(it.completed));
+            self.0.pop();
         }
     }
 

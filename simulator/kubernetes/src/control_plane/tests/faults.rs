@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::world::{World, pod};
+use super::world::{World, on_first_node, pod};
 use crate::{
     api::resource::{NODES, PODS},
     control_plane::Options,
@@ -16,7 +16,7 @@ fn power(world: &mut World, node: &str, power: Power) {
 
 fn solo() -> World {
     let mut world = World::new();
-    world.create(&PODS, pod("solo"));
+    world.create(&PODS, on_first_node(pod("solo")));
     world.until("it is ready", |world| world.ready("solo"));
     world
 }

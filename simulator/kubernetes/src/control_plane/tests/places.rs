@@ -20,7 +20,7 @@ fn cluster_with_volume(volumes: VolumeTopology, control_plane: bool) -> World {
         ..ControlPlaneOptions::default()
     });
     world.create(&PERSISTENT_VOLUME_CLAIMS, claim("data"));
-    world.create(&PODS, user("solo", "data"));
+    world.create(&PODS, super::world::on_first_node(user("solo", "data")));
     world.until("the pod is ready", |world| world.ready("solo"));
     assert_eq!(world.get(&PODS, "solo").text("/spec/nodeName"), "node-1");
     world

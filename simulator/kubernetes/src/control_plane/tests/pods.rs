@@ -44,7 +44,7 @@ fn restarts(world: &World) -> i64 {
 #[test]
 fn a_pod_runs_about_a_second_after_it_was_created_and_says_what_happened() {
     let mut world = World::new();
-    world.create(&PODS, pod("solo"));
+    world.create(&PODS, super::world::on_first_node(pod("solo")));
     world.run_millis(100);
     assert_eq!(state(&world), "waiting ContainerCreating");
     let took =
@@ -347,10 +347,10 @@ fn pods_that_repel_each_other_go_to_different_nodes_and_the_fourth_waits() {
     }
     world.run_seconds(2);
     let node = |name: &str| world.get(&PODS, name).text("/spec/nodeName").to_owned();
-    assert_eq!(
-        [node("p1"), node("p2"), node("p3"), node("p4")],
-        ["node-1", "node-2", "node-3", ""]
-    );
+    let mut nodes = ["p1", "p2", "p3", "p4"].map(node);
+    let vacated = nodes[1].clone();
+    nodes[..3].sort();
+    assert_eq!(nodes, ["node-1", "node-2", "node-3", ""]);
     assert!(world.has_event(
         "p4",
         "FailedScheduling",
@@ -358,5 +358,5 @@ fn pods_that_repel_each_other_go_to_different_nodes_and_the_fourth_waits() {
     ));
     world.delete(&PODS, "p2");
     world.until("it is ready", |world| world.ready("p4"));
-    assert_eq!(world.get(&PODS, "p4").text("/spec/nodeName"), "node-2");
+    assert_eq!(world.get(&PODS, "p4").text("/spec/nodeName"), vacated);
 }

@@ -362,3 +362,11 @@ pub(super) fn pod(name: &str) -> Value {
         },
     })
 }
+
+/// Makes `pod` prefer `node-1`, because the scheduler chooses among equal nodes at random.
+pub(super) fn on_first_node(mut pod: Value) -> Value {
+    let first = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-1"]});
+    let preferred = json!([{"weight": 1, "preference": {"matchExpressions": [first]}}]);
+    pod["spec"]["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"] = preferred;
+    pod
+}
