@@ -44,7 +44,7 @@ impl FlattenedObjectFields {
             }
             let comparable = json!({
                 "labels": metadata["labels"], "annotations": metadata["annotations"],
-                "spec": object["spec"], "data": data,
+                "spec": without_preferred_place(&object["spec"]), "data": data,
                 "exists": true,
             });
             flatten_json_into(&comparable, &format!("{kind}/{own_name}"), &mut settings);
@@ -63,6 +63,20 @@ impl FlattenedObjectFields {
         let value = |of: &'a Self| of.0.get(path).map_or("absent", String::as_str);
         Some([path, value(self), value(other)])
     }
+}
+
+/// Removes from a pod's `spec` its preference for one node or zone, with which the operator steers a replacement. It has
+/// no effect once the pod is scheduled.
+fn without_preferred_place(spec: &Value) -> Value {
+    let mut spec = spec.clone();
+    let path = "/affinity/nodeAffinity/preferredDuringSchedulingIgnoredDuringExecution";
+    if let Some(terms) = spec.pointer_mut(path).and_then(Value::as_array_mut) {
+        terms.retain(|it| {
+            it["preference"]["matchFields"].is_null()
+                && it["preference"]["matchExpressions"][0]["key"] != "topology.kubernetes.io/zone"
+        });
+    }
+    spec
 }
 
 fn str_or_empty(value: &Value) -> &str {
