@@ -11,7 +11,7 @@ use serde_json::Value;
 use simulator::{
     kubernetes::api::{
         ApiServer,
-        resource::{PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS},
+        resource::{PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, STATEFUL_SETS},
     },
     world::{CallDestination, OutgoingCall},
 };
@@ -25,6 +25,8 @@ use crate::{
     destructive_call::{ClusterChangeRestriction, DestructiveCallEffect},
     world::NAMESPACE,
 };
+
+const ROLLOUT_RESTART_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 
 const MUTATING_ETCD_CALLS: [&str; 7] = [
     "MemberAdd",
@@ -120,8 +122,16 @@ fn is_routine_maintenance_restart(api: &ApiServer, cluster: &Value, pod: &str) -
     };
     let fenced = cluster["metadata"]["annotations"][FENCED_ANNOTATION].as_str().unwrap_or_default();
     let is_fenced = fenced.split([',', '/']).any(|it| it.trim() == pod);
-    let is_asked =
-        |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
+    let set = api.get(&STATEFUL_SETS, NAMESPACE, object_name(cluster));
+    let rollout = set.as_ref().and_then(|it| {
+        it["spec"]["template"]["metadata"]["annotations"].get(ROLLOUT_RESTART_ANNOTATION)
+    });
+    let is_asked = |it: &Value| {
+        let annotations = &it["metadata"]["annotations"];
+        is_fenced
+            || annotations.get(RESTART_ANNOTATION).is_some()
+            || rollout.is_some_and(|at| annotations[ROLLOUT_RESTART_ANNOTATION] != *at)
+    };
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
         && members.iter().all(|it| is_ready(it) && !(object_name(it) == pod && is_asked(it)))
         && !needs_repair_that_restarts_pods(cluster)

@@ -292,6 +292,11 @@ impl PodView {
         self.trouble.as_deref().is_some_and(|it| it.starts_with("Unschedulable"))
     }
 
+    /// Whether a node would suit this unschedulable pod, but for the required anti-affinity of the pods there.
+    pub(crate) fn is_repelled_by_other_pods(&self) -> bool {
+        self.trouble.as_deref().is_some_and(|it| it.contains("existing pods anti-affinity"))
+    }
+
     /// Whether the etcd container has ever run, in which case its volume may hold data.
     #[must_use]
     pub fn has_run(&self) -> bool {

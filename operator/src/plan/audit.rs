@@ -9,7 +9,7 @@ pub use crate::compat::plan_audit::*;
 use crate::{
     cluster::desired::PeerListenerTlsMode,
     etcd::Member,
-    observe::{Membership, Observed, PreRestoreBackupProgress},
+    observe::{Membership, Observed, PodView, PreRestoreBackupProgress},
     validate::Desired,
 };
 
@@ -126,7 +126,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             findings.extend(check_pod_listens_on_new_peer_url(observed, plan));
             findings.extend(check_member_removal_keeps_quorum(observed, plan));
             findings.extend(check_restart_keeps_quorum(desired, observed, plan));
-            findings.extend(check_rolling_restart_is_safe(observed, members, plan));
+            findings.extend(check_rolling_restart_is_safe(desired, observed, members, plan));
             findings.extend(check_promotion_keeps_quorum(observed, plan));
             findings
                 .extend(check_external_member_change_approved(desired, observed, members, plan));
@@ -448,7 +448,11 @@ fn check_restart_keeps_quorum(
 }
 
 /// Reports a rolling restart of a healthy voter if that voter is the leader, or if a learner is still joining.
+///
+/// A learner that may wait for a suitable place indefinitely does not count: one that is unschedulable, or that refills
+/// a gap beside `spec.size` voters.
 fn check_rolling_restart_is_safe(
+    desired: &Desired,
     observed: &Observed,
     members: &[Member],
     plan: &Plan,
@@ -461,9 +465,14 @@ fn check_rolling_restart_is_safe(
     if !(serves && is_healthy) || report.learner {
         return None;
     }
-    let learner = members.iter().any(|member| member.learner);
     let voters = members.iter().filter(|member| !member.learner).count();
-    if learner {
+    let may_wait = |learner: &Member| {
+        desired.identity.ordinal_of_member(&learner.peer_urls).is_some_and(|it| {
+            observed.pods.get(&it).is_some_and(PodView::is_unschedulable)
+                || it < desired.size && voters == desired.size as usize
+        })
+    };
+    if members.iter().any(|member| member.learner && !may_wait(member)) {
         Some(AuditFinding::RestartBesideLearner(ordinal))
     } else if voters > 1 && observed.leader() == Some(report.member_id) {
         Some(AuditFinding::LeaderRestarted(ordinal))

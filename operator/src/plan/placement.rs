@@ -7,12 +7,16 @@
 
 use std::collections::BTreeMap;
 
+use jiff::{SignedDuration, Timestamp};
+
 use super::{ClusterWithKnownMembers, PreferredPlace, Waiting, quorum_size};
 use crate::{
     api::{FailureTolerance, PROGRESSING},
     etcd::Member,
     observe::{Observed, PodView},
 };
+
+const SCHEDULING_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailureDomain {
@@ -113,17 +117,28 @@ pub(super) fn why_learner_is_misplaced(
     })
 }
 
-/// Whether a membership change delays restarts, fencing and defragmentation. A learner without a suitable node does not,
-/// while the cluster has `spec.size` voters, because it may wait indefinitely.
+/// Whether a membership change delays restarts, fencing and defragmentation.
+///
+/// A learner without a suitable node may wait indefinitely, so it does not while the cluster has `spec.size` voters. Nor
+/// does it after the user has relaxed the anti-affinity, which the voters keep until they restart.
 pub(super) fn is_resize_in_progress(cluster: &ClusterWithKnownMembers<'_>) -> bool {
-    let has_no_place = |(ordinal, learner): (u32, &Member)| {
-        cluster.observed.pods.get(&ordinal).is_some_and(PodView::is_unschedulable)
-            || why_learner_is_misplaced(cluster, ordinal, learner).is_some()
+    let is_stuck = |(ordinal, learner): (u32, &Member)| {
+        let pod = cluster.observed.pods.get(&ordinal);
+        let has_no_place = pod.is_some_and(PodView::is_unschedulable)
+            || why_learner_is_misplaced(cluster, ordinal, learner).is_some();
+        has_no_place && cluster.voter_count() == cluster.desired.size
+            || pod.is_some_and(PodView::is_repelled_by_other_pods)
     };
-    let only_waits = cluster.voter_count() == cluster.desired.size
-        && cluster.external_members.is_empty()
-        && cluster.learners().all(has_no_place);
+    let only_waits = cluster.external_members.is_empty()
+        && cluster.has_learners()
+        && cluster.learners().all(is_stuck);
     cluster.is_resizing() && !only_waits
+}
+
+/// Whether a learner is so new that the lack of a node means nothing yet: its PVC may still be binding.
+pub(super) fn has_new_learner(cluster: &ClusterWithKnownMembers<'_>, now: Timestamp) -> bool {
+    let created = |(ordinal, _)| cluster.observed.pods.get(&ordinal)?.created;
+    cluster.learners().filter_map(created).any(|it| now.duration_since(it) < SCHEDULING_PERIOD)
 }
 
 /// Chooses the voter that a scale-down removes next: the one with the highest ordinal, unless the cluster would then be

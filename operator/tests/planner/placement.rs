@@ -6,7 +6,7 @@ use operator::{
     api::{EtcdClusterStatus, FailureTolerance, Maintenance},
     execute::ActionOutcome,
     observe::{DroppedMemberDataRetention, Observed},
-    plan::{Action, Precondition, RemovalReason, plan},
+    plan::{Action, Precondition, RemovalReason, audit::audit, plan},
     report::compute_status,
     validate::Desired,
 };
@@ -122,8 +122,12 @@ fn a_misplaced_replacement_is_reported_and_delays_no_restart() {
     cluster.1.status.failure_tolerance = tolerance_in("abc");
     let spread = status(&cluster).conditions.into_iter().find(|it| it.type_ == "MembersSpread");
     assert_eq!(spread.expect("the condition").reason, "MajorityInOneZone");
-    let action = plan(&cluster.0, &cluster.1, NOW).action;
-    assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
+    let restart = plan(&cluster.0, &cluster.1, NOW);
+    assert!(matches!(restart.action, Some(Action::RestartPod { ordinal: 1, .. })), "{restart:?}");
+    assert_eq!(audit(&cluster.0, &cluster.1, &restart), []);
+
+    cluster.1.pods.get_mut(&0).expect("a pod").created = Some(NOW);
+    assert_eq!(plan(&cluster.0, &cluster.1, NOW).action, None, "the learner is new");
 }
 
 #[test]

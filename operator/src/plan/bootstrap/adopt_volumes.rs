@@ -139,7 +139,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
 const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
     name. Set spec.bootstrap.restore.store.volume.claimName to this PVC. Set \
     spec.bootstrap.restore.file to DIRECTORY/member/snap/db, where DIRECTORY is the data directory \
-    that the member last used";
+    that the member last used. To start without the data, remove the annotation \
+    etcd.etcd.io/use-volumes, and approve start-empty";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

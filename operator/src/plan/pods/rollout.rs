@@ -164,12 +164,15 @@ pub(in crate::plan) fn restart_next_outdated_member(
             .get(ordinal)
             .is_some_and(|pod| needs_restart(desired, cluster.observed, pod))
     };
-    let outdated: Vec<_> = cluster.voters().filter(is_outdated).collect();
+    // A member on a deleted PVC is replaced instead, and the restart of another may free a node for that.
+    let keeps_data = |(ordinal, _): &(u32, &Member)| {
+        !deleted_claim::would_pod_deletion_lose_data(desired, cluster.observed, *ordinal)
+    };
+    let outdated = prefer(cluster.voters().filter(is_outdated).collect(), keeps_data);
     let is_asked = |(ordinal, _): &(u32, &Member)| {
         cluster.observed.pods.get(ordinal).is_some_and(|pod| pod.restart_asked)
     };
-    let asked: Vec<_> = outdated.iter().copied().filter(is_asked).collect();
-    let outdated = if asked.is_empty() { outdated } else { asked };
+    let outdated = prefer(outdated, is_asked);
     if !outdated.is_empty() && is_rendered_by_newer_operator(cluster.observed) {
         return PlannerRuleOutcome::Wait(Waiting::NewerOperator);
     }
@@ -181,10 +184,18 @@ pub(in crate::plan) fn restart_next_outdated_member(
     let Some((ordinal, member)) = follower.or(outdated.first()).copied() else {
         return PlannerRuleOutcome::Settled;
     };
-    if placement::is_resize_in_progress(cluster) {
+    if placement::is_resize_in_progress(cluster) || placement::has_new_learner(cluster, now) {
         return PlannerRuleOutcome::Settled;
     }
     restart_healthy_member(cluster, (ordinal, member), outdated.len(), now)
+}
+
+/// Returns the preferred items, or all if none is preferred.
+fn prefer<T>(mut items: Vec<T>, is_preferred: impl Fn(&T) -> bool) -> Vec<T> {
+    if items.iter().any(&is_preferred) {
+        items.retain(is_preferred);
+    }
+    items
 }
 
 /// Takes the next step towards restarting `member`. `remaining` counts the members that still need a restart.

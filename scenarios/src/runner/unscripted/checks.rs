@@ -263,6 +263,26 @@ impl ScenarioRun<'_> {
                     "the user must decide about a PVC of the earlier cluster that has no member ID",
                 ))
             }
+            "EarlierClusterKept"
+                if oracles.last_acked_write_sent_at().is_none()
+                    && advice::mentions_manual_step(resource, "approve start-empty") =>
+            {
+                Some((ManualRecovery, "the user chose the PVCs of a cluster that never started"))
+            }
+            "QuorumLost"
+                if self.scenario.surroundings.environment.denies_metrics
+                    && advice::mentions_manual_step(resource, "read its metrics") =>
+            {
+                Some((ManualRecovery, "a mesh hides the metrics of the member that has the data"))
+            }
+            "MemberUnhealthy" | "VolumeClaimTerminating"
+                if needs_another_node(observed, resource) =>
+            {
+                Some((
+                    ManualRecovery,
+                    "each node runs a member that tolerates no other, and none may restart",
+                ))
+            }
             _ => None,
         };
         if let Some((kind, cause)) = cause {
@@ -514,6 +534,20 @@ fn fault_reason_besides_corruption(resource: &ObservedCluster) -> Option<&str> {
         "DataCorrupt" => progressing_reason(resource),
         reason => Some(reason),
     }
+}
+
+/// Whether the members' required anti-affinity leaves a pod without a node, and no restart may apply the relaxed rule:
+/// either that pod is one of at most `spec.size` voters, or every restart would lose a deleted PVC.
+fn needs_another_node(observed: &Observation, resource: &ObservedCluster) -> bool {
+    let mut placed = observed.pods.iter().filter(|pod| !pod.node.is_empty());
+    let nodes = placed.clone().count();
+    let refusal = format!(
+        "0/{nodes} nodes are available: {nodes} node(s) didn't satisfy existing pods anti-affinity"
+    );
+    let voters = observed.newest_voter_ids().map_or(0, |it| it.len());
+    resource.conditions.iter().any(|it| it.message.contains(&refusal))
+        && ((nodes + 1..=resource.wanted as usize).contains(&voters)
+            || placed.all(|pod| pod.volume_going))
 }
 
 fn has_only_learners(observed: &Observation) -> bool {

@@ -80,6 +80,8 @@ fn options_for_silent_volumes(
         "add a node that can mount it"
     } else if observed.is_ready_pod_unreachable(ordinal) {
         "let the operator reach its pod"
+    } else if has_unreadable_metrics(observed, ordinal) {
+        "let the operator read its metrics on port 2381, which a NetworkPolicy or a service mesh may block"
     } else {
         "get its pod running"
     };
@@ -92,6 +94,12 @@ fn options_for_silent_volumes(
         options.push(option_to_delete_pvcs(identity, &ordinals));
     }
     options
+}
+
+/// Only the metrics show what data a member has that started without quorum.
+fn has_unreadable_metrics(observed: &Observed, ordinal: u32) -> bool {
+    observed.pods.get(&ordinal).is_some_and(|pod| pod.is_running_and_not_deleted() && pod.joined)
+        && observed.revision_from_metrics(ordinal).is_none()
 }
 
 fn option_to_delete_pvcs(identity: &ClusterIdentity, ordinals: &[u32]) -> RecoveryOption {

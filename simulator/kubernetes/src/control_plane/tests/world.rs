@@ -367,6 +367,7 @@ pub(super) fn pod(name: &str) -> Value {
 pub(super) fn on_first_node(mut pod: Value) -> Value {
     let first = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-1"]});
     let preferred = json!([{"weight": 1, "preference": {"matchExpressions": [first]}}]);
-    pod["spec"]["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"] = preferred;
+    pod["spec"]["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"] =
+        preferred;
     pod
 }

@@ -37,23 +37,22 @@ fn node_matches_term(term: &Value, node: &Value) -> bool {
         && by_field.iter().all(|expression| matches_expression(expression, &fields))
 }
 
-/// Finds the conflicts between `pod` and the already scheduled pods, `placed`, under required pod anti-affinity. A
-/// conflict can come from either pod's rules.
+/// Finds the conflicts between `pod` and the already scheduled pods, `placed`, under required pod anti-affinity: first
+/// those from the rules of `pod`, then those from the other pods' rules.
 ///
-/// Returns one (anti-affinity term, scheduled pod's node) pair per conflict. Each pair rules out a topology domain.
+/// A conflict is an (anti-affinity term, scheduled pod's node) pair, which rules out a topology domain.
 pub(super) fn find_anti_affinity_conflicts<'a>(
     pod: &'a Value,
     placed: &'a [PodWithNode],
-) -> Vec<(&'a Value, &'a Value)> {
-    let own = required_affinity_terms(pod, "podAntiAffinity");
-    let by = |near: &'a PodWithNode| {
-        let theirs = required_affinity_terms(&near.pod, "podAntiAffinity").iter();
-        own.iter()
-            .filter(|term| term_selects_pod(term, pod, &near.pod))
-            .chain(theirs.filter(|term| term_selects_pod(term, &near.pod, pod)))
-            .map(|term| (term, &*near.node))
+) -> [Vec<(&'a Value, &'a Value)>; 2] {
+    let conflicts = |owner: &'a Value, other: &'a Value, node: &'a Value| {
+        let terms = required_affinity_terms(owner, "podAntiAffinity").iter();
+        terms.filter(move |term| term_selects_pod(term, owner, other)).map(move |term| (term, node))
     };
-    placed.iter().flat_map(by).collect()
+    [
+        placed.iter().flat_map(|near| conflicts(pod, &near.pod, &near.node)).collect(),
+        placed.iter().flat_map(|near| conflicts(&near.pod, pod, &near.node)).collect(),
+    ]
 }
 
 /// Whether `node` is outside all topology domains that pod anti-affinity forbids. `conflicts` lists those domains, as

@@ -28,6 +28,7 @@ pub(super) enum NodeFilterFailure {
     NodeAffinity,
     PodAffinity,
     PodAntiAffinity,
+    ExistingPodsAntiAffinity,
     VolumeAffinity,
     VolumeElsewhere,
     TopologySpread,
@@ -43,6 +44,9 @@ impl fmt::Display for NodeFilterFailure {
             Self::NodeAffinity => "node(s) didn't match Pod's node affinity/selector",
             Self::PodAffinity => "node(s) didn't match pod affinity rules",
             Self::PodAntiAffinity => "node(s) didn't match pod anti-affinity rules",
+            Self::ExistingPodsAntiAffinity => {
+                "node(s) didn't satisfy existing pods anti-affinity rules"
+            }
             Self::VolumeAffinity => "node(s) didn't match PersistentVolume's node affinity",
             Self::VolumeElsewhere => "node(s) didn't find available persistent volumes to bind",
             Self::TopologySpread => "node(s) didn't match pod topology spread constraints",
@@ -59,7 +63,7 @@ pub(super) struct ScheduledPods<'a> {
     pub(super) placed: &'a [PodWithNode],
     pub(super) spread: Vec<SpreadConstraint<'a>>,
     by_node: BTreeMap<&'a str, Vec<&'a PodWithNode>>,
-    conflicts: Vec<(&'a Value, &'a Value)>,
+    conflicts: [Vec<(&'a Value, &'a Value)>; 2],
 }
 
 impl<'a> ScheduledPods<'a> {
@@ -157,8 +161,12 @@ pub(super) fn run_filters(
     if !affinity::satisfies_pod_affinity(pod, node, scheduled.placed) {
         return Some(NodeFilterFailure::PodAffinity);
     }
-    (!affinity::satisfies_anti_affinity(node, &scheduled.conflicts))
-        .then_some(NodeFilterFailure::PodAntiAffinity)
+    let [own, others] = &scheduled.conflicts;
+    if !affinity::satisfies_anti_affinity(node, own) {
+        return Some(NodeFilterFailure::PodAntiAffinity);
+    }
+    (!affinity::satisfies_anti_affinity(node, others))
+        .then_some(NodeFilterFailure::ExistingPodsAntiAffinity)
 }
 
 fn can_attach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodVolumeClaims) -> bool {
