@@ -41,9 +41,11 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> ExecutionStepResult {
         let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
+        let members = observed.membership.members();
+        let voters = members.map_or(usize::MAX, |all| all.iter().filter(|it| !it.learner).count());
         if reason.can_be_postponed()
             && serves
-            && pdb_allows_eviction(plan.protected_voters)
+            && pdb_allows_eviction(plan.protected_voters, voters)
             && let Some(evicted) = self.evict_pod_if_api_usable(ordinal, seen).await?
         {
             return Ok(evicted);
@@ -171,17 +173,19 @@ impl Executor<'_> {
     }
 }
 
-/// Whether the PodDisruptionBudget for this many voters can ever allow an eviction. With one or two voters, quorum
-/// needs every voter, so no eviction is allowed. The operator then restarts a pod by deleting it.
-fn pdb_allows_eviction(voters: u32) -> bool {
-    let voters = usize::try_from(voters).unwrap_or(usize::MAX);
-    quorum_size(voters) < voters
+/// Whether the PodDisruptionBudget for `protected` voters can allow an eviction while the cluster has `voters`. It cannot
+/// with one or two voters, or early in a scale-up. The operator then restarts a pod by deleting it.
+fn pdb_allows_eviction(protected: u32, voters: usize) -> bool {
+    let protected = usize::try_from(protected).unwrap_or(usize::MAX);
+    quorum_size(protected) < protected.min(voters)
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn the_disruption_budget_allows_an_eviction_from_three_voters_on() {
-        assert_eq!([1, 2, 3, 5].map(super::pdb_allows_eviction), [false, false, true, true]);
+        let allows = |voters| super::pdb_allows_eviction(voters, voters as usize);
+        assert_eq!([1, 2, 3, 5].map(allows), [false, false, true, true]);
+        assert!(!super::pdb_allows_eviction(5, 3), "a scale-up from 3 to 5");
     }
 }

@@ -71,16 +71,16 @@ fn future_member(index: u32) -> u32 {
     u32::MAX - index
 }
 
-/// Returns the zone and the node of the first leaving voter, while its successor is missing, and as far as no staying
-/// voter is there too.
+/// Returns the zone and the node of the first leaving pod, while a voter is missing, and as far as no staying voter is
+/// there too. The scheduler also counts the pod of a member that has already left.
 pub(super) fn place_of_leaving_voter(cluster: &ClusterWithKnownMembers<'_>) -> PreferredPlace {
     let (observed, size) = (cluster.observed, cluster.desired.size);
-    let (staying, leaving): (Vec<u32>, Vec<u32>) =
-        cluster.voters().map(|it| it.0).partition(|it| *it < size);
+    let staying: Vec<u32> = cluster.voters().map(|it| it.0).filter(|it| *it < size).collect();
     let [zone, node] = FailureDomain::ALL.map(|domain| {
         let is_free =
             |place: &&str| staying.iter().all(|it| domain.of_pod(observed, *it) != Some(place));
-        let mut places = leaving.iter().filter_map(|it| domain.of_pod(observed, *it));
+        let mut places =
+            observed.pods.range(size..).filter_map(|(it, _)| domain.of_pod(observed, *it));
         places
             .find(is_free)
             .filter(|_| size >= 3 && staying.len() < size as usize)

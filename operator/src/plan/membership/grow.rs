@@ -13,7 +13,7 @@ use crate::{
     plan::{
         Action, ClusterWithKnownMembers, RemovalReason, Waiting, bootstrap::join,
         cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER, outcome::PlannerRuleOutcome, placement,
-        pods::fence, storage::database_format,
+        pods::fence, storage::database_format, text::trim_full_stop,
     },
     validate::Desired,
 };
@@ -229,11 +229,19 @@ fn promote_learner_not_yet_serving(
         return PlannerRuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
     let member = cluster.desired.identity.member_name(ordinal);
-    PlannerRuleOutcome::Wait(Waiting::LearnerStarting {
-        member,
-        trouble: cluster.pod_problem(ordinal),
-    })
+    let is_repelled =
+        cluster.observed.pods.get(&ordinal).is_some_and(PodView::is_repelled_by_other_pods);
+    let trouble = cluster.pod_problem(ordinal).map(|problem| {
+        match is_repelled && cluster.desired.maintenance.is_some() {
+            true => format!("{}. {RELAXED_RULE_ADVICE}", trim_full_stop(&problem)),
+            false => problem,
+        }
+    });
+    PlannerRuleOutcome::Wait(Waiting::LearnerStarting { member, trouble })
 }
+
+const RELAXED_RULE_ADVICE: &str = "The other members keep their anti-affinity until they restart, which \
+    waits for a maintenance window. To start now, approve maintenance-approved-at";
 
 /// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. The first must
 /// join beforehand, because two learners that start together each wait for the other to publish its member name.

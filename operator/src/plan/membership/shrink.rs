@@ -100,7 +100,7 @@ fn reason_to_wait_for_another_ready_pod(
 /// Chooses the member to remove in a scale-down, by default with [`placement::choose_leaving_voter`].
 ///
 /// An unreachable member is chosen instead in two cases:
-/// 1. The scale-down would remove its ordinal anyway, and at least the desired number of voters respond.
+/// 1. The scale-down would remove it anyway, and at least the desired number of voters respond.
 /// 2. Removing a healthy member would leave no fault tolerance, or fewer copies of the data than the desired size.
 ///
 /// # Errors
@@ -118,19 +118,17 @@ fn choose_member_to_remove<'a>(
             || pod.is_some_and(|pod| pod.terminating)
     };
     let silent: Vec<_> = cluster.voters().filter(|it| is_silent(it.0, it.1)).collect();
-    let highest = cluster.voters().last();
-    let Some(last) = silent.last().copied() else {
-        let leaving = placement::choose_leaving_voter(cluster);
-        return Ok(cluster.voters().find(|it| Some(it.0) == leaving));
-    };
-    if last.0 >= desired.size {
+    let leaving = placement::choose_leaving_voter(cluster);
+    let planned = cluster.voters().find(|it| Some(it.0) == leaving);
+    let Some(last) = silent.last().copied() else { return Ok(planned) };
+    if last.0 >= desired.size && leaving >= Some(desired.size) || leaving == Some(last.0) {
         let responding = cluster.voters().count() - silent.len();
         if u32::try_from(responding).is_ok_and(|it| it >= desired.size) {
             return Ok(Some(last));
         }
     } else if !would_lose_fault_tolerance(cluster) && !would_leave_too_few_healthy_members(cluster)
     {
-        return Ok(highest);
+        return Ok(planned);
     }
     if let Some(dead) = silent.into_iter().rfind(|it| is_member_dead(cluster, *it, now)) {
         return Ok(Some(dead));
