@@ -113,8 +113,8 @@ impl User {
         &self,
         cluster: &str,
     ) -> UserResult<Option<String>> {
-        let recorded = self.restore_target.lock().as_ref().map(|it| (it.at, it.then, it.revision));
-        let Some((at, then, revision)) = recorded else {
+        let recorded = self.restore_target.lock().as_ref().map(|it| (it.at, it.then));
+        let Some((at, then)) = recorded else {
             return Ok(Some(NO_RESTORE_TARGET_MESSAGE.to_owned()));
         };
         let found =
@@ -128,8 +128,7 @@ impl User {
             )));
         }
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
-        let is_backed_up = found.data["status"]["backup"]["revision"] == revision;
-        if since.is_none_or(|since| since > then && !is_backed_up) {
+        if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
                 "the scenario chose {then} as the time to restore to, but continuous backup does \
                  not cover that time. The start of its coverage, status.backup.continuous.since, \

@@ -263,6 +263,11 @@ impl ScenarioState {
                 let fix = "add `back up the cluster` first";
                 Err(format!("no backup was requested before this point: {fix}"))
             }
+            // A full backup also holds the revisions before it.
+            BackedUp { .. } if self.moment == Some(PointInTimeRestorePreparationStage::Noted) => {
+                self.moment = Some(PointInTimeRestorePreparationStage::Stored);
+                Ok(())
+            }
             BackupReadable => self.require_cluster(),
             Drilled { .. } => {
                 let size = self.require_cluster_and_get_size()?;

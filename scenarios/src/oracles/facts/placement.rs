@@ -3,12 +3,15 @@
 //! Only converged states are compared, because a spare member has to share a zone. The comparison starts anew after
 //! anything that limits the scheduler's choice: trouble with a node, or an edit of the scheduling settings.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::{Value, json};
 use simulator::kubernetes::object::Meta;
 
-use super::Facts;
+use super::{Facts, Stopwatch};
+
+/// The operator gives up on a member after a minute, and the kubelet notices later than the operator.
+const LOST_MEMBER_PERIOD: Duration = Duration::from_secs(45);
 
 const DOMAINS: [(&str, &str); 2] =
     [("nodes", "kubernetes.io/hostname"), ("zones", "topology.kubernetes.io/zone")];
@@ -19,6 +22,9 @@ pub(super) struct PlacementCheck {
     limits: Value,
     /// How many of each of the [`DOMAINS`] the cluster could lose when it was last converged.
     tolerated: Option<[usize; 2]>,
+    /// The size at that time.
+    size: usize,
+    unready: Stopwatch,
 }
 
 impl PlacementCheck {
@@ -37,8 +43,12 @@ impl PlacementCheck {
         // One more voter to make an even number may have to share a domain that then holds half of the votes.
         if limits != self.limits || size.is_multiple_of(2) || !nodes.iter().all(|it| is_usable(it))
         {
-            *self = Self { limits, tolerated: None };
+            *self = Self { limits, ..Self::default() };
             return None;
+        }
+        // A scale-down does not replace a member that is lost, even the only one in its domain.
+        if self.has_lost_voter(facts) && size < self.size {
+            self.tolerated = None;
         }
         if !facts.is_converged() || !facts.observed.others.is_empty() {
             return None;
@@ -49,6 +59,7 @@ impl PlacementCheck {
             pods.map(|pod| node_of(&pod.node).and_then(|it| it.label(label))).collect::<Vec<_>>()
         });
         let now = places.each_ref().map(|it| count_tolerated_failures(it));
+        self.size = size;
         let before = self.tolerated.replace(now)?.map(|it| it.min(size / 2));
         let index = (0..DOMAINS.len()).rfind(|it| now[*it] < before[*it])?;
         let places: Vec<&str> = places[index].iter().flatten().copied().collect();
@@ -60,6 +71,16 @@ impl PlacementCheck {
             before[index],
             places.join(", ")
         ))
+    }
+
+    fn has_lost_voter(&mut self, facts: Facts) -> bool {
+        let voters = facts.observed.newest_voter_ids().unwrap_or_default();
+        let mut pods = facts.observed.pods.iter();
+        let is_down = pods.clone().any(|pod| !pod.ready);
+        self.unready.has_held_for(is_down, LOST_MEMBER_PERIOD, facts.observed.at)
+            || pods.any(|pod| {
+                pod.volume_going && pod.member.as_ref().is_some_and(|it| voters.contains(&it.id))
+            })
     }
 }
 

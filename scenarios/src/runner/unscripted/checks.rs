@@ -244,6 +244,39 @@ impl ScenarioRun<'_> {
         }
     }
 
+    /// Explains a step that the status rightly leaves to the user, and that the simulated user cannot take.
+    fn why_user_must_act(
+        &self,
+        reason: &str,
+        observed: &Observation,
+        resource: &ObservedCluster,
+    ) -> Option<&'static str> {
+        let advises = |step| advice::mentions_manual_step(resource, step);
+        let may_lack_data =
+            self.oracles.is_damaged || self.oracles.last_acked_write_sent_at().is_none();
+        let has_mesh = self.scenario.surroundings.environment.denies_metrics;
+        Some(match reason {
+            "EarlierClusterKept" if advises("delete this PVC") => {
+                "the user must decide about a PVC of the earlier cluster that has no member ID"
+            }
+            "EarlierClusterKept" if may_lack_data && advises("approve start-empty") => {
+                "the approved PVCs never had data, or have lost it"
+            }
+            "EarlierClusterKept" if advises("Set spec.version to") => {
+                "the approved PVCs need another etcd version"
+            }
+            "QuorumLost" if has_mesh && advises("read its metrics") => {
+                "a mesh hides the metrics of the member that has the data"
+            }
+            "MemberUnhealthy" | "VolumeClaimTerminating"
+                if needs_another_node(observed, resource) =>
+            {
+                "each node runs a member that tolerates no other, and none may restart"
+            }
+            _ => return None,
+        })
+    }
+
     fn find_unrecoverable_state(
         &self,
         observed: &Observation,
@@ -257,33 +290,7 @@ impl ScenarioRun<'_> {
                  incompatible with the spec. The restore has not finished",
             )),
             "JoinRefused" => self.why_join_is_impossible(observed).map(|it| (ImpossibleJoin, it)),
-            "EarlierClusterKept" if advice::mentions_manual_step(resource, "delete this PVC") => {
-                Some((
-                    ManualRecovery,
-                    "the user must decide about a PVC of the earlier cluster that has no member ID",
-                ))
-            }
-            "EarlierClusterKept"
-                if oracles.last_acked_write_sent_at().is_none()
-                    && advice::mentions_manual_step(resource, "approve start-empty") =>
-            {
-                Some((ManualRecovery, "the user chose the PVCs of a cluster that never started"))
-            }
-            "QuorumLost"
-                if self.scenario.surroundings.environment.denies_metrics
-                    && advice::mentions_manual_step(resource, "read its metrics") =>
-            {
-                Some((ManualRecovery, "a mesh hides the metrics of the member that has the data"))
-            }
-            "MemberUnhealthy" | "VolumeClaimTerminating"
-                if needs_another_node(observed, resource) =>
-            {
-                Some((
-                    ManualRecovery,
-                    "each node runs a member that tolerates no other, and none may restart",
-                ))
-            }
-            _ => None,
+            _ => self.why_user_must_act(reason, observed, resource).map(|it| (ManualRecovery, it)),
         };
         if let Some((kind, cause)) = cause {
             return Some(DeadEnd(kind, format!("{cause}. See the condition with reason {reason}")));
@@ -537,7 +544,7 @@ fn fault_reason_besides_corruption(resource: &ObservedCluster) -> Option<&str> {
 }
 
 /// Whether the members' required anti-affinity leaves a pod without a node, and no restart may apply the relaxed rule:
-/// either that pod is one of at most `spec.size` voters, or every restart would lose a deleted PVC.
+/// that pod is one of at most `spec.size` voters, every restart would lose a deleted PVC, or restarts need approval.
 fn needs_another_node(observed: &Observation, resource: &ObservedCluster) -> bool {
     let mut placed = observed.pods.iter().filter(|pod| !pod.node.is_empty());
     let nodes = placed.clone().count();
@@ -547,7 +554,8 @@ fn needs_another_node(observed: &Observation, resource: &ObservedCluster) -> boo
     let voters = observed.newest_voter_ids().map_or(0, |it| it.len());
     resource.conditions.iter().any(|it| it.message.contains(&refusal))
         && ((nodes + 1..=resource.wanted as usize).contains(&voters)
-            || placed.all(|pod| pod.volume_going))
+            || placed.all(|pod| pod.volume_going)
+            || advice::mentions_manual_step(resource, "approve maintenance-approved-at"))
 }
 
 fn has_only_learners(observed: &Observation) -> bool {
