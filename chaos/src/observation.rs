@@ -121,6 +121,8 @@ pub struct ObservedCluster {
     pub awaits_approval: bool,
     /// The PersistentVolumes that the operator retained, according to the status.
     pub kept_volumes: Vec<String>,
+    /// The member names in the status, by ID. etcd has no name for a member that has not started.
+    pub member_names: BTreeMap<u64, String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -243,6 +245,17 @@ impl Observation {
     /// Returns the status of every member that answered, including external members.
     pub fn member_statuses(&self) -> impl Iterator<Item = &MemberStatus> {
         self.all_pods().filter_map(|pod| pod.member.as_ref())
+    }
+
+    /// Returns the name of the member `id`, from its pod, the member list or the status. Otherwise returns the ID.
+    #[must_use]
+    pub fn member_name(&self, id: u64) -> String {
+        let pod = self.all_pods().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == id));
+        let lists = self.member_statuses().filter_map(|it| it.list.as_ref());
+        let listed = lists.flat_map(|it| &it.members).find(|it| it.id == id && !it.name.is_empty());
+        let reported = self.resource.as_ref().and_then(|it| it.member_names.get(&id));
+        let name = pod.map(|it| &it.name).or(reported).or(listed.map(|it| &it.name));
+        name.cloned().unwrap_or_else(|| format!("{id:x}"))
     }
 
     /// Returns the pods of both managed and external members.

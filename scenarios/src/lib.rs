@@ -5,11 +5,13 @@
 //! Reading order: [`scenario`] (the language), [`runner`], [`client`] (the user's actions), [`worlds`], [`report`],
 //! [`fuzz`] (generated scenarios) and [`cli`]. Faults and checks are in the `chaos` crate.
 
+mod assess;
 pub mod cli;
 pub mod client;
 mod compat;
 pub mod fuzz;
 pub mod inputs;
+mod manifest;
 mod oracles;
 pub mod report;
 pub mod runner;

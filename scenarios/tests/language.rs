@@ -337,7 +337,7 @@ fn surroundings(pick: u32) -> Surroundings {
         places: Places { volumes: reaches[pick as usize % 3], control_plane: pick % 2 == 0 },
         installed: Installed { mesh: pick % 5 == 0, owned_pods_only: pick % 7 == 0 },
         own: owned.map(|kind| Own { kind, name: format!("mine-{pick}") }).collect(),
-        environment: Default::default(),
+        ..Surroundings::default()
     }
 }
 
@@ -379,10 +379,12 @@ prop_compose! {
                 volumes,
                 tls: size % 2 == 0,
                 quota_follows: size % 3 == 0,
+                spec: None,
             },
             traffic: Some(Traffic { puts: rates.0, reads: rates.1, keys: rates.2 }),
             surroundings: surroundings(numbers.2.into()),
             unscripted: false,
+            invariants: Vec::new(),
             steps,
             finally: last.into_iter().collect(),
         }

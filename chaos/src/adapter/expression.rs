@@ -1,5 +1,5 @@
-//! CEL expressions that read values from a third-party operator's resources. They use the CEL dialect of CRD
-//! validation.
+//! CEL expressions over Kubernetes objects, for adapters and for a scenario's own invariants. They use the CEL dialect
+//! of CRD validation.
 //!
 //! If an expression fails to evaluate, the operator is assumed not to have reported the value yet. Each expression
 //! remembers its last result, to help with debugging the adapter file that defines it.
@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use kube_cel::{
     KubeCelExt,
-    cel::{Context, Program, Value as Cel},
+    cel::{Context, ExecutionError, Program, Value as Cel},
 };
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -76,11 +76,28 @@ impl Expression {
         self.summary.lock().clone()
     }
 
+    /// Evaluates the expression, and returns the variable or function that it failed to find, if any.
+    pub fn find_undeclared_name(&self, variables: &[(&str, &Value)]) -> Option<String> {
+        match self.execute(variables) {
+            Err(ExecutionError::UndeclaredReference(name)) => Some(name.to_string()),
+            _ => None,
+        }
+    }
+
+    fn execute(&self, variables: &[(&str, &Value)]) -> Result<Cel, ExecutionError> {
+        let mut context = CEL_CONTEXT.new_inner_scope();
+        for (name, value) in variables {
+            context.add_variable_from_value(*name, json_to_cel(value));
+        }
+        self.program.execute(&context)
+    }
+
     pub(super) fn references_variable(&self, variable: &str) -> bool {
         self.program.references().has_variable(variable)
     }
 
-    fn eval_bool_with_variables(&self, variables: &[(&str, &Value)]) -> Option<bool> {
+    /// Evaluates the expression with these variables. [`Self::evaluation_summary`] says why the result is `None`.
+    pub fn eval_bool_with_variables(&self, variables: &[(&str, &Value)]) -> Option<bool> {
         let truth = |value: &Cel| if let Cel::Bool(it) = value { Some(*it) } else { None };
         self.evaluate(variables, "true or false", truth)
     }
@@ -91,11 +108,7 @@ impl Expression {
         expected_type: &str,
         convert: impl Fn(&Cel) -> Option<T>,
     ) -> Option<T> {
-        let mut context = CEL_CONTEXT.new_inner_scope();
-        for (name, value) in variables {
-            context.add_variable_from_value(*name, json_to_cel(value));
-        }
-        let value = self.program.execute(&context).map_err(|error| error.to_string());
+        let value = self.execute(variables).map_err(|error| error.to_string());
         let value = value.and_then(|it| {
             let actual = it.type_of();
             convert(&it).ok_or_else(|| {
@@ -115,7 +128,10 @@ impl Expression {
 /// Converts JSON to a CEL value in which integers are signed. The CEL library's own conversion makes positive numbers
 /// unsigned. An expression like `x + 1` would then fail, because the literal is signed and CEL cannot mix the two
 /// types.
-#[expect(clippy::disallowed_types, reason = "CEL maps require it; adapters only run in real time")]
+#[expect(
+    clippy::disallowed_types,
+    reason = "CEL maps require it, and their order reaches no trace"
+)]
 fn json_to_cel(value: &Value) -> Cel {
     match value {
         Value::Null => Cel::Null,

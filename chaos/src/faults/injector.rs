@@ -57,7 +57,7 @@ impl FaultInjector {
         self.record_in_trace(format!("{fault:#}{suffix}"));
         let (scope, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
         let mut active = ActiveFault::new(&self.world, scope, victim, lasts.duration(), fault.call);
-        active.delay = fault.delay.duration();
+        (active.delay, active.percent) = (fault.delay.duration(), fault.percent);
         active.seed = self.next_fault_seed(&fault);
         let active = Arc::new(active);
         self.active_faults.lock().push((fault, Arc::clone(&active)));

@@ -65,6 +65,34 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
+        words: "slow down the network of <member> by <delay> for <duration>",
+        cause: "delays each packet to and from the member by DELAY, as on a link to a distant zone",
+        needs: &[Ability::DelayPackets],
+        odds: 0.25,
+        begin: |it| it.world.disturb(it, NetworkFault::LateBy(it.delay)),
+        ..DEFAULT_FAULT_DEFINITION
+    },
+    FaultDefinition {
+        words: "drop <percent> of the packets of <member> for <duration>",
+        cause: "drops this share of the packets to and from the member, as a faulty cable would. \
+                TCP retransmits a packet after 200 ms, and doubles that time with each further loss",
+        needs: &[Ability::DelayPackets],
+        odds: 0.25,
+        begin: |it| it.world.disturb(it, NetworkFault::Lossy(it.percent)),
+        ..DEFAULT_FAULT_DEFINITION
+    },
+    FaultDefinition {
+        words: "slow down the disk of <member> by <delay> for <duration>",
+        cause: "makes each fsync take DELAY longer, as on a throttled or busy volume",
+        needs: &[Ability::ImpairDisks],
+        odds: 0.25,
+        begin: |it| {
+            let slow_down = |disk: &Disk| disk.set_extra_fsync_latency(it.delay);
+            ready_future(alter_disks(it, slow_down, Disk::reset_fsync_latency))
+        },
+        ..DEFAULT_FAULT_DEFINITION
+    },
+    FaultDefinition {
         words: "slow down the disk of <member> for <duration>",
         cause: "makes each fsync take 1.2 s, as on an overloaded disk or a volume that is out of \
                 burst credits",
@@ -91,7 +119,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 
 /// Calls `change` on each disk of the targeted member. When the fault ends, calls `undo` on the same disks, even if the
 /// member's pod has been deleted by then.
-fn alter_disks(fault: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
+fn alter_disks(fault: &ActiveFault, change: impl Fn(&Disk), undo: fn(&Disk)) -> WorldResult {
     let disks = fault.pods()?.disks_of_pod(&fault.victim);
     disks.iter().for_each(change);
     fault.add_undo(move || disks.iter().for_each(undo));

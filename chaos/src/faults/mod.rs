@@ -10,7 +10,7 @@
 //! |---|---|
 //! | [`pods`] | pods and their processes: kills, deletions, evictions, data loss |
 //! | [`members`] | running members: pauses, network partitions, slow or full disks |
-//! | [`nodes`] | nodes: power loss, kubelet failure, drain, cordon, replacement |
+//! | [`nodes`] | nodes and zones: power loss, kubelet failure, drain, cordon, replacement |
 //! | [`operator`] | the operator process: kills at a chosen write, pauses, duplicate instances |
 //! | [`api_server`] | the API server: outages, latency, rejected writes, stale reads |
 //! | [`infrastructure`] | shared services and load: DNS, the image registry, the backup store, elections |
@@ -52,7 +52,7 @@ use crate::{
 pub struct FaultDefinition {
     /// The fault's syntax in scenario files. It may contain the placeholders `<member>` (the member to hit),
     /// `<duration>`, `<nth> <call>` (the operator call that triggers the fault), `<peer>` (the member at the other end
-    /// of a network link), and `<delay>` and `<factor>` (how strong the fault is).
+    /// of a network link), and `<delay>`, `<percent>` and `<factor>` (how strong the fault is).
     pub words: &'static str,
     /// The fault's previous syntax, which scenario files may still use. The fault's name and random seed are derived
     /// from this text, so that rewording `words` changes neither.
@@ -127,6 +127,8 @@ impl FaultDefinition {
     #[must_use]
     pub fn name(&self) -> String {
         let name = self.original_syntax().replace("its <nth> <call>", "a call");
+        let name = name.replace("<member> by <delay>", "a member by a delay");
+        let name = name.replace("drop <percent>", "lose some");
         let name = name.split(" <").next().unwrap_or_default();
         name.trim_end_matches(" for").to_owned()
     }
@@ -158,6 +160,7 @@ pub struct Fault {
     peer: FaultTarget,
     delay: Span,
     factor: u32,
+    percent: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -178,6 +181,7 @@ impl Fault {
             peer: FaultTarget::Follower,
             delay: Span::SECOND,
             factor: 2,
+            percent: 20,
         }
     }
 
@@ -236,10 +240,28 @@ impl Fault {
         self.definition.has_placeholder("<delay>").then_some(self.delay)
     }
 
-    /// Whether `other` is the same kind of fault, with the same added latency and the same traffic multiplier.
+    /// Returns the percentage of packets that the fault drops, if it has such a parameter.
+    #[must_use]
+    pub fn packet_loss_percent(&self) -> Option<u32> {
+        self.definition.has_placeholder("<percent>").then_some(self.percent)
+    }
+
+    /// Whether the fault hits every node in the zone of its target.
+    #[must_use]
+    pub fn hits_zone(&self) -> bool {
+        self.definition.has_placeholder("the zone of <member>")
+    }
+
+    /// Whether `other` is the same kind of fault, with the same added latency, packet loss and traffic multiplier.
     #[must_use]
     pub fn has_same_kind_and_strength(&self, other: &Self) -> bool {
-        (self.definition, self.delay, self.factor) == (other.definition, other.delay, other.factor)
+        let strength = |it: &Self| (it.definition, it.delay, it.factor, it.percent);
+        strength(self) == strength(other)
+    }
+
+    #[must_use]
+    pub fn with_packet_loss(self, percent: u32) -> Self {
+        Self { percent, ..self }
     }
 
     pub fn with_other_end_of_link(self, peer: FaultTarget) -> Self {
@@ -311,6 +333,7 @@ impl fmt::Display for Fault {
         let text = text.replace("<peer>", &self.peer.to_string());
         let text = text.replace("<delay>", &self.delay.to_string());
         let text = text.replace("<factor>", &self.factor.to_string());
+        let text = text.replace("<percent>", &format!("{}%", self.percent));
         let text = text.replace("<nth>", &NthOperatorCall(nth).to_string());
         f.write_str(&text.replace("<call>", &call.to_string()))
     }

@@ -3,23 +3,35 @@
 //! Invariant: when a temporary fault ends, the node is restored or replaced, so each zone keeps its number of nodes.
 //! The fault does not recreate the pods that ran on the node.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Node;
 use kube::{
     Api, Client,
     api::{ListParams, Patch, PatchParams},
 };
 use serde_json::json;
-use simulator::kubernetes::kubelet::NodePowerState;
+use simulator::kubernetes::{api::resource::NODES, kubelet::NodePowerState, object::Meta};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 use super::{
     DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, pods::evict_pod, ready_future,
 };
 use crate::{
     inspect::{ignore_not_found_or_conflict, kubernetes_error, pods},
+    targeting::FaultVictim,
     world::{Ability, ActiveFault, WorldOperationError, WorldResult},
 };
+
+/// As in `kubectl drain`.
+const EVICTION_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Managed node upgrades give up on a drain too, after 15 minutes to an hour.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 const NODE_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Node, ..DEFAULT_FAULT_DEFINITION };
@@ -32,6 +44,25 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "stops everything on the member's node, as during a power loss or a reboot",
         needs: &[Ability::PowerOffNode],
         begin: |it| it.world.power(it, NodePowerState::Off),
+        ..NODE_FAULT_DEFAULTS
+    },
+    FaultDefinition {
+        words: "power off the zone of <member> for <duration>",
+        cause: "powers off every node in the member's zone. Nodes without a zone label count as \
+                one zone",
+        needs: &[Ability::ControlKubernetes],
+        odds: 0.1,
+        is_drawn: false,
+        begin: |it| Box::pin(power_off_zone(it)),
+        ..NODE_FAULT_DEFAULTS
+    },
+    FaultDefinition {
+        words: "power off all nodes for <duration>",
+        cause: "powers off every node, so that the backup pods stop together with the members",
+        needs: &[Ability::ControlKubernetes],
+        odds: 0.05,
+        is_drawn: false,
+        begin: |it| Box::pin(power_off_nodes(it, |_| true)),
         ..NODE_FAULT_DEFAULTS
     },
     // The node's containers keep running.
@@ -57,6 +88,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "cordons the node and evicts the member pods on it, like `kubectl drain`. The node \
                 is uncordoned when the fault ends",
         begin: |it| Box::pin(drain_node(it)),
+        ..NODE_FAULT_DEFAULTS
+    },
+    FaultDefinition {
+        words: "drain and power off the node of <member> for <duration>",
+        cause: "drains the node as a node upgrade does: retries rejected evictions for up to a \
+                minute, and then powers the node off, even if a member is still on it",
+        needs: &[Ability::PowerOffNode],
+        odds: 0.1,
+        is_drawn: false,
+        begin: |it| Box::pin(drain_and_power_off_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
@@ -104,13 +145,80 @@ pub async fn node_zones(kube: Client) -> Result<BTreeMap<String, String>, WorldO
 
 async fn drain_node(fault: &ActiveFault) -> WorldResult {
     cordon_node(fault).await?;
+    evict_members_on_node(fault).await.map(drop)
+}
+
+/// Requests the eviction of each member pod on the victim's node. Returns whether there was one.
+async fn evict_members_on_node(fault: &ActiveFault) -> WorldResult<bool> {
     let (kube, adapter) = (fault.world.kube(), fault.world.adapter());
-    for (pod, _) in pods::list_member_pods(kube, &fault.namespace, &fault.cluster, adapter).await? {
-        if pod.node == fault.victim.node {
-            evict_pod(fault.world.kube(), &fault.namespace, &pod.name).await?;
+    let mut found = pods::list_member_pods(kube, &fault.namespace, &fault.cluster, adapter).await?;
+    found.retain(|(pod, _)| pod.node == fault.victim.node);
+    for (pod, _) in &found {
+        evict_pod(fault.world.kube(), &fault.namespace, &pod.name).await?;
+    }
+    Ok(!found.is_empty())
+}
+
+/// Continues in the background, so that the scenario and its checks go on during the drain.
+async fn drain_and_power_off_node(fault: &ActiveFault) -> WorldResult {
+    let part = Arc::new(part_on_node(fault, &fault.victim.node));
+    let (stop, stopped) = watch::channel(false);
+    let drain = drain_then_power_off(Arc::clone(&part), stopped).boxed().shared();
+    let running = drain.clone();
+    fault.add_async_undo(move || {
+        stop.send_replace(true);
+        let (drain, part) = (drain.clone(), Arc::clone(&part));
+        async move {
+            let powered_off = drain.await;
+            part.undo().await.and(powered_off)
         }
+    });
+    cordon_node(fault).await?;
+    fault.world.spawn(Box::pin(running.map(drop)));
+    Ok(())
+}
+
+async fn drain_then_power_off(
+    fault: Arc<ActiveFault>,
+    mut stopped: watch::Receiver<bool>,
+) -> WorldResult {
+    let drain = async {
+        while !matches!(evict_members_on_node(&fault).await, Ok(false)) {
+            sleep(EVICTION_RETRY_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stopped.wait_for(|it| *it).map(drop) => return Ok(()),
+        _ = timeout(DRAIN_TIMEOUT, drain) => {}
+    }
+    fault.world.power(&fault, NodePowerState::Off).await
+}
+
+async fn power_off_zone(fault: &ActiveFault) -> WorldResult {
+    let zones = node_zones(fault.world.kube()).await?;
+    power_off_nodes(fault, |node| zones.get(node) == zones.get(&fault.victim.node)).await
+}
+
+async fn power_off_nodes(fault: &ActiveFault, is_hit: impl Fn(&str) -> bool) -> WorldResult {
+    let nodes = fault.kubernetes()?.with_api_server_state(|api| api.list(&NODES, None));
+    for node in nodes.iter().map(|it| it.name()).filter(|it| is_hit(it)) {
+        let part = Arc::new(part_on_node(fault, node));
+        let to_undo = Arc::clone(&part);
+        fault.add_async_undo(move || {
+            let part = Arc::clone(&to_undo);
+            async move { part.undo().await }
+        });
+        fault.world.power(&part, NodePowerState::Off).await?;
     }
     Ok(())
+}
+
+/// Returns a fault like `whole` that hits `node`, and has its own undo steps.
+fn part_on_node(whole: &ActiveFault, node: &str) -> ActiveFault {
+    let victim = FaultVictim { node: node.to_owned(), ..whole.victim.clone() };
+    let scope = (whole.namespace.as_str(), whole.cluster.as_str());
+    ActiveFault::new(&whole.world, scope, Some(&victim), whole.lasts, whole.call)
 }
 
 async fn cordon_node(fault: &ActiveFault) -> WorldResult {

@@ -5,6 +5,7 @@
 
 pub mod export;
 mod findings;
+pub mod latency;
 pub mod linearizable;
 pub mod lost_write;
 mod operation;
@@ -66,6 +67,8 @@ pub struct History {
     /// The time of each failed read or connection attempt. Does not include failures of the clients that write to
     /// shared keys (keys with several writers).
     pub read_and_connect_failures: Vec<Duration>,
+    /// The failures that `puts` and `reads` lack, with their times: failed reads, and connection attempts.
+    pub unrecorded_failures: Vec<(latency::RequestKind, Duration)>,
     /// The highest revision that clients saw before this history began (for example, before a restore), or 0.
     pub after: i64,
     /// The time at which the clients started.
@@ -109,6 +112,15 @@ impl HistorySummary {
 }
 
 impl History {
+    pub(crate) fn record_read_or_connect_failure(
+        &mut self,
+        kind: latency::RequestKind,
+        at: Duration,
+    ) {
+        self.read_and_connect_failures.push(at);
+        self.unrecorded_failures.push((kind, at));
+    }
+
     /// Returns the acknowledged puts to single-writer keys, each with its revision. Puts to keys with several writers
     /// are recorded separately, in `shared`.
     pub fn acknowledged_puts(&self) -> impl Iterator<Item = (&RecordedPut, i64)> {

@@ -88,7 +88,18 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
             && spec["maintenance"]["windows"].as_array().is_none_or(Vec::is_empty)
             && !object.annotations().contains_key(MAINTENANCE_ANNOTATION),
         kept_volumes: kept_volumes.filter_map(optional_string).collect(),
+        member_names: status["members"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(id_and_name)
+            .collect(),
     }
+}
+
+fn id_and_name(member: &Value) -> Option<(u64, String)> {
+    let id = u64::from_str_radix(member["id"].as_str()?, 16).ok()?;
+    Some((id, optional_string(&member["name"]).filter(|it| !it.is_empty())?))
 }
 
 fn string_or_empty(value: &Value) -> String {

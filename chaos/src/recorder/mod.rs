@@ -10,8 +10,9 @@ mod desired_size;
 mod pvc_reads;
 mod restrictions;
 mod unowned;
+mod write_log;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use call_target::{CallTarget, deleted_collection_items};
@@ -55,6 +56,7 @@ struct RecorderState {
     done: Vec<DestructiveCall>,
     pvc_reads: PvcReads,
     etcd_errors: BTreeSet<String>,
+    writes: write_log::WriteLog,
 }
 
 impl CallRecorder {
@@ -98,9 +100,24 @@ impl CallRecorder {
         self.state.lock().etcd_errors.clone()
     }
 
+    /// Returns the operator's latest requests to change the members or their objects, with their times.
+    #[must_use]
+    pub fn latest_changes(&self) -> Vec<(Duration, String)> {
+        self.state.lock().writes.changes()
+    }
+
+    /// Returns the distinct write calls since the last call of this method, oldest first.
+    #[must_use]
+    pub fn take_write_order(&self) -> Vec<String> {
+        self.state.lock().writes.take_order()
+    }
+
     fn record_request(&self, call: &OutgoingCall, request_body: &Bytes) {
         if call.name.starts_with("DELETE ") && is_dry_run(request_body) {
             return;
+        }
+        if call.writes {
+            self.state.lock().writes.record(self.world.clock().elapsed(), call, request_body);
         }
         let detected = self.detect_destructive_call(call, request_body);
         if let Some(record) = detected.or_else(|| self.detect_user_restriction_violation(call)) {

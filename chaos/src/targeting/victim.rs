@@ -28,6 +28,8 @@ pub enum FaultTarget {
     Any,
     /// A member with this role, or any member if none has it.
     OrAny(TargetRole),
+    /// The member that shares its failure domain with the most members, and the leader among equals.
+    WorstPlaced,
 }
 
 /// The role that [`FaultTarget::OrAny`] selects if possible, before it falls back to any member.
@@ -109,7 +111,7 @@ impl FaultTarget {
     }
 
     /// Returns all pods that this target selects. The result is empty if the target cannot be matched in full, for
-    /// example if it asks for three followers and only two exist. `zones` maps node names to zones.
+    /// example if it asks for three followers and only two exist. `zones` maps node names to their failure domains.
     #[must_use]
     pub fn find_all_victims(
         self,
@@ -133,6 +135,17 @@ impl FaultTarget {
                     Self::Leader.find_victim(observed).and_then(|leader| zones.get(&leader.node));
                 let is_there = |it: &FaultVictim| zone.is_some() && zones.get(&it.node) == zone;
                 Self::All.matching_victims(observed).filter(is_there).collect()
+            }
+            Self::WorstPlaced => {
+                let leader = Self::Leader.find_victim(observed);
+                let mut all: Vec<_> = Self::All.matching_victims(observed).collect();
+                all.retain(|it| !it.node.is_empty());
+                let rank = |one: &&FaultVictim| {
+                    let beside =
+                        all.iter().filter(|it| zones.get(&it.node) == zones.get(&one.node));
+                    (beside.count(), leader.as_ref() == Some(one))
+                };
+                all.iter().max_by_key(rank).cloned().into_iter().collect()
             }
             Self::OrAny(TargetRole::Majority) => {
                 let find = |target: Self| target.find_all_victims(observed, zones);
@@ -180,7 +193,9 @@ impl FaultTarget {
                 observed.pods.get(nth as usize) == Some(pod)
             }
             (Self::Ordinal(ordinal), _) => pod.ordinal() == Some(ordinal),
-            (Self::Leader | Self::Majority | Self::Zone, Some(member)) => Some(member.id) == leader,
+            (Self::Leader | Self::Majority | Self::Zone | Self::WorstPlaced, Some(member)) => {
+                Some(member.id) == leader
+            }
             (Self::Follower | Self::Followers(_), Some(member)) => {
                 !member.learner && Some(member.id) != leader
             }
@@ -244,6 +259,7 @@ impl fmt::Display for FaultTarget {
             Self::Followers(count) => write!(f, "{count} followers"),
             Self::Majority => f.write_str("a majority"),
             Self::Zone => f.write_str("a zone"),
+            Self::WorstPlaced => f.write_str("the worst-placed member"),
             Self::All => f.write_str("all members"),
             Self::Any => f.write_str("any member"),
             Self::OrAny(role) => write!(f, "{} or any member", role.to_target_without_fallback()),

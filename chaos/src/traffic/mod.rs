@@ -37,7 +37,7 @@ pub use watcher::{Watcher, WritesReceivedByWatcher};
 
 use self::contender::{ContendingTrafficClient, SHARED_KEY_CLIENT_COUNT, value_as_string};
 pub use crate::compat::traffic::*;
-use crate::history::{History, RecordedPut, RecordedRead};
+use crate::history::{History, RecordedPut, RecordedRead, latency::RequestKind};
 use request_mix::RequestGenerator;
 
 pub trait Connector: Send + Sync {
@@ -99,7 +99,7 @@ impl Traffic {
             Arc::new(Mutex::new(History { began: clock.elapsed(), ..History::default() }));
         let factor = Arc::new(AtomicU32::new(1));
         let clients = CLIENTS_PER_OPERATION_TYPE.min(rates.keys.max(1));
-        let roles = [(ClientRole::Writer, rates.puts), (ClientRole::Reader, rates.reads)];
+        let roles = [(RequestKind::Write, rates.puts), (RequestKind::Read, rates.reads)];
         for index in 0..clients {
             for (role, rate) in roles {
                 let period = operation_interval(rate, rates.per, clients, index);
@@ -201,14 +201,8 @@ fn operation_interval(
     (share > 0).then(|| period / share)
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ClientRole {
-    Writer,
-    Reader,
-}
-
 struct TrafficClient {
-    role: ClientRole,
+    role: RequestKind,
     index: u32,
     clients: u32,
     keys: u32,
@@ -223,7 +217,7 @@ struct TrafficClient {
 
 impl TrafficClient {
     async fn run(mut self) {
-        let reader = self.role == ClientRole::Reader;
+        let reader = self.role == RequestKind::Read;
         let mut connection = Connection::new(self.index + if reader { self.clients } else { 0 });
         let mut next = Instant::now() + self.period * self.index / self.clients;
         for turn in 0.. {
@@ -234,11 +228,11 @@ impl TrafficClient {
             }
             if connection.ensure_connected(&*self.connector).await.is_ok() {
                 match self.role {
-                    ClientRole::Writer => self.put(&mut connection, turn).await,
-                    ClientRole::Reader => self.get(&mut connection, turn).await,
+                    RequestKind::Write => self.put(&mut connection, turn).await,
+                    RequestKind::Read => self.get(&mut connection, turn).await,
                 }
             } else {
-                self.history.lock().read_and_connect_failures.push(self.clock.elapsed());
+                self.history.lock().record_read_or_connect_failure(self.role, self.clock.elapsed());
                 next = Instant::now() + RETRY_DELAY;
             }
             // After a stall, resume the normal pace without a burst to catch up.
@@ -280,7 +274,7 @@ impl TrafficClient {
         let header = answer.as_ref().ok().and_then(|response| response.header());
         let (Ok(response), Some(header)) = (&answer, header) else {
             history.failed_reads += 1;
-            history.read_and_connect_failures.push(ended);
+            history.record_read_or_connect_failure(self.role, ended);
             return;
         };
         let found = response.kvs().first().map(|pair| (value_as_string(pair), pair.mod_revision()));

@@ -20,6 +20,8 @@ pub struct ActiveFault {
     pub lasts: Duration,
     /// The latency to add, from the `<delay>` argument in the scenario file. Faults without that argument ignore it.
     pub delay: Duration,
+    /// The `<percent>` argument in the scenario file. Faults without that argument ignore it.
+    pub(crate) percent: u32,
     /// The operator call at which the fault fires. For example, `(2, Write)` is the operator's second write from now.
     pub call: (u32, OperatorCall),
     pub seed: Seed,
@@ -44,6 +46,7 @@ impl ActiveFault {
             victim: victim.cloned().unwrap_or_default(),
             lasts,
             delay: Duration::ZERO,
+            percent: 0,
             call,
             seed: world.seed(),
             ends: Mutex::default(),

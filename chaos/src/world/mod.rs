@@ -57,9 +57,15 @@ pub const BACKUP_PVC_NAME: &str = "backups";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NetworkFault {
     /// Packets are dropped: those sent to the member if `to` is true, and those sent by it if `from` is true.
-    Lost { to: bool, from: bool },
-    /// Packets are delayed. This also models partial packet loss, because a retransmitted packet arrives late.
+    Lost {
+        to: bool,
+        from: bool,
+    },
+    /// Packets are delayed by 300 ms.
     Late,
+    LateBy(Duration),
+    /// This percentage of the packets is lost, and arrives only when TCP retransmits it.
+    Lossy(u32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -164,6 +170,11 @@ pub trait World: Send + Sync {
         Vec::new()
     }
 
+    /// Returns the recorder of the operator's calls, if this world has one.
+    fn recorder(&self) -> Option<&crate::recorder::CallRecorder> {
+        None
+    }
+
     /// Returns the invariant violations that the test environment has detected itself. It checks continuously, so it
     /// catches brief violations that polling could miss.
     fn noticed(&self) -> Vec<Violation> {
@@ -238,7 +249,7 @@ pub trait World: Send + Sync {
 
 pub type WorldResult<T = ()> = Result<T, WorldOperationError>;
 
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum WorldOperationError {
     #[error("failed to {doing}: {why}")]
     Kubernetes { doing: String, why: String },

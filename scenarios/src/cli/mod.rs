@@ -11,9 +11,11 @@ use std::path::PathBuf;
 
 use clap::{Args, ColorChoice, Parser, Subcommand};
 
-pub use crate::report::run::WorldKind;
+pub use crate::{assess::Failure, report::run::WorldKind};
 pub use args::{
     adapter::{AdapterCommandArgs, OperatorAdapterOptions, ScoreCardArgs},
+    assess::AssessArgs,
+    manifest::ManifestOption,
     run::RunArgs,
     search::{
         CiArgs, FuzzArgs, MergeShardResultsArgs, PlantedBugsArgs, ScenarioGeneratorKind,
@@ -53,6 +55,8 @@ With RUST_LOG=info (or debug, or operator=debug) the operator's logs go to stand
 /// The subcommands of `scenarios`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Runs a fixed set of failures against the EtcdCluster in your manifests, and prints what it survives.
+    Assess(AssessArgs),
     /// Lists the built-in scenarios, or those in the given files.
     List(ListArgs),
     /// Runs scenarios.
@@ -89,7 +93,7 @@ pub enum Command {
     Soak(SoakArgs),
     /// Compares the results of two soak runs side by side.
     Compare(CompareSoakRunsArgs),
-    /// Shows every sentence that a scenario file may contain.
+    /// Shows every fault, action and expectation that a scenario file may contain.
     Language,
     /// Prints a shell completion script: source <(scenarios completion bash)
     Completion {

@@ -46,7 +46,16 @@ pub(super) async fn create_if_absent(
 }
 
 impl User {
-    pub(super) async fn ensure_backup_pvc(&self) -> WorldResult {
+    /// Returns the store for the backups of `cluster`. Creates its PVC, if it needs one.
+    pub(super) async fn prepare_backup_store(&self, cluster: &Cluster) -> UserResult<Value> {
+        let store = cluster.backup_store();
+        if store["volume"]["claimName"] == BACKUP_PVC_NAME {
+            self.ensure_backup_pvc().await?;
+        }
+        Ok(store)
+    }
+
+    async fn ensure_backup_pvc(&self) -> WorldResult {
         let claim = json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": BACKUP_PVC_NAME},
             "spec": {
@@ -62,15 +71,13 @@ impl User {
         cluster: &Cluster,
         schedule: String,
     ) -> WorldResult {
-        self.ensure_backup_pvc().await?;
-        let store = json!({"volume": {"claimName": BACKUP_PVC_NAME}});
+        let store = self.prepare_backup_store(cluster).await?;
         let options = json!({"store": store, "schedule": schedule, "drill": schedule});
         self.patch_cluster(&cluster.name, json!({"spec": {"backup": options}})).await
     }
 
     pub(crate) async fn configure_backup_store(&self, cluster: &Cluster) -> WorldResult {
-        self.ensure_backup_pvc().await?;
-        let store = json!({"volume": {"claimName": BACKUP_PVC_NAME}});
+        let store = self.prepare_backup_store(cluster).await?;
         self.patch_cluster(&cluster.name, json!({"spec": {"backup": {"store": store}}})).await
     }
 
@@ -81,13 +88,13 @@ impl User {
 
     /// Creates an EtcdBackup. First writes a new value to `KEY_WRITTEN_BEFORE_BACKUP`, which the backup must then contain.
     pub(crate) async fn request_backup(&self, cluster: &Cluster) -> WorldResult {
-        self.ensure_backup_pvc().await?;
+        let store = self.prepare_backup_store(cluster).await?;
         let content = self.world.clock().elapsed().as_millis().to_string();
         self.put_key_for_verifying_restore(content.clone()).await?;
         let name = format!("backup-{content}");
         let backup = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
-            "spec": {"clusterRef": {"name": cluster.name}, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}},
+            "spec": {"clusterRef": {"name": cluster.name}, "store": store},
         });
         create_if_absent(&self.api_for(ETCD_BACKUPS), backup, "create the EtcdBackup").await?;
         *self.last_backup.lock() = Some(RequestedBackup { name, content });
@@ -143,9 +150,9 @@ impl User {
     }
 
     /// Returns the `spec.bootstrap` for a point-in-time recovery up to the last archived write.
-    pub(crate) fn bootstrap_spec_for_point_in_time_restore(&self, cluster: &str) -> Value {
-        let of = format!("{}/{cluster}", self.namespace);
-        json!({"restore": {"cluster": of, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}}})
+    pub(crate) fn bootstrap_spec_for_point_in_time_restore(&self, cluster: &Cluster) -> Value {
+        let of = format!("{}/{}", self.namespace, cluster.name);
+        json!({"restore": {"cluster": of, "store": cluster.backup_store()}})
     }
 
     /// Returns why the latest requested backup is not complete yet, or `None` if it is.

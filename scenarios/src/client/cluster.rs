@@ -1,7 +1,10 @@
 //! The EtcdCluster that a scenario file declares before its first step.
 
+use chaos::world::BACKUP_PVC_NAME;
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
+
+use crate::inputs::YamlFlowMapping;
 
 /// The etcd backend quota that scenarios use by default. It is no larger than the default volume size, because the
 /// operator reports `Degraded` for a quota that does not fit the volume.
@@ -24,6 +27,8 @@ pub struct Cluster {
     ///
     /// If false, the spec sets the quota to 1 GiB (2 GiB if the scenario writes over 512 MiB or joins another cluster).
     pub quota_follows: bool,
+    /// Further fields of the spec, which override the scenario defaults. `--manifest` always sets this.
+    pub spec: Option<YamlFlowMapping>,
 }
 
 /// Whether a cluster's volumes are kept or deleted when the cluster is deleted.
@@ -50,7 +55,14 @@ impl Cluster {
         if !self.quota_follows {
             spec["options"] = json!({"quotaBackendBytes": DEFAULT_QUOTA_BYTES});
         }
+        self.spec.iter().for_each(|given| json_patch::merge(&mut spec, given.value()));
         spec
+    }
+
+    /// Returns the store that the scenario's backups use: the one in the spec, or else the harness's PVC.
+    pub(crate) fn backup_store(&self) -> Value {
+        let given = self.spec.as_ref().and_then(|it| it.value().pointer("/backup/store"));
+        given.cloned().unwrap_or_else(|| json!({"volume": {"claimName": BACKUP_PVC_NAME}}))
     }
 
     /// Returns the settings of a second cluster with `size` members. Its name deliberately starts with this cluster's
@@ -64,6 +76,7 @@ impl Cluster {
             volumes: VolumeRetention::Deleted,
             tls: false,
             quota_follows: self.quota_follows,
+            spec: None,
         }
     }
 }

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// The name of the Issuer and of its CA Secret.
-pub(super) const ISSUER_NAME: &str = "company";
+pub(crate) const ISSUER_NAME: &str = "company";
 
 const ISSUERS: ResourceType = ("cert-manager.io", "v1", "Issuer", "issuers");
 const CERTIFICATES: ResourceType = ("cert-manager.io", "v1", "Certificate", "certificates");

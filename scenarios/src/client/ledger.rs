@@ -18,7 +18,7 @@ use super::User;
 use crate::oracles::ledger::{ClientWriteLedger, WriteId};
 
 const WRITE_LEDGER_KEY: &str = "scenarios/ledger";
-const LOST_WRITE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const LOST_WRITE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
     pub(crate) fn start_lost_write_detector(&self) -> Arc<Mutex<ClientWriteLedger>> {

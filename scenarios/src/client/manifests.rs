@@ -51,9 +51,10 @@ impl User {
         patch: &YamlFlowMapping,
     ) -> WorldResult {
         let mut manifest = json!(self.cluster_manifest(cluster)?);
+        let patch = self.expand_yaml_placeholders(&cluster.name, patch).await?;
         json_patch::merge(&mut manifest["spec"], patch.value());
         super::cluster::raise_backend_quota_if_joining(&mut manifest["spec"]);
-        self.server_side_apply(&cluster.name, &YamlFlowMapping::from(manifest)).await
+        self.server_side_apply(&YamlFlowMapping::from(manifest)).await
     }
 
     pub(crate) async fn patch_spec(&self, cluster: &str, patch: &YamlFlowMapping) -> WorldResult {
@@ -69,7 +70,7 @@ impl User {
         manifest: &YamlFlowMapping,
     ) -> WorldResult {
         self.require_own_namespace("apply a manifest")?;
-        self.server_side_apply(cluster, manifest).await
+        self.server_side_apply(&self.expand_yaml_placeholders(cluster, manifest).await?).await
     }
 
     pub(crate) fn require_own_namespace(&self, operation: &str) -> WorldResult {
@@ -82,8 +83,7 @@ impl User {
     }
 
     /// Performs a forced server-side apply, sending the YAML text without converting it to JSON.
-    async fn server_side_apply(&self, cluster: &str, manifest: &YamlFlowMapping) -> WorldResult {
-        let manifest = self.expand_yaml_placeholders(cluster, manifest).await?;
+    async fn server_side_apply(&self, manifest: &YamlFlowMapping) -> WorldResult {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let object = manifest.value();
         let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
@@ -147,8 +147,21 @@ impl User {
         Ok(cluster.map(Arc::new))
     }
 
+    /// Returns the Pod objects of the members in `observed`.
+    pub(crate) async fn read_pods_json(&self, observed: &Observation) -> UserResult<Vec<Value>> {
+        let mut pods: Vec<Value> = match self.read_simulated_objects("") {
+            Some(stored) => stored.pods.iter().map(|it| (**it).clone()).collect(),
+            None => {
+                let found = self.api_for(PODS).list(&ListParams::default()).await;
+                found.context("list the pods")?.iter().map(|it| json!(it)).collect()
+            }
+        };
+        pods.retain(|pod| observed.pods.iter().any(|it| pod["metadata"]["uid"] == *it.uid));
+        Ok(pods)
+    }
+
     /// Returns the URL of the simulated S3 as scenarios write it and as pods must use it, if those differ.
-    fn s3_endpoints(&self) -> Option<(String, String)> {
+    pub(super) fn s3_endpoints(&self) -> Option<(String, String)> {
         let (_, address) = self.world.relocated_s3()?;
         Some((format!("http://{S3_HOST}:{S3_PORT}"), format!("http://{address}")))
     }

@@ -53,12 +53,15 @@ use chaos::{
 };
 pub(crate) use cluster::second_cluster_name;
 pub use cluster::{Cluster, VolumeRetention};
+pub(crate) use issuer::ISSUER_NAME;
+pub(crate) use ledger::LOST_WRITE_CHECK_INTERVAL;
 pub(crate) use manual_edits::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
 pub use objects::UserOwnedObject;
 use observe::ParsedClusterCache;
 use parking_lot::Mutex;
 pub use runner_support::LeftoverObjects;
 use tokio::sync::oneshot;
+pub(crate) use warnings::WarningEvent;
 
 use self::{
     endpoint::EtcdEndpointConnector, member_connections::MemberConnections, members::MemberClients,
@@ -77,7 +80,7 @@ pub struct User {
     /// The etcd image, if it is not the default.
     image: Option<String>,
     /// The `KIND/NAME/UID` of each object that existed before the scenario's first action.
-    before: BTreeSet<String>,
+    before: Mutex<BTreeSet<String>>,
     members: MemberClients,
     cache: Mutex<ParsedClusterCache>,
     external_cache: Mutex<ParsedClusterCache>,
@@ -123,7 +126,7 @@ impl User {
             compacting_client: Mutex::default(),
             namespace: namespace.to_owned(),
             image: None,
-            before: found.into_iter().map(|object| object.identity).collect(),
+            before: Mutex::new(found.into_iter().map(|object| object.identity).collect()),
             members: MemberClients::default(),
             cache: Mutex::default(),
             external_cache: Mutex::default(),

@@ -104,6 +104,12 @@ impl User {
         if let Some(image) = &self.image {
             resource["spec"]["image"] = json!(image);
         }
+        let endpoint = resource.pointer_mut("/spec/backup/store/s3/endpoint");
+        if let Some((endpoint, (in_scenario, in_cluster))) = endpoint.zip(self.s3_endpoints())
+            && *endpoint == in_scenario
+        {
+            *endpoint = in_cluster.into();
+        }
         if let Some(adapter) = self.world.adapter() {
             resource = adapter_mapping::translate_manifest(adapter, &resource, self.etcd_image());
         }

@@ -9,9 +9,7 @@ use etcd_client::{CompactionOptions, DeleteOptions, GetOptions, KeyValue, PutOpt
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{
-    BACKUP_PVC_NAME, Cluster, KubeErrorContext, User, UserResult, manual_edits::ETCD_CLUSTERS,
-};
+use super::{Cluster, KubeErrorContext, User, UserResult, manual_edits::ETCD_CLUSTERS};
 
 /// A key that is written with a long lease, to check that a restore preserves leases.
 const LEASED_KEY: &str = "scenarios/leased";
@@ -76,12 +74,12 @@ impl User {
         cluster: &Cluster,
         interval: Span,
     ) -> WorldResult {
-        self.ensure_backup_pvc().await?;
+        let store = self.prepare_backup_store(cluster).await?;
         let clusters = self.api_for(ETCD_CLUSTERS);
         let found = clusters.get(&cluster.name).await.context("read the EtcdCluster")?;
         let known = found.data["spec"]["backup"]["schedule"].as_str();
         let options = json!({
-            "store": {"volume": {"claimName": BACKUP_PVC_NAME}}, "schedule": known.unwrap_or("0 * * * *"),
+            "store": store, "schedule": known.unwrap_or("0 * * * *"),
             "continuous": {"interval": format!("{}s", interval.duration().as_secs().max(1))},
         });
         self.patch_cluster(&cluster.name, json!({"spec": {"backup": options}})).await

@@ -57,6 +57,13 @@ impl User {
         Ok(self.observe_cluster(&second_cluster_name(&cluster.name), false).await?.0)
     }
 
+    /// Treats every object that exists now as one that predates the scenario.
+    pub(crate) async fn exclude_existing_objects_from_leftovers(&self) -> UserResult<()> {
+        let found = inventory::list_objects(&*self.world, &self.namespace).await?;
+        self.before.lock().extend(found.into_iter().map(|object| object.identity));
+        Ok(())
+    }
+
     /// Lists the objects that remain after `cluster` is deleted. Ignores objects that predate the scenario, that the
     /// user created, or that belong to the scenario's second EtcdCluster.
     pub(crate) async fn list_leftover_objects(
@@ -75,7 +82,7 @@ impl User {
             issuer::ISSUER_NAME,
         ];
         for object in inventory::list_objects(&*self.world, &self.namespace).await? {
-            if self.before.contains(&object.identity)
+            if self.before.lock().contains(&object.identity)
                 || own.contains(&object.identity)
                 || other_names.iter().any(|name| object.name_contains_cluster_name(name))
             {

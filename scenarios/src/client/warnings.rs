@@ -1,27 +1,39 @@
 //! Reads Kubernetes Warning events, like `kubectl get events`.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::Event;
 use kube::{Api, api::ListParams};
 
 use super::{KubeErrorContext, User, UserResult};
 
+pub(crate) struct WarningEvent {
+    /// When the event last occurred, relative to the start of the run.
+    pub(crate) at: Duration,
+    /// `KIND/NAME REASON`.
+    pub(crate) about: String,
+    pub(crate) message: String,
+}
+
 impl User {
-    /// Returns the namespace's distinct Warning events, oldest first, as `("KIND/NAME REASON", message)`.
-    pub(crate) async fn list_distinct_warning_events(&self) -> UserResult<Vec<(String, String)>> {
+    /// Returns the namespace's distinct Warning events, oldest first.
+    pub(crate) async fn list_distinct_warning_events(&self) -> UserResult<Vec<WarningEvent>> {
         let events: Api<Event> = Api::namespaced(self.world.kube(), &self.namespace);
         let listed = events.list(&ListParams::default()).await;
         let mut events = listed.context("list the events")?.items;
         events.retain(|event| event.type_.as_deref() == Some("Warning"));
         events.sort_by_key(latest_event_timestamp);
-        let mut warnings: Vec<(String, String)> = Vec::new();
+        let mut warnings: Vec<WarningEvent> = Vec::new();
         for event in events {
             let object = &event.involved_object;
             let [kind, name, reason] = [&object.kind, &object.name, &event.reason]
                 .map(|it| it.as_deref().unwrap_or_default());
             let about = format!("{kind}/{name} {reason}");
-            let warning = (about, event.message.unwrap_or_default());
-            warnings.retain(|it| *it != warning);
-            warnings.push(warning);
+            let age = latest_event_timestamp(&event).map(|at| self.now().duration_since(at));
+            let age = age.and_then(|it| it.try_into().ok()).unwrap_or_default();
+            let message = event.message.unwrap_or_default();
+            warnings.retain(|it| (&it.about, &it.message) != (&about, &message));
+            warnings.push(WarningEvent { at: self.elapsed().saturating_sub(age), about, message });
         }
         Ok(warnings)
     }

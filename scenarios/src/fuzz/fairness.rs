@@ -6,7 +6,7 @@ use chaos::targeting::{FaultTarget, FaultTrigger};
 
 pub use crate::compat::fuzz_fairness::*;
 use crate::scenario::{
-    Action, Condition, Expectation, Instruction, Scenario, actions::data::APPROVE_RECOVERY,
+    Action, Expectation, Instruction, Scenario, actions::data::APPROVE_RECOVERY,
     state::ScenarioState,
 };
 
@@ -53,25 +53,13 @@ fn expectations_with_size_and_prior_actions(
             Instruction::Expect(Expectation::Members { count, .. }) => {
                 (size, done) = (*count, Vec::new());
             }
-            Instruction::Expect(it) if is_state_caused_by_earlier_action(it) => {
+            Instruction::Expect(it) if it.is_about_trouble() => {
                 causes.push((it, size, done.clone()))
             }
             Instruction::Expect(_) => {}
         }
     }
     causes
-}
-
-/// Whether `expectation` can hold only if an earlier scenario action caused it. For example, a cluster does not report
-/// `Ready=False` without a cause.
-fn is_state_caused_by_earlier_action(expectation: &Expectation) -> bool {
-    match expectation {
-        Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,
-        Expectation::Condition { kind, holds, .. } => {
-            *holds != matches!(kind, Condition::Available | Condition::Ready)
-        }
-        _ => false,
-    }
 }
 
 struct ScenarioFairnessChecker {

@@ -113,6 +113,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
         traffic: (!theme.loses_quorum).then_some(Traffic { puts, reads, keys: 8 }),
         surroundings,
         unscripted: false,
+        invariants: Vec::new(),
         steps,
         finally: vec![Expectation::NoViolation],
     };
@@ -132,6 +133,7 @@ fn random_cluster_settings(seed: Seed, theme: &Theme, prefills_database: bool) -
         quota_follows: (theme.quota_follows).unwrap_or_else(|| {
             random.random_bool(QUOTA_FOLLOWS_VOLUME_SIZE_PROBABILITY) && !prefills_database
         }),
+        spec: None,
     }
 }
 
@@ -181,7 +183,7 @@ pub(super) fn random_kubernetes_setup(seed: Seed, needs_shared_volumes: bool) ->
         mesh: random.random_bool(SERVICE_MESH_PROBABILITY),
         owned_pods_only: random.random_bool(REJECT_UNOWNED_PODS_PROBABILITY),
     };
-    KubernetesSetup { places, installed, own: vec![], environment: Default::default() }
+    KubernetesSetup { places, installed, ..KubernetesSetup::default() }
 }
 
 #[cfg(test)]

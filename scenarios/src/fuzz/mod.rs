@@ -19,6 +19,7 @@ pub mod fairness;
 pub mod fault_counts;
 pub mod generate;
 pub mod generator;
+pub(crate) mod given_cluster;
 pub mod group;
 mod neighbours;
 pub mod object_churn;

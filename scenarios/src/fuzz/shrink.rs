@@ -142,6 +142,10 @@ impl Shrinker<'_> {
     fn simplify_setup(&mut self) {
         self.try_edit(|scenario| scenario.finally.clear());
         self.try_edit(|scenario| scenario.traffic = None);
+        // The result must still be about the user's cluster.
+        if self.best.cluster.spec.is_some() {
+            return;
+        }
         self.try_edit(|scenario| scenario.surroundings = KubernetesSetup::default());
         for size in [1, 3] {
             if size < self.best.cluster.size {

@@ -45,6 +45,7 @@ pub(super) fn truncated_scenarios(
     let mut left = Duration::from_secs(violation.after_s) + RUN_TIME_AFTER_VIOLATION;
     let mut endings = Vec::new();
     let lines = scenario.steps.get(violation.step).into_iter().flat_map(|step| &step.instructions);
+    let count = lines.clone().count();
     for (index, line) in lines.enumerate() {
         let waited = match line {
             Instruction::Do(Action::Wait(span)) => span.duration(),
@@ -55,7 +56,11 @@ pub(super) fn truncated_scenarios(
         let mut steps = scenario.steps[..=violation.step].to_vec();
         steps[violation.step].instructions.truncate(index);
         steps[violation.step].instructions.push(Instruction::Do(Action::Wait(rest)));
-        endings.push(Scenario { steps, finally: Vec::new(), ..scenario.clone() });
+        // A longer wait in place of the last line is no simplification.
+        let is_last = violation.step + 1 == scenario.steps.len() && index + 1 == count;
+        if !is_last || waited.is_zero() || rest.duration() < waited {
+            endings.push(Scenario { steps, finally: Vec::new(), ..scenario.clone() });
+        }
         left = left.saturating_sub(waited);
     }
     endings

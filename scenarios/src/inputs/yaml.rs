@@ -18,6 +18,19 @@ pub struct YamlFlowMapping {
 pub struct InvalidYaml(String);
 
 impl YamlFlowMapping {
+    /// Writes `value` so that a scenario file keeps every character: nothing looks like a placeholder or a curly quote.
+    pub(crate) fn literal(value: Value) -> Self {
+        let mut text = String::new();
+        // All these characters occur only within double quotes.
+        for c in format_flow_style(&value).replace("${", "\\u0024{").chars() {
+            match c {
+                ' '..='~' => text.push(c),
+                _ => text.push_str(&format!("\\U{:08x}", u32::from(c))),
+            }
+        }
+        Self { text, value }
+    }
+
     /// Returns the mapping as JSON, with placeholders unexpanded.
     #[must_use]
     pub fn value(&self) -> &Value {
@@ -117,6 +130,13 @@ mod tests {
             json!({"a": ["no", "3", 3, true, "x y", "${time}", {}], "b/c": null, "d": "a: \"b\""});
         let printed = YamlFlowMapping::from(value.clone()).to_string();
         assert_eq!(printed.parse::<YamlFlowMapping>().map(|it| it.value), Ok(value), "{printed}");
+    }
+
+    #[test]
+    fn a_literal_keeps_placeholders_and_curly_quotes_as_text() {
+        let literal = YamlFlowMapping::literal(json!({"a": "${HOME} \\${time} \u{201c}é\u{201d}"}));
+        assert!(literal.text.is_ascii() && !literal.text.contains("${"), "{literal}");
+        assert_eq!(literal.text.parse(), Ok(literal));
     }
 
     #[test]

@@ -42,6 +42,8 @@ pub(crate) struct ClientWriteLedger {
     /// The ID of the etcd cluster that acknowledged `last_acknowledged`.
     last_cluster_id: u64,
     losses: Vec<AcknowledgedWriteLoss>,
+    /// Every acknowledged write that was ever found missing.
+    lost: BTreeSet<WriteId>,
 }
 
 impl ClientWriteLedger {
@@ -73,8 +75,9 @@ impl ClientWriteLedger {
         let stored_write = stored_write.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry_of_write(stored_write).collect();
         let lost = self.ancestry_of_write(self.head).take_while(|id| !kept.contains(id));
-        let lost: Vec<AcknowledgedWrite> =
-            lost.filter_map(|id| self.acknowledged_write(id)).collect();
+        let (ids, lost): (Vec<WriteId>, Vec<AcknowledgedWrite>) =
+            lost.filter_map(|id| Some((id, self.acknowledged_write(id)?))).unzip();
+        self.lost.extend(ids);
         if let (Some(&newest), Some(&oldest)) = (lost.first(), lost.last()) {
             self.losses.push(AcknowledgedWriteLoss { at: now, count: lost.len(), oldest, newest });
         }
@@ -93,6 +96,23 @@ impl ClientWriteLedger {
     ) -> Option<AcknowledgedWrite> {
         let is_same_cluster = u64::from_str_radix(cluster_id, 16) == Ok(self.last_cluster_id);
         self.last_acknowledged.filter(|_| is_same_cluster)
+    }
+
+    /// Returns the period in which the lost writes were sent, and whether the very first write is among them. Each
+    /// stands for the time until the next write, but for no longer than `max_interval`.
+    pub(crate) fn lost_period(
+        &self,
+        is_all_lost: bool,
+        max_interval: Duration,
+    ) -> (Duration, bool) {
+        let acknowledged = (0..self.writes.len()).filter(|id| self.writes[*id].revision.is_some());
+        let is_lost = |id: &WriteId| is_all_lost || self.lost.contains(id);
+        let interval = |id: WriteId| match self.writes.get(id + 1) {
+            Some(next) => (next.sent - self.writes[id].sent).min(max_interval),
+            None => max_interval,
+        };
+        let is_first_lost = acknowledged.clone().next().as_ref().is_some_and(is_lost);
+        (acknowledged.filter(is_lost).map(interval).sum(), is_first_lost)
     }
 
     pub(crate) fn take_write_losses(&mut self) -> Vec<AcknowledgedWriteLoss> {
@@ -137,6 +157,20 @@ mod tests {
     fn an_older_value_or_a_missing_key_is_a_loss() {
         assert_eq!(losses_after(&mut three_writes(), Some(0)), [(2, 11, 12)]);
         assert_eq!(losses_after(&mut three_writes(), None), [(3, 10, 12)]);
+    }
+
+    #[test]
+    fn the_lost_period_ends_with_the_last_lost_write() {
+        let (mut ledger, second) = (ClientWriteLedger::default(), Duration::from_secs(1));
+        for at in 0..5 {
+            let (_, id) = ledger.record_next_compare_and_swap(second * at);
+            ledger.acknowledge(id, 1, 0x1f);
+        }
+        ledger.record_next_compare_and_swap(second * 99);
+        assert_eq!(ledger.lost_period(false, second), (Duration::ZERO, false));
+        ledger.record_failed_compare_and_swap(Some(1), second * 99);
+        assert_eq!(ledger.lost_period(false, second), (second * 3, false));
+        assert_eq!(ledger.lost_period(true, second), (second * 5, true));
     }
 
     #[test]

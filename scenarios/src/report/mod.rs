@@ -6,6 +6,7 @@ mod adapter_notes;
 pub mod card;
 mod category;
 mod comparison;
+mod impact;
 pub mod log_capture;
 pub mod reproduce;
 pub mod run;
@@ -15,8 +16,13 @@ use std::{fmt, time::Duration};
 
 pub use adapter_notes::AdapterNotes;
 pub use category::ScoreCardFailureCategory;
-use chaos::{Violation, history::HistorySummary, world::ApiAndEtcdCallCounts};
+use chaos::{
+    Violation,
+    history::{HistorySummary, latency::ClientLatencies},
+    world::ApiAndEtcdCallCounts,
+};
 pub use comparison::WorldComparison;
+pub use impact::ClientImpact;
 use serde::{Deserialize, Serialize};
 
 pub use self::untested::{UntestedFault, UntestedFaultReason};
@@ -128,6 +134,10 @@ pub struct Report {
     pub steps: Vec<StepReport>,
     /// Client traffic statistics, or `None` if the scenario has no traffic.
     pub traffic: Option<HistorySummary>,
+    pub latency: Option<ClientLatencies>,
+    /// Set only for unscripted scenarios.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub impact: Option<ClientImpact>,
     pub violations: Vec<Violation>,
     /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
@@ -196,6 +206,12 @@ impl Report {
         let no_write = self.traffic.filter(|it| it.acknowledged == 0);
         let no_write = no_write.map(|_| NO_ACKNOWLEDGED_WRITE_MESSAGE.to_owned());
         self.untested.iter().map(ToString::to_string).chain(no_write).collect()
+    }
+
+    /// Returns the lines with the clients' latencies and, in an unscripted run, their outages and losses.
+    pub(crate) fn client_figures(&self) -> Vec<String> {
+        let latency = self.latency.iter().map(ToString::to_string);
+        latency.chain(self.impact.iter().map(ToString::to_string)).collect()
     }
 
     /// Returns the lines that say what the environment did not check or apply.
@@ -317,6 +333,8 @@ impl Report {
             known: None,
             steps: Vec::new(),
             traffic: None,
+            latency: None,
+            impact: None,
             violations: Vec::new(),
             remarks: None,
             said: Vec::new(),

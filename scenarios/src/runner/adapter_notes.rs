@@ -120,7 +120,7 @@ impl ScenarioRun<'_> {
         });
         let containers = statuses.flatten().flatten();
         let waiting = containers.filter_map(|it| it["state"]["waiting"]["message"].as_str());
-        let warnings = self.warning_events().await.into_iter().map(|(_, message)| message);
+        let warnings = self.warning_events().await.into_iter().map(|it| it.message);
         warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
             let start = SIMULATOR_LIMITATION_ERROR_TEXTS.iter().find_map(|it| text.find(it))?;
             Some(format!("{:.200}", &text[start..]))

@@ -1,5 +1,7 @@
 //! Starts and stops the test clients of a run.
 
+use std::time::Duration;
+
 use chaos::{history::History, traffic::TrafficRates};
 
 use super::ScenarioRun;
@@ -44,6 +46,9 @@ impl ScenarioRun<'_> {
         traffic.stop().await;
         let history = traffic.history();
         self.check_finished_history(&history);
+        self.latencies.add_requests(&history, Duration::ZERO);
+        self.step_latencies.iter_mut().for_each(|it| it.add_requests(&history, self.step_began));
+        self.outages.add_history(&history);
         self.highest_revision = history.highest_revision();
         let summary = history.summary(self.user.elapsed());
         self.longest_stall_ms = self.longest_stall_ms.max(summary.longest_stall_ms);

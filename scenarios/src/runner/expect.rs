@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{
     Observation,
+    history::latency::{Percentile, RequestKind},
     traffic::REQUEST_TIMEOUT,
     world::{ApiAndEtcdCallCounts, WorldOperationError},
 };
@@ -74,6 +75,12 @@ impl ScenarioRun<'_> {
                 };
                 self.wait_until_observed(expectation, within.duration(), reported).await
             }
+            ConditionStays { kind, holds, lasting } => {
+                self.check_condition_stays(expectation, *kind, *holds, *lasting).await
+            }
+            Latency { percentile, kind, below } => {
+                self.check_latency(expectation, *percentile, *kind, *below)
+            }
             Tenant { admitted, within } => {
                 let lacks = async |user: &User| user.find_etcd_user_access_problem(*admitted).await;
                 self.poll_until_met(expectation, *within, lacks).await
@@ -113,6 +120,26 @@ impl ScenarioRun<'_> {
         }
         let Some(first) = violations.first() else { return Ok(()) };
         fail_if_unsafe(expectation, Some(first.to_string())).map_err(|it| it.caused_by(first))
+    }
+
+    async fn check_condition_stays(
+        &mut self,
+        expectation: &Expectation,
+        kind: scenario::Condition,
+        holds: bool,
+        lasting: Span,
+    ) -> StepResult {
+        let end = self.user.elapsed() + lasting.duration();
+        loop {
+            self.observe_and_check_invariants().await?;
+            let Some(observed) = &self.last else { continue };
+            let checked = check_condition(observed, kind.type_name(), holds);
+            checked.map_err(|why| did_not_hold(expectation, &why).due_to_timing())?;
+            match end.checked_sub(self.user.elapsed()).filter(|left| !left.is_zero()) {
+                Some(left) => self.advance_time(left).await?,
+                None => return Ok(()),
+            }
+        }
     }
 
     async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {
@@ -182,7 +209,16 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         let at = self.user.elapsed();
         if at >= deadline {
-            return Err(expectation_timeout_failure(expectation, &unmet_reason));
+            let resource = self.last.iter().flat_map(|observed| &observed.resource);
+            let rejection =
+                resource.flat_map(|it| &it.conditions).find(|it| it.reason == "InvalidSpec");
+            let missing = match rejection {
+                Some(it) => {
+                    format!("the operator rejects the spec ({}), so {unmet_reason}", it.message)
+                }
+                None => unmet_reason,
+            };
+            return Err(expectation_timeout_failure(expectation, &missing));
         }
         (self.emit)(RunEvent::Waiting { at, missing: unmet_reason });
         self.advance_time(deadline - at).await
@@ -327,6 +363,34 @@ impl ScenarioRun<'_> {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
+        Err(did_not_hold(expectation, &what).due_to_timing())
+    }
+
+    fn check_latency(
+        &self,
+        expectation: &Expectation,
+        percentile: Percentile,
+        kind: RequestKind,
+        limit: Span,
+    ) -> StepResult {
+        let (mut all, from) = match &self.step_latencies {
+            Some(of_step) => (of_step.clone(), self.step_began),
+            None => (self.latencies.clone(), Duration::ZERO),
+        };
+        all.add_requests(&self.clone_history(), from);
+        let (latencies, count) = (all.of(kind), all.of(kind).count());
+        let what = match latencies.at(percentile) {
+            Some(latency) if latency < limit.duration() => return Ok(()),
+            Some(latency) => format!("it was {} ms, over {count} requests", latency.as_millis()),
+            None if count == 0 => {
+                let why = format!(
+                    "`{expectation}` has no {kind} to judge: add a `wait` before it, and check the \
+                     `traffic:` line"
+                );
+                return Err(RunFailure::new(Verdict::Undecided, why));
+            }
+            None => format!("{} of {count} requests failed", latencies.failed()),
+        };
         Err(did_not_hold(expectation, &what).due_to_timing())
     }
 

@@ -197,11 +197,12 @@ impl ScenarioRun<'_> {
         fault: &Fault,
         target: FaultTarget,
     ) -> Result<Vec<FaultVictim>, RunFailure> {
-        let zones = match target {
-            FaultTarget::Zone => {
-                self.with_api_retries(async |user, _| node_zones(user.world.kube()).await).await?
-            }
-            _ => BTreeMap::new(),
+        let zones: BTreeMap<String, String> = if target == FaultTarget::Zone || fault.hits_zone() {
+            self.with_api_retries(async |user, _| node_zones(user.world.kube()).await).await?
+        } else {
+            // Each node is a failure domain of its own.
+            let pods = self.last.iter().flat_map(|observed| &observed.pods);
+            pods.map(|pod| (pod.node.clone(), pod.node.clone())).collect()
         };
         let Some(observed) = &self.last else { return Ok(Vec::new()) };
         let world = &*self.user.world;

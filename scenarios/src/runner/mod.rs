@@ -10,6 +10,8 @@ mod facts;
 mod failure;
 mod faults;
 mod histories;
+mod impact;
+mod own_invariants;
 mod retained_volumes;
 mod schedule;
 pub mod soak;
@@ -26,7 +28,7 @@ use std::{
 
 use chaos::{
     Observation, Violation,
-    history::HistorySummary,
+    history::{HistorySummary, latency::ClientLatencies},
     invariants::{Invariant, InvariantMonitor},
     traffic::{Traffic, Watcher},
     world::ApiAndEtcdCallCounts,
@@ -81,47 +83,7 @@ pub async fn run_requested_scenario(
 ) -> RunOutcome {
     let (scenario, soak) = (&request.scenario, request.soak.as_ref());
     *user.writes_much.lock() = scenario.needs_large_backend_quota();
-    let mut run = ScenarioRun {
-        user,
-        scenario,
-        emit,
-        monitor: InvariantMonitor::default(),
-        facts: FactChecks::default(),
-        has_damaged_store: false,
-        traffic: None,
-        watcher: None,
-        bootstraps_from_backup: false,
-        history_violations: Vec::new(),
-        ended_histories: histories::ClientHistoryChecks::new(request),
-        summary: HistorySummary::default(),
-        last: None,
-        split_brain: split_brain::SplitBrainDetector::default(),
-        cluster_deleted_at: None,
-        data_destroyed_at: None,
-        retained_volumes: retained_volumes::RetainedVolumes::default(),
-        last_resize: None,
-        timeline: Vec::new(),
-        faults: FaultSchedule::default(),
-        untested: Vec::new(),
-        unchecked_faults: Vec::new(),
-        status_at_violation: None,
-        step_began: Duration::ZERO,
-        history_number: 0,
-        drills: 0,
-        largest_database: 0,
-        longest_stall_ms: 0,
-        has_converged: false,
-        highest_revision: 0,
-        findings: adapter_notes::ThirdPartyOperatorFindings::default(),
-        allowed_cluster_id_changes: 0,
-        situations: BTreeMap::new(),
-        last_call_counts: ApiAndEtcdCallCounts::default(),
-        traffic_rate_period: soak.map_or(Duration::from_secs(1), |soak| soak.per),
-        skips_unsupported: soak.is_some(),
-        ends_when_broken: request.ends_when_broken,
-        is_unscripted: scenario.unscripted,
-        oracles: unscripted::UnscriptedOracleState::default(),
-    };
+    let mut run = ScenarioRun::new(user, request, emit);
     let longest =
         soak.map_or(run_timeout(scenario), |soak| soak.lasting * 2 + run_timeout(scenario));
     let running = async {
@@ -164,6 +126,12 @@ struct ScenarioRun<'a> {
     history_violations: Vec<Violation>,
     ended_histories: histories::ClientHistoryChecks,
     summary: HistorySummary,
+    /// The latencies in the finished histories.
+    latencies: ClientLatencies,
+    /// The part of `latencies` that belongs to the current step. `None` after `finally`.
+    step_latencies: Option<ClientLatencies>,
+    outages: impact::OutageMeter,
+    own_invariants: own_invariants::OwnInvariants,
     last: Option<Observation>,
     split_brain: split_brain::SplitBrainDetector,
     cluster_deleted_at: Option<Duration>,
@@ -209,8 +177,77 @@ struct ScenarioRun<'a> {
     oracles: unscripted::UnscriptedOracleState,
 }
 
-impl ScenarioRun<'_> {
+impl<'a> ScenarioRun<'a> {
+    fn new(user: &'a User, request: &'a RunRequest, emit: &'a mut dyn FnMut(RunEvent)) -> Self {
+        let (scenario, soak) = (&request.scenario, request.soak.as_ref());
+        Self {
+            user,
+            scenario,
+            emit,
+            monitor: InvariantMonitor::default(),
+            facts: FactChecks::default(),
+            has_damaged_store: false,
+            traffic: None,
+            watcher: None,
+            bootstraps_from_backup: false,
+            history_violations: Vec::new(),
+            ended_histories: histories::ClientHistoryChecks::new(request),
+            summary: HistorySummary::default(),
+            latencies: ClientLatencies::default(),
+            step_latencies: Some(ClientLatencies::default()),
+            outages: impact::OutageMeter::default(),
+            own_invariants: own_invariants::OwnInvariants::new(&scenario.invariants),
+            last: None,
+            split_brain: split_brain::SplitBrainDetector::default(),
+            cluster_deleted_at: None,
+            data_destroyed_at: None,
+            retained_volumes: retained_volumes::RetainedVolumes::default(),
+            last_resize: None,
+            timeline: Vec::new(),
+            faults: FaultSchedule::default(),
+            untested: Vec::new(),
+            unchecked_faults: Vec::new(),
+            status_at_violation: None,
+            step_began: Duration::ZERO,
+            history_number: 0,
+            drills: 0,
+            largest_database: 0,
+            longest_stall_ms: 0,
+            has_converged: false,
+            highest_revision: 0,
+            findings: adapter_notes::ThirdPartyOperatorFindings::default(),
+            allowed_cluster_id_changes: 0,
+            situations: BTreeMap::new(),
+            last_call_counts: ApiAndEtcdCallCounts::default(),
+            traffic_rate_period: soak.map_or(Duration::from_secs(1), |soak| soak.per),
+            skips_unsupported: soak.is_some(),
+            ends_when_broken: request.ends_when_broken,
+            is_unscripted: scenario.unscripted,
+            oracles: unscripted::UnscriptedOracleState::default(),
+        }
+    }
+
+    /// Performs the actions in the header. The world has already added the Nodes.
+    async fn prepare(&mut self) -> StepResult {
+        let preparations = &self.scenario.surroundings.preparations;
+        for action in preparations.iter().filter(|it| it.yaml_argument().value()["kind"] != "Node")
+        {
+            self.with_api_retries(async |user, cluster| {
+                (action.row.act)(user, cluster, action).await
+            })
+            .await?;
+        }
+        if !preparations.is_empty() {
+            self.with_api_retries(async |user, _| {
+                user.exclude_existing_objects_from_leftovers().await
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
     async fn run_all_steps(&mut self) -> StepResult {
+        self.prepare().await?;
         for own in &self.scenario.surroundings.own {
             let values = [SlotValue::Kind(own.kind), SlotValue::Text(own.name.clone())];
             self.perform_user_action(&CREATE_UNMANAGED_OBJECT.to_user_action(values)).await?;
@@ -218,6 +255,7 @@ impl ScenarioRun<'_> {
         for (index, step) in self.scenario.steps.iter().enumerate() {
             self.run_step(index, step).await?;
         }
+        self.step_latencies = None;
         for expectation in &self.scenario.finally {
             self.check_expectation(expectation).await?;
         }
@@ -228,7 +266,7 @@ impl ScenarioRun<'_> {
         (self.emit)(RunEvent::Began { index, title: step.title.clone() });
         let world = &*self.user.world;
         let (began, calls) = (self.user.elapsed(), world.calls());
-        self.step_began = began;
+        (self.step_began, self.step_latencies) = (began, Some(ClientLatencies::default()));
         let result = self.run_instructions(step).await;
         let report = StepReport {
             title: step.title.clone(),
@@ -348,12 +386,12 @@ impl ScenarioRun<'_> {
         self.largest_database = databases.fold(self.largest_database, i64::max);
         let calls = self.user.world.calls();
         let made = calls.as_ref().map(|now| now.increase_since(&self.last_call_counts));
-        let snapshot = ClusterSnapshot::from_observation(&observed, made.as_ref());
         self.last_call_counts = calls.unwrap_or_default();
-        (self.emit)(RunEvent::Looked(Box::new(snapshot)));
+        self.emit_snapshot(ClusterSnapshot::from_observation(&observed, made.as_ref()));
         let mut violations = self.monitor.check_observation(&observed);
         let mut found = self.check_facts(&observed);
         found.extend(self.user.member_connections.watch_violation());
+        found.extend(self.check_own_invariants(&observed).await?);
         if self.is_unscripted {
             found.extend(self.check_oracles(&observed).await?);
         }
@@ -380,6 +418,13 @@ impl ScenarioRun<'_> {
             }
             _ => self.run_recommended_command().await,
         }
+    }
+
+    fn emit_snapshot(&mut self, mut snapshot: ClusterSnapshot) {
+        self.outages.has_lost_quorum |= self.has_converged && snapshot.margin < Some(0);
+        let recorder = self.user.world.recorder();
+        snapshot.write_order = recorder.map(|it| it.take_write_order()).unwrap_or_default();
+        (self.emit)(RunEvent::Looked(Box::new(snapshot)));
     }
 
     fn emit_diagram_marker(&mut self, about: DiagramMarkerKind, what: String, pod: Option<String>) {
@@ -428,12 +473,26 @@ impl ScenarioRun<'_> {
         all
     }
 
+    /// Marks the violations that no observation has shown, such as those in the client history.
+    fn mark_late_violations(&mut self, violations: &[Violation]) {
+        let seen_before = self.monitor.violations();
+        for violation in violations.iter().filter(|it| !seen_before.contains(it)) {
+            (self.emit)(RunEvent::Marked(DiagramMarker {
+                at: violation.at,
+                about: DiagramMarkerKind::Violation,
+                what: violation.to_string(),
+                whom: None,
+            }));
+        }
+    }
+
     async fn finish(mut self, run_result: StepResult) -> RunOutcome {
         let untested = match &run_result {
             Ok(()) => self.take_untested_faults(),
             // Report only the failure that ended the run.
             Err(_) => Vec::new(),
         };
+        let end = self.user.elapsed();
         // A real cluster outlives the run, so remove all faults.
         if let Err(stopped) = self.heal_all_faults().await {
             self.add_timeline_note(format!("failed to heal faults: {}", stopped.reason));
@@ -445,21 +504,14 @@ impl ScenarioRun<'_> {
         }
         self.stop_traffic().await;
         let violations = self.violations();
-        let seen_before = self.monitor.violations();
-        for violation in violations.iter().filter(|it| !seen_before.contains(it)) {
-            (self.emit)(RunEvent::Marked(DiagramMarker {
-                at: violation.at,
-                about: DiagramMarkerKind::Violation,
-                what: violation.to_string(),
-                whom: None,
-            }));
-        }
+        self.mark_late_violations(&violations);
         self.situations.extend(self.user.special_case_hit_counts());
         let has_failed = !violations.is_empty() || run_result.is_err();
         let said = if has_failed { self.status_summary().await } else { Vec::new() };
         let remarks = self.notes_on_third_party_operator(&run_result).await;
-        let run_result =
-            run_result.and_then(|()| self.ended_histories.fail_if_any_check_undecided());
+        let run_result = run_result
+            .and_then(|()| self.ended_histories.fail_if_any_check_undecided())
+            .and_then(|()| self.own_invariants.fail_if_undecided());
         let unmet = run_result.as_ref().err().and_then(|stopped| stopped.unmet.clone());
         let is_timing_failure = can_slow_host_explain(&violations, &run_result);
         let (verdict, reason) = match (violations.first(), run_result) {
@@ -475,6 +527,8 @@ impl ScenarioRun<'_> {
             interrupted: false,
             traffic: self.traffic_summary(),
             inactive_checks: self.inactive_client_checks(),
+            impact: self.client_impact(end),
+            latency: self.scenario.traffic.map(|_| self.latencies),
             histories: self.ended_histories.kept.unwrap_or_default(),
             violations,
             said,

@@ -1,16 +1,59 @@
-//! Summarises a cluster's unhealthy conditions and warning events for failure reports and the timeline.
+//! Summarises the state of a cluster for failure reports and the timeline: stuck members, unhealthy conditions, the
+//! operator's latest changes and warning events.
 
 use std::time::Duration;
 
-use chaos::observation::Condition;
+use chaos::{
+    Observation,
+    observation::{Condition, ObservedPod},
+};
 
 use super::ScenarioRun;
+use crate::client::WarningEvent;
 
 /// Timeout for listing Kubernetes events for a failure report. It is needed because the API server may be down when a
 /// run fails.
 const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 const MAX_REPORTED_EVENTS: usize = 3;
+const MAX_REPORTED_CHANGES: usize = 6;
+
+/// Returns a line for each member or pod that is not a healthy voter.
+fn describe_stuck_members(observed: &Observation) -> Vec<String> {
+    let listed = observed.last_member_list.iter().flat_map(|(_, list)| &list.members);
+    let mut states: Vec<_> =
+        listed.map(|it| (observed.member_name(it.id), Some(it.learner))).collect();
+    let unlisted =
+        observed.pods.iter().filter(|pod| states.iter().all(|(name, _)| *name != pod.name));
+    let unlisted: Vec<_> = unlisted.map(|pod| (pod.name.clone(), None)).collect();
+    states.extend(unlisted);
+    states.sort();
+    let lines = states.into_iter().filter_map(|(name, is_learner)| {
+        let problem = pod_problem(observed.all_pods().find(|pod| pod.name == name));
+        let problem = problem.or((is_learner != Some(false)).then_some("its pod is ready"))?;
+        let role = match is_learner {
+            Some(true) => "is a learner",
+            Some(false) => "is a voter",
+            None => "is in no known member list",
+        };
+        Some(format!("member: {name} {role}, and {problem}"))
+    });
+    lines.collect()
+}
+
+fn pod_problem(pod: Option<&ObservedPod>) -> Option<&'static str> {
+    let Some(pod) = pod else { return Some("has no pod") };
+    Some(match &pod.member {
+        _ if pod.deleting => "its pod is terminating",
+        _ if pod.node.is_empty() => "its pod has no node",
+        _ if !pod.running && pod.restarts > 0 => "its container keeps exiting",
+        _ if !pod.running => "its container is not running",
+        None => "does not answer",
+        Some(member) if member.leader == 0 => "has no leader",
+        _ if !pod.ready => "its pod is not ready",
+        _ => return None,
+    })
+}
 
 pub(super) fn format_unhealthy_conditions(conditions: &[Condition]) -> Vec<String> {
     format_conditions(conditions.iter().filter(|it| !it.is_healthy()))
@@ -52,7 +95,7 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
 }
 
 impl ScenarioRun<'_> {
-    /// Returns the unhealthy conditions and recent warning events, for a failure report. If an invariant was violated,
+    /// Returns the lines that explain a failure. If an invariant was violated,
     /// returns the summary that was saved at the first violation.
     pub(super) async fn status_summary(&self) -> Vec<String> {
         if let Some(summary) = &self.status_at_violation {
@@ -61,19 +104,29 @@ impl ScenarioRun<'_> {
         let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
         let conditions = format_unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
-        let mut summary: Vec<String> = conditions.collect();
+        let stuck = self.last.iter().flat_map(describe_stuck_members);
+        let mut summary: Vec<String> = stuck.chain(conditions).collect();
+        summary.extend(self.latest_operator_changes());
         let warnings = self.warning_events().await;
-        let is_new =
-            |(_, message): &&(String, String)| !summary.iter().any(|it| it.contains(message));
+        let is_new = |event: &&WarningEvent| !summary.iter().any(|it| it.contains(&event.message));
         let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
-        let new = new.into_iter().rev().map(|(about, why)| format!("warning: {about}: {why}"));
+        let new = new.into_iter().rev().map(|WarningEvent { at, about, message }| {
+            format!("warning: {about}: {message} (last at {} s)", at.as_secs())
+        });
         summary.extend(new);
         summary.extend(self.operator_log_excerpt());
         summary.extend(self.adapter_warnings());
         summary
     }
 
-    pub(super) async fn warning_events(&self) -> Vec<(String, String)> {
+    fn latest_operator_changes(&self) -> impl Iterator<Item = String> {
+        let changes = self.user.world.recorder().map(|it| it.latest_changes()).unwrap_or_default();
+        let skipped = changes.len().saturating_sub(MAX_REPORTED_CHANGES);
+        let latest = changes.into_iter().skip(skipped);
+        latest.map(|(at, what)| format!("operator, at {:.2} s: {what}", at.as_secs_f64()))
+    }
+
+    pub(super) async fn warning_events(&self) -> Vec<WarningEvent> {
         tokio::select! {
             biased;
             warnings = self.user.list_distinct_warning_events() => warnings.unwrap_or_default(),

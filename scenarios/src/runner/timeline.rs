@@ -121,14 +121,8 @@ fn members_by_id(observed: &Observation) -> BTreeMap<u64, &ListedMember> {
     members.into_iter().flatten().map(|member| (member.id, member)).collect()
 }
 
-/// Returns the member's name, falling back to its pod's name and then its hex ID.
 fn display_name(member: &ListedMember, observed: &Observation) -> String {
-    if member.name.is_empty() { pod_name_or_id(member.id, observed) } else { member.name.clone() }
-}
-
-fn pod_name_or_id(id: u64, observed: &Observation) -> String {
-    let pod = observed.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == id));
-    pod.map_or_else(|| format!("{id:x}"), |pod| pod.name.clone())
+    if member.name.is_empty() { observed.member_name(member.id) } else { member.name.clone() }
 }
 
 fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Messages) {
@@ -138,7 +132,7 @@ fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut M
     };
     match of(now).filter(|leader| Some(*leader) != of(before)) {
         Some(0) => lines.push((Other, "etcd: no leader".to_owned())),
-        Some(id) => lines.push((Other, format!("etcd: {} leads", pod_name_or_id(id, now)))),
+        Some(id) => lines.push((Other, format!("etcd: {} leads", now.member_name(id)))),
         None => {}
     }
 }

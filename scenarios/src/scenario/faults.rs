@@ -13,6 +13,7 @@ pub(super) fn build_fault_from_template(template: Fault, values: &[SlotValue]) -
         fault = match (value, fault.triggering_call_number_and_kind()) {
             (SlotValue::Member(peer), _) if slot == "<peer>" => fault.with_other_end_of_link(*peer),
             (SlotValue::Span(delay), _) if slot == "<delay>" => fault.with_delay(*delay),
+            (SlotValue::Percent(percent), _) => fault.with_packet_loss(*percent),
             (SlotValue::Number(factor), _) => fault.with_traffic_multiplier(*factor),
             (SlotValue::Member(whom), _) => fault.with_target(*whom),
             (SlotValue::Span(span), _) => fault.with_duration(*span),

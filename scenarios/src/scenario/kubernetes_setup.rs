@@ -2,12 +2,13 @@
 
 use std::fmt;
 
+use serde_json::Value;
 use simulator::kubernetes::{
     api::AdmissionAddOns,
     control_plane::{ClusterTopology, VolumeTopology},
 };
 
-use super::{ScenarioInfrastructure, UserOwnedObject};
+use super::{ScenarioInfrastructure, UserAction, UserOwnedObject};
 
 /// The Kubernetes setup that a scenario runs in. The default is a plain cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,7 +19,24 @@ pub struct KubernetesSetup {
     /// User-owned objects that exist before the cluster is created.
     pub own: Vec<UserOwnedObject>,
     pub environment: ScenarioInfrastructure,
+    /// The header's other actions, such as `apply`. They run before the first step.
+    pub preparations: Vec<UserAction>,
 }
+
+impl KubernetesSetup {
+    /// Returns the objects of this kind that the header applies.
+    pub(crate) fn applied(&self, kind: &str) -> impl Iterator<Item = &Value> {
+        let objects = self.preparations.iter().map(|it| it.yaml_argument().value());
+        objects.filter(move |it| it["kind"] == kind)
+    }
+
+    pub(crate) fn has_zones(&self) -> bool {
+        let is_in_zone = |node: &Value| node["metadata"]["labels"][ZONE_LABEL].is_string();
+        self.places.volumes == VolumeTopology::Zone || self.applied("Node").any(is_in_zone)
+    }
+}
+
+pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// Returns the scenario line that declares `topology`, or `None` for the default, which needs no line.
 #[must_use]
@@ -60,6 +78,7 @@ impl fmt::Display for KubernetesSetup {
         for setting in self.environment.non_default_settings() {
             writeln!(f, "{setting}")?;
         }
+        self.preparations.iter().try_for_each(|action| writeln!(f, "{action}"))?;
         self.own.iter().try_for_each(|own| writeln!(f, "a {own} exists"))
     }
 }

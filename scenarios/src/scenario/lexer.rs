@@ -24,7 +24,7 @@ pub struct UnclosedDelimiter {
 /// Splits a line into words at whitespace.
 ///
 /// `:` and `,` are separate words, and `#` starts a comment. Text in straight or curly double quotes is one word, as is
-/// a YAML mapping in braces. A size such as `512MiB` is two words.
+/// a YAML mapping in braces. A size such as `512MiB` is two words. The expression after `invariant "TITLE":` is one.
 pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
     let chars: Vec<char> = line.chars().collect();
     let mut words = Vec::new();
@@ -36,6 +36,10 @@ pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
                 at += 1;
                 continue;
             }
+            _ if is_before_expression(&words) => {
+                words.push(extract_expression(&chars, at));
+                break;
+            }
             c if is_quote(c) => find_closing_quote(&chars, at)? + 1,
             '{' => find_closing_brace(&chars, at)? + 1,
             ':' | ',' => at + 1,
@@ -45,6 +49,30 @@ pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
         at = end;
     }
     Ok(words)
+}
+
+fn is_before_expression(words: &[Word]) -> bool {
+    matches!(words, [first, _, colon] if first.text.eq_ignore_ascii_case("invariant") && colon.text == ":")
+}
+
+/// Returns the rest of the line, without a comment.
+fn extract_expression(chars: &[char], start: usize) -> Word {
+    let (mut text, mut quote, mut is_escaped) = (String::new(), None, false);
+    for c in &chars[start..] {
+        let space = if is_whitespace_or_zero_width(*c) { ' ' } else { *c };
+        let c = to_ascii_quote(*c).unwrap_or(space);
+        match (quote, c) {
+            _ if is_escaped => {}
+            (None, '#') => break,
+            (None, '"' | '\'') => quote = Some(c),
+            (Some(opened), _) if c == opened => quote = None,
+            _ => {}
+        }
+        is_escaped = c == '\\' && !is_escaped;
+        text.push(c);
+    }
+    let text = text.trim_end().to_owned();
+    Word { quoted: false, column: start + 1, length: text.chars().count(), text }
 }
 
 fn find_closing_quote(chars: &[char], opening_index: usize) -> Result<usize, UnclosedDelimiter> {

@@ -149,11 +149,13 @@ fn invalid_placeholder_error(
         Some("all") => &["members"],
         _ => &[],
     };
+    // A word without a digit was not meant as a percentage or a percentile.
+    let has_digit = first.is_some_and(|it| it.contains(|c: char| c.is_ascii_digit()));
     SentencePatternMismatch {
         at: word_index + usize::from(!second.is_empty()),
         expected: vec![describe_expected_value(slot).to_owned()],
         literals: second.to_vec(),
-        reason: reason.filter(|_| second.is_empty()),
+        reason: reason.filter(|_| second.is_empty() && (has_digit || !slot.starts_with("percent"))),
     }
 }
 

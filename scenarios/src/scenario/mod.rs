@@ -13,6 +13,7 @@ pub mod diagnostic;
 mod environment;
 mod fault_target;
 pub mod faults;
+mod invariant;
 pub mod kubernetes_setup;
 pub mod lexer;
 pub mod library;
@@ -22,11 +23,13 @@ mod needs;
 mod oracle;
 pub mod parse;
 pub mod print;
+pub(crate) mod reference;
 pub mod run_options;
 pub mod schedule;
 pub mod sentence;
 pub mod slot;
 pub mod state;
+mod suggestions;
 mod syntax_error;
 pub mod version;
 
@@ -34,10 +37,15 @@ use std::time::Duration;
 
 pub use actions::UserAction;
 pub use chaos::Span;
-use chaos::{faults::ScheduledFault, targeting::FaultDamageKind};
+use chaos::{
+    faults::ScheduledFault,
+    history::latency::{Percentile, RequestKind},
+    targeting::FaultDamageKind,
+};
 pub use condition::Condition;
 pub use diagnostic::{Diagnostic, InvalidScenario};
 pub use environment::{EnvironmentSetting, ScenarioInfrastructure};
+pub use invariant::ScenarioInvariant;
 pub use kubernetes_setup::KubernetesSetup;
 pub use oracle::Oracle;
 pub use parse::parse;
@@ -70,6 +78,8 @@ pub struct Scenario {
     /// In such a scenario, actions may overlap, and an action that cannot run is skipped. The exact outcome is
     /// unpredictable, so [`Oracle`] checks test general properties, such as that the cluster recovers.
     pub unscripted: bool,
+    /// The scenario's own invariants, which are checked in addition to the built-in ones.
+    pub invariants: Vec<ScenarioInvariant>,
     pub steps: Vec<Step>,
     /// Expectations that are checked after the last step.
     pub finally: Vec<Expectation>,
@@ -169,6 +179,11 @@ pub enum Expectation {
     OnlyVolumesLeft { within: Span },
     /// The status condition of type `kind` is `True` if `holds` is true, and `False` otherwise.
     Condition { kind: Condition, holds: bool, within: Span },
+    /// The status condition of type `kind` has the value `holds` throughout the given duration.
+    ConditionStays { kind: Condition, holds: bool, lasting: Span },
+    /// The requests of the current step, or after `finally` those of the whole run, are faster than `below` at this
+    /// percentile.
+    Latency { percentile: Percentile, kind: RequestKind, below: Span },
     /// A condition's reason or message contains `text`.
     StatusNames { text: String, within: Span },
     /// The most recently requested backup completes.
@@ -206,6 +221,17 @@ pub enum Expectation {
 }
 
 impl Expectation {
+    /// Whether this can hold only if an earlier action or fault caused it, as with `Ready=False`.
+    pub(crate) fn is_about_trouble(&self) -> bool {
+        match self {
+            Self::StatusNames { .. } | Self::BackupNames { .. } => true,
+            Self::Condition { kind, holds, .. } | Self::ConditionStays { kind, holds, .. } => {
+                *holds != matches!(kind, Condition::Available | Condition::Ready)
+            }
+            _ => false,
+        }
+    }
+
     /// Returns the maximum time that checking this expectation may take.
     #[must_use]
     pub fn max_check_duration(&self) -> Duration {
@@ -223,8 +249,11 @@ impl Expectation {
             | Self::Tenant { within, .. }
             | Self::Oracle { within, .. }
             | Self::StatusNames { within, .. } => within.duration(),
-            Self::Stays { lasting, .. } => lasting.duration(),
+            Self::Stays { lasting, .. } | Self::ConditionStays { lasting, .. } => {
+                lasting.duration()
+            }
             Self::NoStall { .. }
+            | Self::Latency { .. }
             | Self::FailedRequests { .. }
             | Self::BackupReadable
             | Self::MomentReadable

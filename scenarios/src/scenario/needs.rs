@@ -103,6 +103,7 @@ impl Scenario {
         };
         // An action whose definition needs backup pods names no store, and so uses that PVC.
         actions().find(|it| it.row.needs.contains(&Ability::RunBackupPods))?;
+        self.cluster.backup_store().get("volume")?;
         actions().find(|it| it.can_restore_in_place())
     }
 
@@ -132,7 +133,17 @@ impl Scenario {
             setup.environment.non_default_settings().filter(|it| !it.only_tunes_timing());
         let settings =
             settings.flat_map(|it| it.needs().iter().map(move |need| (*need, it.to_string())));
-        lines.into_iter().map(|(it, line)| (it, line.to_owned())).chain(settings).collect()
+        let preparations = setup.preparations.iter().map(|it| (it.needs(), it.to_string()));
+        let spec = self
+            .cluster
+            .spec
+            .iter()
+            .map(|it| (spec_needs(it.value()), format!("the spec has {it}")));
+        let of_yaml = preparations
+            .chain(spec)
+            .flat_map(|(needs, line)| needs.into_iter().map(move |need| (need, line.clone())));
+        let lines = lines.into_iter().map(|(it, line)| (it, line.to_owned()));
+        lines.chain(settings).chain(of_yaml).collect()
     }
 }
 

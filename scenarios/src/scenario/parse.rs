@@ -6,7 +6,7 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
     Action, Cluster, Diagnostic, Expectation, Instruction, KubernetesSetup, Scenario,
-    ScenarioOptions, Step, Traffic,
+    ScenarioInvariant, ScenarioOptions, Step, Traffic, UserAction,
     fault_target::{FaultTargetValidator, find_wrong_cluster_name_problem},
     lexer::{Word, split_words},
     matching,
@@ -14,6 +14,7 @@ use super::{
     state::ScenarioState,
     syntax_error::syntax_diagnostic,
 };
+use crate::inputs::YamlFlowMapping;
 
 /// Parses a scenario.
 ///
@@ -21,11 +22,21 @@ use super::{
 ///
 /// Returns all errors in the text, in line order.
 pub fn parse(text: &str) -> Result<Scenario, Vec<Diagnostic>> {
+    if let Some((index, line)) = text.lines().enumerate().find(|(_, it)| is_manifest_line(it)) {
+        let why = "this is a Kubernetes manifest, not a scenario. Use `scenarios assess FILE`, or \
+            `scenarios run SCENARIO --manifest FILE`";
+        return Err(vec![SourceLine { number: index + 1, text: line }.to_diagnostic(why)]);
+    }
     let mut reader = ScenarioParser::default();
     for (index, line) in text.lines().enumerate() {
         reader.parse_line(&SourceLine { number: index + 1, text: line });
     }
     reader.finish(text)
+}
+
+fn is_manifest_line(line: &str) -> bool {
+    line.starts_with("apiVersion:")
+        || line.trim_start_matches([' ', '{']).starts_with("\"apiVersion\"")
 }
 
 /// Parses one line of a step, without validating it against the preceding lines.
@@ -78,6 +89,8 @@ struct ScenarioParser<'a> {
     tls: bool,
     quota_follows: bool,
     unscripted: bool,
+    spec: Option<YamlFlowMapping>,
+    invariants: Vec<ScenarioInvariant>,
     surroundings: KubernetesSetup,
     steps: Vec<Step>,
     step_titles: BTreeSet<String>,
@@ -154,6 +167,8 @@ impl<'a> ScenarioParser<'a> {
                     self.add_line_error(line, "a scenario can have only one `traffic:` line");
                 }
             }
+            Statement::Spec(spec) => self.set_spec(spec, line),
+            Statement::Invariant(invariant) => self.invariants.push(invariant),
             Statement::Seed(seed) => self.run_as.seed = Some(seed),
             Statement::Planted(bug) => self.run_as.planted = Some(bug),
             Statement::Known(known) => self.run_as.known = Some(known),
@@ -180,13 +195,8 @@ impl<'a> ScenarioParser<'a> {
                     self.add_line_error(line, why);
                 }
             }
-            // The only actions allowed in the header are those that create user-owned objects.
             Statement::Do(Action::User(action)) if self.place == ScenarioFileSection::Heading => {
-                let Some(own) = action.argument_as_user_object() else { return };
-                if self.surroundings.own.contains(&own) {
-                    self.add_line_error(line, format!("a {own} already exists"));
-                }
-                self.surroundings.own.push(own);
+                self.add_preparation(action, line);
             }
             Statement::Step(title) => self.start_step(title, line),
             Statement::Finally => self.place = ScenarioFileSection::End,
@@ -195,6 +205,28 @@ impl<'a> ScenarioParser<'a> {
                 self.add_instruction(Instruction::Expect(expectation), line);
             }
         }
+    }
+
+    fn set_spec(&mut self, spec: YamlFlowMapping, line: &SourceLine<'a>) {
+        if ["spec", "size", "version"].iter().any(|key| spec.value().get(key).is_some()) {
+            let why = "leave out `spec`, `size` and `version`: this YAML is merged into the spec, \
+                and the `cluster` line sets the size and the version";
+            self.add_line_error(line, why);
+        }
+        if self.spec.replace(spec).is_some() {
+            self.add_line_error(line, "a scenario can have only one `the spec has` line");
+        }
+    }
+
+    fn add_preparation(&mut self, action: UserAction, line: &SourceLine<'a>) {
+        let Some(own) = action.argument_as_user_object() else {
+            self.instructions.push((Instruction::Do(Action::User(action.clone())), *line));
+            return self.surroundings.preparations.push(action);
+        };
+        if self.surroundings.own.contains(&own) {
+            self.add_line_error(line, format!("a {own} already exists"));
+        }
+        self.surroundings.own.push(own);
     }
 
     fn start_step(&mut self, title: String, line: &SourceLine<'a>) {
@@ -225,10 +257,11 @@ impl<'a> ScenarioParser<'a> {
         if let Some(cluster) = &mut self.cluster {
             cluster.tls = self.tls;
             cluster.quota_follows = self.quota_follows;
+            cluster.spec = self.spec.take();
             let mut state =
                 ScenarioState::new(cluster, self.traffic.is_some(), &self.surroundings.own);
             state.unscripted = self.unscripted;
-            let has_zones = self.surroundings.places.volumes == VolumeTopology::Zone;
+            let has_zones = self.surroundings.has_zones();
             let mut targets = FaultTargetValidator { pods: Some(cluster.size), has_zones };
             for (instruction, line) in &self.instructions {
                 let applied = state.apply_instruction(instruction);
@@ -246,6 +279,7 @@ impl<'a> ScenarioParser<'a> {
                 traffic: self.traffic,
                 surroundings: self.surroundings,
                 unscripted: self.unscripted,
+                invariants: self.invariants,
                 steps: self.steps,
                 finally: self.finally,
             }),

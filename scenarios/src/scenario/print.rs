@@ -19,6 +19,7 @@ impl fmt::Display for Scenario {
             writeln!(f, "unscripted")?;
         }
         writeln!(f, "{}", self.cluster)?;
+        self.cluster.spec.iter().try_for_each(|spec| writeln!(f, "the spec has {spec}"))?;
         if let Some(traffic) = &self.traffic {
             writeln!(f, "{traffic}")?;
         }
@@ -29,6 +30,7 @@ impl fmt::Display for Scenario {
             writeln!(f, "the quota follows the volumes")?;
         }
         write!(f, "{}", self.surroundings)?;
+        self.invariants.iter().try_for_each(|invariant| writeln!(f, "{invariant}"))?;
         for step in &self.steps {
             write!(f, "\n{step}")?;
         }
@@ -41,8 +43,8 @@ impl fmt::Display for Scenario {
 
 impl fmt::Display for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // `tls` and `quota_follows` are printed on separate lines.
-        let Self { name, size, version, volumes, tls: _, quota_follows: _ } = self;
+        // The other fields are printed on separate lines.
+        let Self { name, size, version, volumes, tls: _, quota_follows: _, spec: _ } = self;
         write!(f, "cluster {name}: size {size}, version {version}")?;
         match volumes {
             VolumeRetention::Kept => Ok(()),
@@ -120,6 +122,12 @@ impl fmt::Display for Expectation {
             }
             Condition { kind, holds, within } => {
                 write!(f, "expect {kind} is {holds} within {within}")
+            }
+            ConditionStays { kind, holds, lasting } => {
+                write!(f, "expect {kind} is {holds} for {lasting}")
+            }
+            Latency { percentile, kind, below } => {
+                write!(f, "expect {percentile} {kind} latency below {below}")
             }
             StatusNames { text, within } => {
                 write!(f, "expect the status mentions \"{text}\" within {within}")

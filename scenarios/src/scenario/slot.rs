@@ -4,11 +4,13 @@ use std::fmt;
 
 use chaos::{
     faults::Fault,
+    history::latency::Percentile,
     targeting::{FaultTarget, NthOperatorCall, OperatorCall, TargetRole},
 };
 
 use super::{
-    Condition, EtcdVersion, MAX_CLUSTER_SIZE, Span, UserObjectKind, lexer::Word, parse_version,
+    Condition, EtcdVersion, MAX_CLUSTER_SIZE, ScenarioInvariant, Span, UserObjectKind, lexer::Word,
+    parse_version,
 };
 pub use crate::compat::scenario_slot::*;
 use crate::inputs::{YamlFlowMapping, placeholder};
@@ -39,6 +41,9 @@ pub enum SlotValue {
     Quoted(String),
     /// A patch or a manifest.
     Yaml(YamlFlowMapping),
+    Percentile(Percentile),
+    /// The `20` of `20%`.
+    Percent(u32),
 }
 
 impl fmt::Display for SlotValue {
@@ -58,6 +63,8 @@ impl fmt::Display for SlotValue {
             Self::Kind(kind) => kind.fmt(f),
             Self::Quoted(text) => write!(f, "\"{text}\""),
             Self::Yaml(yaml) => yaml.fmt(f),
+            Self::Percentile(percentile) => percentile.fmt(f),
+            Self::Percent(percent) => write!(f, "{percent}%"),
         }
     }
 }
@@ -73,6 +80,8 @@ pub(super) fn count_placeholder_words(slot: &str, words: &[Word]) -> usize {
         _ => false,
     };
     match slot {
+        "member" | "peer" if starts_with(words, &WORST_PLACED_MEMBER) => WORST_PLACED_MEMBER.len(),
+        "percent" if words.get(1).is_some_and(|it| ["%", "percent"].contains(&&*it.text)) => 2,
         "member" | "peer" if has_fallback_to_any_member(words) => 2 + ANY_MEMBER_SUFFIX.len(),
         "member" | "peer"
             if words.first().is_none_or(|it| parse_one_word_fault_target(it).is_none()) =>
@@ -108,6 +117,13 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
         "gibibytes" => parse_number(text, 1, 1024),
         "factor" => parse_number(text, 2, 100),
         "nodes" => parse_number(text, 2, MAX_CLUSTER_SIZE),
+        "percent" => parse_percent(words),
+        "percentile" => Percentile::parse(text).map(SlotValue::Percentile).ok_or_else(|| {
+            format!("`{text}` is not a percentile from p0.001 to p100, such as p99 or p99.9")
+        }),
+        "expression" => {
+            ScenarioInvariant::check_expression(text).map(|()| SlotValue::Text(text.to_owned()))
+        }
         "duration" | "delay" => {
             let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
             texts.concat().parse().map(SlotValue::Span)
@@ -132,6 +148,14 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
         },
         _ => Err(format!("internal error: the parser does not know the placeholder `<{slot}>`")),
     }
+}
+
+fn parse_percent(words: &[Word]) -> Result<SlotValue, String> {
+    let text: String = words.iter().map(|word| word.text.as_str()).collect();
+    let number = text.strip_suffix('%').or(text.strip_suffix("percent"));
+    number.and_then(|it| parse_in_range(it, 1, 99).ok()).map(SlotValue::Percent).ok_or_else(|| {
+        format!("`{text}` is not a whole percentage from 1% to 99%. To drop all packets, use `partition`")
+    })
 }
 
 fn parse_number(text: &str, min: u32, max: u32) -> Result<SlotValue, String> {
@@ -165,9 +189,15 @@ fn parse_one_word_fault_target(word: &Word) -> Option<FaultTarget> {
 /// The words `or any member`, as in `the leader or any member`: if no member has the role, the fault hits any member.
 const ANY_MEMBER_SUFFIX: [&str; 3] = ["or", "any", "member"];
 
+const WORST_PLACED_MEMBER: [&str; 3] = ["the", "worst-placed", "member"];
+
+fn starts_with(words: &[Word], texts: &[&str]) -> bool {
+    let first = words.iter().take(texts.len());
+    first.map(|word| word.text.to_ascii_lowercase()).eq(texts.iter().copied())
+}
+
 fn has_fallback_to_any_member(words: &[Word]) -> bool {
-    let after_role = words.get(2..2 + ANY_MEMBER_SUFFIX.len()).unwrap_or_default();
-    after_role.iter().map(|word| word.text.to_ascii_lowercase()).eq(ANY_MEMBER_SUFFIX)
+    starts_with(words.get(2..).unwrap_or_default(), &ANY_MEMBER_SUFFIX)
 }
 
 fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
@@ -189,6 +219,7 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     let target = match texts[..] {
         ["the", "leader"] => FaultTarget::Leader,
+        ["the", "worst-placed", "member"] => FaultTarget::WorstPlaced,
         ["a", "follower"] => FaultTarget::Follower,
         ["a", "learner"] => FaultTarget::Learner,
         ["a", "majority"] => FaultTarget::Majority,
@@ -212,7 +243,7 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
     Ok(SlotValue::Member(target))
 }
 
-fn parse_dns_label(text: &str) -> Result<SlotValue, String> {
+pub(crate) fn parse_dns_label(text: &str) -> Result<SlotValue, String> {
     let inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let fine = text.starts_with(|c: char| c.is_ascii_lowercase())
         && text.chars().all(inner)
@@ -261,6 +292,9 @@ pub(super) fn describe_expected_value(slot: &str) -> &'static str {
         "times" => "a repeat count such as `3`",
         "factor" => "a multiplier from 2 to 100",
         "nodes" => "a number of nodes",
+        "percent" => "a percentage such as `20%`",
+        "percentile" => "a percentile such as `p99`",
+        "expression" => "a CEL expression",
         "version" => "a version of etcd",
         "name" => "a name",
         "title" => "a title",

@@ -230,7 +230,8 @@ impl ScenarioState {
             Oracle { .. } => self.require_unscripted_mode().and(self.require_cluster()),
             NothingLeft { .. } => self.require_cluster_deleted(VolumeRetention::Deleted),
             OnlyVolumesLeft { .. } => self.require_cluster_deleted(VolumeRetention::Kept),
-            Condition { .. } | StatusNames { .. } => self.require_cluster(),
+            Condition { .. } | ConditionStays { .. } | StatusNames { .. } => self.require_cluster(),
+            Latency { .. } => self.require_client_traffic(),
             BackedUp { .. }
             | BackupNames { .. }
             | BackupReadable

@@ -4,13 +4,18 @@
 use super::{
     Diagnostic,
     lexer::Word,
-    matching::{SentencePatternMismatch, matching_prefix_len},
+    matching::{SentencePatternMismatch, matching_prefix_len, parse_statement},
     nearest::closest_match,
-    sentence::{ScenarioFileSection, canonical_sentence_patterns, format_pattern_for_help},
+    sentence::{
+        ScenarioFileSection, Sentence, canonical_sentence_patterns, format_pattern_for_help,
+    },
+    suggestions::nearest_sentences,
 };
 
 /// Maximum number of patterns to suggest for an unknown first word.
 const MAX_SUGGESTIONS: usize = 12;
+
+const LIST_ALL_HELP: &str = "to list all valid scenario lines, run `scenarios language`";
 
 /// Leading keywords, each with synonyms that users are likely to try instead.
 const KEYWORD_SYNONYMS: &[(&str, &[&str])] = &[
@@ -35,6 +40,9 @@ pub(super) fn syntax_diagnostic(
     (line_number, text): (usize, &str),
     section: ScenarioFileSection,
 ) -> Diagnostic {
+    if let Some(diagnostic) = misplaced_sentence_diagnostic(words, (line_number, text), section) {
+        return diagnostic;
+    }
     let expected = join_alternatives(&mismatch.expected);
     let found = words.get(mismatch.at);
     let (column, length) = match found {
@@ -63,7 +71,60 @@ pub(super) fn syntax_diagnostic(
         };
         explain_unknown_keyword(&mut diagnostic, &word.text, closest_keyword, section);
     }
+    if mismatch.reason.is_none() && closest_keyword.is_none()
+        || diagnostic.allowed.iter().any(|it| it.ends_with("FAULT"))
+    {
+        add_nearest_sentences(&mut diagnostic, words, section);
+    }
     diagnostic
+}
+
+/// Returns a diagnostic if `words` are a valid sentence in another section.
+fn misplaced_sentence_diagnostic(
+    words: &[Word],
+    (line_number, text): (usize, &str),
+    section: ScenarioFileSection,
+) -> Option<Diagnostic> {
+    use ScenarioFileSection::{End, Heading, Step};
+    let home = [Step, Heading].into_iter().find(|it| parse_statement(words, *it).is_ok())?;
+    let help = match (home, section) {
+        (Heading, _) => "move it to the header, above the first `step` line",
+        (_, End) => "move it into a step, above `finally`",
+        _ => "add a line `step \"TITLE\"` above it",
+    };
+    let (first, last) = (words.first()?, words.last()?);
+    let message = format!(
+        "this sentence is valid {}, but not {}",
+        describe_place(home),
+        describe_place(section)
+    );
+    let length = last.column + last.length - first.column;
+    let diagnostic = Diagnostic::new(line_number, first.column, length, text, message);
+    Some(Diagnostic { help: Some(help.to_owned()), ..diagnostic })
+}
+
+/// Adds the nearest whole sentences to the suggestions. After a trigger such as `in 5s:`, those are faults.
+fn add_nearest_sentences(
+    diagnostic: &mut Diagnostic,
+    words: &[Word],
+    section: ScenarioFileSection,
+) {
+    let trigger = diagnostic.allowed.iter().find_map(|it| it.strip_suffix("FAULT"));
+    let colon = words.iter().position(|it| it.text == ":" && it.column < diagnostic.column);
+    let (trigger, rest) = trigger.zip(colon).map_or(("", words), |(it, at)| (it, &words[at + 1..]));
+    let fits = |it: &&Sentence| match trigger {
+        "" => it.places.contains(&section),
+        _ => it.is_fault_without_trigger(),
+    };
+    let candidates: Vec<&Sentence> = canonical_sentence_patterns().filter(fits).collect();
+    let nearest = nearest_sentences(rest, &candidates).into_iter();
+    let mut all: Vec<String> = nearest.map(|it| format!("{trigger}{it}")).collect();
+    if !all.is_empty() && (!trigger.is_empty() || diagnostic.allowed.len() > MAX_SUGGESTIONS) {
+        diagnostic.allowed.clear();
+    }
+    all.retain(|it| !diagnostic.allowed.contains(it));
+    diagnostic.allowed.extend(all);
+    diagnostic.help.get_or_insert_with(|| LIST_ALL_HELP.to_owned());
 }
 
 fn describe_place(section: ScenarioFileSection) -> &'static str {
@@ -89,7 +150,7 @@ fn explain_unknown_keyword(
     diagnostic.help = Some(match meant {
         Some(meant) => format!("did you mean `{meant}`?"),
         None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),
-        None => "to list all valid scenario lines, run `scenarios language`".to_owned(),
+        None => LIST_ALL_HELP.to_owned(),
     });
     let here = canonical_sentence_patterns().filter(|sentence| sentence.places.contains(&section));
     let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));

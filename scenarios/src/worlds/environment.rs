@@ -5,7 +5,9 @@ use operator::cluster::identity::METRICS_PORT;
 use simulator::{
     determinism::Seed,
     kubernetes::{
-        api::AdmissionPolicy, control_plane::WorkerNodeOptions, controllers::timings::Timings,
+        api::{AdmissionPolicy, DeleteOptions, resource::STORAGE_CLASSES},
+        control_plane::WorkerNodeOptions,
+        controllers::timings::Timings,
     },
     net::Latency,
     world::{World, WorldOptions},
@@ -29,7 +31,8 @@ pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions
         tainted: environment.tainted,
         clock_skew: signed(environment.clock_skew),
     };
-    let nodes = environment.nodes as usize;
+    let has_own_nodes = setup.applied("Node").next().is_some();
+    let nodes = if has_own_nodes { 0 } else { environment.nodes as usize };
     WorldOptions { seed, nodes, timings, places: setup.places, workers }
 }
 
@@ -47,6 +50,17 @@ pub(super) fn configure_kubernetes(kubernetes: &World, setup: &KubernetesSetup) 
     });
     if environment.denies_metrics {
         kubernetes.deny_operator_requests_to_port(METRICS_PORT);
+    }
+}
+
+/// Adds the Nodes of the scenario's header. Deletes the default StorageClass if the header has its own.
+pub(super) fn replace_default_objects(kubernetes: &World, setup: &KubernetesSetup) {
+    setup.applied("Node").for_each(|node| kubernetes.add_node(node));
+    if setup.applied("StorageClass").next().is_some() {
+        let (now, options) = (kubernetes.clock().now(), DeleteOptions::default());
+        kubernetes.with_api_server_state(|api| {
+            drop(api.delete(now, "kubectl", &STORAGE_CLASSES, "", "standard", &options));
+        });
     }
 }
 

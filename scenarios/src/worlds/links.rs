@@ -11,7 +11,7 @@ pub(super) fn affected_links<T: Copy + PartialEq>(
 ) -> Vec<(T, T)> {
     let (to_it, from_it) = match effect {
         NetworkFault::Lost { to, from } => (to, from),
-        NetworkFault::Late => (true, true),
+        NetworkFault::Late | NetworkFault::LateBy(_) | NetworkFault::Lossy(_) => (true, true),
     };
     let peers = pods.into_iter().filter(|peer| *peer != own).chain(extra_peers.iter().copied());
     let peers = peers.filter(|peer| named_peer.is_none_or(|only| only == Some(*peer)));

@@ -142,6 +142,7 @@ impl SimulatedWorld {
         let kube = kubernetes.start_extra_api_server_and_connect(host, "user", &counter).await;
         let kube =
             kube.map_err(|error| world_setup_error("create the test's Kubernetes client", error))?;
+        super::environment::replace_default_objects(&kubernetes, setup);
         if let Some(add_node) = super::environment::delay_late_node(&kubernetes, &setup.environment)
         {
             tokio::spawn(add_node);
@@ -246,6 +247,10 @@ impl World for SimulatedWorld {
 
     fn destructive_calls(&self) -> Vec<DestructiveCall> {
         self.recorder.take_recorded_calls()
+    }
+
+    fn recorder(&self) -> Option<&CallRecorder> {
+        Some(&self.recorder)
     }
 
     fn noticed(&self) -> Vec<Violation> {

@@ -95,7 +95,7 @@ fn drop_real_packets(
     effect: NetworkFault,
     extra_peers: &[HostId],
 ) -> WorldResult {
-    if effect == NetworkFault::Late {
+    if !matches!(effect, NetworkFault::Lost { .. }) {
         return Err(chaos::world::unsupported_error(""));
     }
     let (pods, net) = (faults.pod_addresses(NAMESPACE), fault.kubernetes()?.net());
@@ -133,13 +133,18 @@ fn inject_simulated_network_fault(
         match effect {
             NetworkFault::Lost { .. } => net.cut(*from, *to),
             NetworkFault::Late => net.set_extra_latency(*from, *to, SLOW_NETWORK_DELAY),
+            NetworkFault::LateBy(delay) => net.set_extra_latency(*from, *to, delay),
+            NetworkFault::Lossy(percent) => net.set_packet_loss(*from, *to, percent),
         }
     }
     fault.add_undo(move || {
         for (from, to) in &links {
             match effect {
                 NetworkFault::Lost { .. } => net.heal(*from, *to),
-                NetworkFault::Late => net.set_extra_latency(*from, *to, Duration::ZERO),
+                NetworkFault::Late | NetworkFault::LateBy(_) => {
+                    net.set_extra_latency(*from, *to, Duration::ZERO)
+                }
+                NetworkFault::Lossy(_) => net.set_packet_loss(*from, *to, 0),
             }
         }
     });

@@ -151,6 +151,11 @@ impl Disk {
         self.inner.lock().sync_time = time;
     }
 
+    /// Makes each fsync take `delay` longer than on a healthy disk.
+    pub fn set_extra_fsync_latency(&self, delay: Duration) {
+        self.set_fsync_latency(DEFAULT_FSYNC_LATENCY + delay);
+    }
+
     pub fn reset_fsync_latency(&self) {
         self.set_fsync_latency(DEFAULT_FSYNC_LATENCY);
     }

@@ -175,6 +175,11 @@ impl World {
         *self.inner.port_denied_by_mesh.lock() = Some(port);
     }
 
+    /// See [`ControlPlane::add_node`].
+    pub fn add_node(&self, node: &serde_json::Value) {
+        self.with_control_plane(|plane, api, _, now| plane.add_node(api, now, node));
+    }
+
     /// Adds a new node in the same zone as the node `removed_node`.
     pub fn replace_node(&self, removed_node: &str) {
         self.with_control_plane(|plane, api, _, now| plane.replace_node(api, now, removed_node));

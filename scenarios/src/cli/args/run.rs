@@ -6,7 +6,7 @@ use chaos::mutants::PlantedBug;
 use clap::{Args, builder::ArgPredicate};
 
 use crate::{
-    cli::{OperatorAdapterOptions, Shard, WorldKind, parse_report_path},
+    cli::{ManifestOption, OperatorAdapterOptions, Shard, WorldKind, parse_report_path},
     scenario::{EtcdVersion, Span, parse_version},
     worlds::kube::KubeOptions,
 };
@@ -31,6 +31,9 @@ pub struct RunArgs {
     /// With --worlds, the directory for the scenarios whose outcomes differ.
     #[arg(long, default_value = ".", value_name = "FOLDER", requires = "worlds")]
     pub divergences: PathBuf,
+    /// The user's own cluster.
+    #[command(flatten)]
+    pub manifest: ManifestOption,
     /// The random seed. Defaults to the seed in the scenario file, or 1.
     #[arg(long)]
     pub seed: Option<u64>,

@@ -6,6 +6,7 @@ use chaos::mutants::PlantedBug;
 use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, parser::ValueSource};
 
 use crate::{
+    cli::ManifestOption,
     fuzz::{Shard, failure},
     report::{reproduce, run::WorldKind},
     scenario::Span,
@@ -26,6 +27,9 @@ pub struct FuzzArgs {
     /// For `--world process`: the etcd binary, or a folder with several versions. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
+    /// The user's own cluster.
+    #[command(flatten)]
+    pub manifest: ManifestOption,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -178,6 +182,9 @@ pub struct CiArgs {
     /// Scenario names or paths. Defaults to all built-in scenarios.
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
+    /// The user's own cluster.
+    #[command(flatten)]
+    pub manifest: ManifestOption,
     /// Run only shard I of N, such as 1/4; use one shard per machine.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
@@ -264,6 +271,9 @@ pub struct SweepArgs {
     /// Name or path of a scenario.
     #[arg(default_value = "walk-1-3-5-3-1")]
     pub scenario: String,
+    /// The user's own cluster.
+    #[command(flatten)]
+    pub manifest: ManifestOption,
     /// The fault to inject, written as a line of a scenario file, such as 'stall the watches for 10s'. By default, each
     /// run kills the operator just before or after a different one of its writes.
     #[arg(long, value_name = "SENTENCE")]

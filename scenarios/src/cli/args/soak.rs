@@ -6,7 +6,7 @@ use chaos::mutants::PlantedBug;
 use clap::Args;
 
 use crate::{
-    cli::{ScenarioGeneratorKind, parse_report_path},
+    cli::{ManifestOption, ScenarioGeneratorKind, parse_report_path},
     report::run::WorldKind,
     scenario::{EtcdVersion, Span, parse_version},
     worlds::kube::KubeOptions,
@@ -18,6 +18,9 @@ pub struct SoakArgs {
     /// The environment to run in. `sim` simulates days within minutes. All other environments run in real time.
     #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
     pub world: WorldKind,
+    /// The user's own cluster.
+    #[command(flatten)]
+    pub manifest: ManifestOption,
     /// The duration of the run in days, added to --hours: simulated time with `--world sim`, and real time otherwise.
     #[arg(long, default_value_t = 0.0)]
     pub days: f64,
@@ -38,10 +41,10 @@ pub struct SoakArgs {
     #[arg(long, default_value = "24h", value_name = "DURATION")]
     pub report_every: Span,
     /// Back up the cluster at this interval, and restore and verify the latest backup just as often.
-    #[arg(long, value_name = "DURATION")]
+    #[arg(long, value_name = "DURATION", conflicts_with = "manifest")]
     pub backups: Option<Span>,
     /// Enable continuous backup. Periodically run a point-in-time recovery and verify the restored data.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "manifest")]
     pub moments: bool,
     /// Writes per second, summed over all clients.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
@@ -63,7 +66,7 @@ pub struct SoakArgs {
     #[arg(long, value_name = "VERSION", value_parser = parse_version)]
     pub etcd_version: Option<EtcdVersion>,
     /// Limit upgrades to this etcd version; may be repeated. Use this if the images of other versions are unavailable.
-    #[arg(long, value_name = "VERSION", value_parser = parse_version)]
+    #[arg(long, value_name = "VERSION", value_parser = parse_version, conflicts_with = "manifest")]
     pub upgrade_to: Vec<EtcdVersion>,
     /// For `--world process`: the etcd binary, or a folder with several versions. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]

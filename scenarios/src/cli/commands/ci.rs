@@ -35,13 +35,23 @@ pub(super) fn run_ci(options: &CiArgs) -> CommandResult<Verdict> {
     let campaign = fuzz::run_campaign(&campaign_options, role)?;
     let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
     publish_ci_job_summary(&options.out, &page)?;
-    if verdict != Verdict::Pass {
-        // The campaign's last line covers only the generated scenarios.
-        println!(
-            "FAILED  some scenario files did not pass. Their results are printed above the fuzzing output"
-        );
-    }
-    println!("the reports are in the directory `{}`. Start with summary.md", options.out.display());
+    println!(
+        "\nthe reports are in the directory `{}`. Start with summary.md",
+        options.out.display()
+    );
+    let failed = reports.iter().filter(|it| it.verdict_ignoring_known_failure() != Verdict::Pass);
+    let label = match verdict.worse(campaign.verdict) {
+        Verdict::Pass if campaign.stopped.is_some() => "STOPPED",
+        Verdict::Pass => "PASS",
+        _ => "FAILED",
+    };
+    println!(
+        "{label}  {} of {} scenario files failed, and {} of {} generated scenarios",
+        failed.count(),
+        reports.len(),
+        campaign.found.len(),
+        campaign.runs
+    );
     match (campaign.stopped, verdict.worse(campaign.verdict)) {
         (Some(signal), Verdict::Pass) => Err(CommandError::StoppedBy(signal)),
         (_, worst) => Ok(worst),
@@ -97,7 +107,12 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> CommandResult<(RunArgs, Fuz
         (Command::Run(run), Command::Fuzz(fuzz)) => {
             let CiArgs { no_shrink, require_coverage, generator, .. } = *options;
             let regressions = regression_files(options.regressions.as_deref())?;
-            Ok((run, FuzzArgs { no_shrink, require_coverage, generator, regressions, ..fuzz }))
+            let manifest = options.manifest.clone();
+            let run = RunArgs { manifest: manifest.clone(), ..run };
+            Ok((
+                run,
+                FuzzArgs { manifest, no_shrink, require_coverage, generator, regressions, ..fuzz },
+            ))
         }
         _ => Err(bad_input_error(
             "internal error: failed to convert the options of `scenarios ci` into \

@@ -4,12 +4,14 @@
 
 mod adapter;
 mod adapter_setup;
+mod assess;
 mod card;
 mod ci;
 mod compare;
 mod compare_worlds;
 mod determinism;
 mod fuzz;
+mod interruption;
 mod jobs;
 mod list;
 mod manual;
@@ -37,10 +39,11 @@ use std::{
 use super::output::color::Colorizer;
 use crate::{
     cli::{Cli, Command},
+    manifest::ManifestError,
     report::{EXIT_BAD_INPUT, Verdict},
     scenario::{
         library::{self, LoadError, NamedScenario},
-        sentence::{ScenarioFileSection, format_pattern_for_help, sentences},
+        reference,
     },
     stop_signal::StopSignal,
 };
@@ -54,7 +57,7 @@ pub enum CommandError {
     /// The environment prevents the command from running. Holds the complete message to print.
     #[error("{0}")]
     Cannot(String),
-    /// The command ran in a child process, which exited with this code.
+    /// The command ends with this code. The cause is already printed, for example by a child process.
     #[error("the command ran in a child process")]
     EndedElsewhere(ExitCode),
     /// A signal stopped the command before anything failed.
@@ -78,6 +81,12 @@ impl CommandError {
 impl From<LoadError> for CommandError {
     fn from(error: LoadError) -> Self {
         Self::BadInput(error.to_string())
+    }
+}
+
+impl From<ManifestError> for CommandError {
+    fn from(error: ManifestError) -> Self {
+        bad_input_error(error)
     }
 }
 
@@ -135,6 +144,7 @@ fn path_that_avoids_overwriting(preferred: &Path, text: &str) -> PathBuf {
 pub fn execute(cli: Cli) -> ExitCode {
     Colorizer::set_color_choice(cli.color);
     let result = match cli.command {
+        Command::Assess(options) => assess::assess(&options),
         Command::List(options) => list::list_scenarios(&options).map(|()| Verdict::Pass),
         Command::Run(options) => run::run(&options),
         Command::Replay(options) => replay::replay(&options),
@@ -171,52 +181,9 @@ pub fn execute(cli: Cli) -> ExitCode {
 }
 
 fn print_language_reference() {
-    let in_header = "In the header of a scenario file, below its opening `# ...` description:";
-    let parts = [
-        (ScenarioFileSection::Heading, in_header),
-        (ScenarioFileSection::Step, "In a step:"),
-        (ScenarioFileSection::End, "After `finally`:"),
-    ];
-    let wordings = sentences().map(|sentence| format_pattern_for_help(&sentence.form).len());
-    let width = wordings.max().unwrap_or_default();
-    for (place, heading) in parts {
-        println!("{heading}");
-        for sentence in sentences().filter(|sentence| sentence.places.contains(&place)) {
-            let form = format_pattern_for_help(&sentence.form);
-            println!("  {form:<width$}   {}", sentence.meaning);
-        }
+    for (title, entries) in reference::groups() {
+        println!("## {title}\n");
+        entries.iter().for_each(|(form, meaning)| println!("- `{form}`: {meaning}"));
         println!();
     }
-    println!(
-        "MEMBER and PEER are `the leader`, `a follower`, `a learner` or `member N` (N starts at 0)."
-    );
-    println!(
-        "MEMBER may also be a group: `N followers`, `a majority` (includes the leader), `a zone` \
-         (the leader's zone) or `all members`. The fault is injected into each member of the \
-         group."
-    );
-    println!(
-        "`any member` picks a random member. `the leader or any member` picks the leader, or a \
-         random member if there is no leader. `or any member` may also follow `a follower`, `a \
-         learner` or `a majority`."
-    );
-    println!(
-        "DELAY is a duration, such as 500ms. FACTOR (2 to 100), TIMES (1 to 10000) and \
-         NODES (2 to 9) are whole numbers."
-    );
-    println!(
-        "{{YAML}} stands for a YAML mapping on one line, such as {{tls: {{mode: Preferred}}}}. \
-         {{YAML}} and VALUE may contain placeholders; see docs/harness/search.md."
-    );
-    println!(
-        "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded \
-         or ready."
-    );
-    let calls: Vec<&str> =
-        chaos::targeting::OperatorCall::ALL.iter().map(|(word, _)| *word).collect();
-    println!("CALL is one of these calls by the operator: {}.", calls.join(", "));
-    println!(
-        "SIZE is a member count from 0 to 9. DURATION is a time such as 500ms, 60s, 2m or \
-         1h. VERSION is an etcd version such as 3.5.21."
-    );
 }

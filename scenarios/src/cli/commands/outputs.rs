@@ -55,9 +55,7 @@ impl<'a> RunOutputWriter<'a> {
             ("html", html),
         ];
         for (option, path) in asked.into_iter().filter_map(|(it, path)| Some((it, path?))) {
-            check_writable(path).map_err(|error| {
-                output_file_error(option, path, &error).reclassify_as_bad_input()
-            })?;
+            check_output_path(option, path)?;
         }
         Ok(Self {
             options,
@@ -164,6 +162,12 @@ impl MultiRunHtmlOutput {
         let runs: Vec<_> = reports.iter().zip(names).collect();
         write_output_file("html", &self.index, &index::render_html(&runs))
     }
+}
+
+/// Fails with bad input if `path`, the value of `option`, cannot be written.
+pub(super) fn check_output_path(option: &str, path: &Path) -> CommandResult {
+    check_writable(path)
+        .map_err(|error| output_file_error(option, path, &error).reclassify_as_bad_input())
 }
 
 fn check_writable(path: &Path) -> std::io::Result<()> {

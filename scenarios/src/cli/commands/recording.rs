@@ -7,7 +7,7 @@ use std::time::Duration;
 use simulator::determinism::real_monotonic_time;
 
 use crate::{
-    cli::output::page::{render_html, run_log::RunLog},
+    cli::output::page::{assessment::render_timeline, render_html, run_log::RunLog},
     report::{
         Report, RunParameters, StepReport,
         run::{RunEvent, RunOutcome, RunOutcomeWithTrace},
@@ -53,6 +53,8 @@ impl RunRecording {
             verdict,
             reason,
             traffic,
+            latency,
+            impact,
             violations,
             said,
             remarks,
@@ -70,6 +72,8 @@ impl RunRecording {
             known: None,
             steps: std::mem::take(&mut self.steps),
             traffic,
+            latency,
+            impact,
             violations,
             said,
             remarks,
@@ -83,6 +87,10 @@ impl RunRecording {
             trace_hash: result.trace_hash.map(|hash| format!("{hash:016x}")),
             effort: result.effort,
         }
+    }
+
+    pub(super) fn render_timeline(&self, report: &Report) -> String {
+        render_timeline(report, &self.log)
     }
 
     pub(super) fn render_page(&self, report: &Report, scenario: &Scenario) -> String {

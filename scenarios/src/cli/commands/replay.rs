@@ -73,7 +73,7 @@ fn find_recorded_run(input: &str) -> CommandResult<RecordedRun> {
 fn nothing_to_replay_error(input: &str) -> CommandError {
     bad_input_error(format!(
         "there is nothing to replay in `{input}`\n  pass the command that a run printed after \
-         `reproduce:` (in quotes), or a file that contains a run's output or JSON report"
+         `reproduce:` (in quotes), or a file that contains a run's output or report"
     ))
 }
 
@@ -113,6 +113,8 @@ fn find_run_in_text_output(text: &str) -> Option<RecordedRun> {
             let failed = failed || verdict.starts_with("**");
             passed = (passed || is_verdict(&Verdict::Pass)) && !failed;
         }
+        let in_html = line.split_once("reproduce: <code>");
+        let line = in_html.map_or(line, |(_, command)| command);
         // In a JUnit report, the reproduce command is the last line of a failure.
         let (line, ends_a_failure) =
             line.split_once("</").map_or((line, false), |(line, _)| (line, true));
@@ -174,11 +176,14 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_found_in_a_junit_report() {
+    fn a_line_is_found_in_a_junit_or_html_report() {
         let report = "<failure message=\"safety: a\">safety: a\nreproduce: scenarios run \
                       'a &amp; b' --planted always-available</failure>\n";
         let found = find_run_in_text_output(report).map(|found| found.line);
         assert_eq!(found.as_deref(), Some("scenarios run 'a & b' --planted always-available"));
+        let page = "<h1>Scenario a</h1>\n<p>reproduce: <code>scenarios run 'a &lt; b'</code></p>\n";
+        let found = find_run_in_text_output(page).map(|found| found.line);
+        assert_eq!(found.as_deref(), Some("scenarios run 'a < b'"));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::{
     CommandError, CommandResult, adapter_setup, bad_input_error, compare_worlds,
     failed_operation_error, jobs, load_scenarios,
     outputs::{RunOutputWriter, write_output_file},
-    run_plan::{PlannedRun, RunSetup, plan_runs},
+    run_plan::{PlannedRun, RunSetup, apply_manifest, plan_runs, resolve_planted_bug},
     single_run::{FinishedRun, run_once},
 };
 use crate::{
@@ -56,9 +56,13 @@ pub(super) fn run_with_regressions(
     validate_options(options)?;
     let adapter = adapter_setup::adapter_for_run(options)?;
     let not_offered = adapter_setup::retain_supported_scenarios(adapter.as_deref(), &mut entries)?;
-    let mut runs = plan_runs(options, &entries, options.strict)?;
-    runs.extend(plan_runs(options, &regressions, false)?);
+    entries.iter().try_for_each(|it| resolve_planted_bug(options.planted, it).map(drop))?;
     let world = adapter_setup::prepare_world_for_run(options, adapter.as_ref())?;
+    if let Some(manifest) = options.manifest.load(options.world)? {
+        entries = apply_manifest(&manifest, entries)?;
+    }
+    let mut runs = plan_runs(options, &entries, false)?;
+    runs.extend(plan_runs(options, &regressions, true)?);
     not_offered.iter().for_each(|line| eprintln!("{line}"));
     let setup = RunSetup::new(options, world, adapter)?;
     let runs = options.shard.select_shard_items(setup.select_runnable(runs)?);
@@ -70,13 +74,7 @@ pub(super) fn run_with_regressions(
         );
         outputs.write_empty_reports()?;
     }
-    let mut show: Box<dyn RunReporter> = if options.json {
-        Box::new(json::ProgressReporter::default())
-    } else if options.quiet {
-        Box::new(ConsoleReporter::quiet())
-    } else {
-        Box::new(ConsoleReporter::new(runs.len() > 1))
-    };
+    let mut show = choose_reporter(options, runs.len());
     let mut reports = Vec::new();
     let mut keep = |ran: FinishedRun| {
         outputs.append_client_histories(&ran.report.subject, &ran.histories)?;
@@ -104,11 +102,23 @@ pub(super) fn run_with_regressions(
     Ok(reports)
 }
 
+fn choose_reporter(options: &RunArgs, runs: usize) -> Box<dyn RunReporter> {
+    if options.json {
+        Box::new(json::ProgressReporter::default())
+    } else if options.quiet {
+        Box::new(ConsoleReporter::quiet())
+    } else {
+        Box::new(ConsoleReporter::new(runs > 1))
+    }
+}
+
 fn validate_options(options: &RunArgs) -> CommandResult {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
     let text = if options.worlds.is_some() && options.any.adapter.is_some() {
         "--worlds cannot be used with --adapter, because `sim` runs only this project's operator"
+    } else if !options.manifest.manifest.is_empty() && options.any.adapter.is_some() {
+        "--manifest cannot be used with --adapter, whose `create` template defines the cluster"
     } else if options.etcd.is_some() && !process {
         "--etcd (the etcd binary) requires `--world process`. With any other --world, use \
          --etcd-version"

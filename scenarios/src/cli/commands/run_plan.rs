@@ -8,6 +8,7 @@ use chaos::{adapter::Adapter, mutants::PlantedBug};
 use super::{CommandError, CommandResult, adapter_setup, bad_input_error};
 use crate::{
     cli::RunArgs,
+    manifest::Manifest,
     scenario::{Action, Instruction, Scenario, Span, library::NamedScenario},
     worlds::{PreparedWorld, WorldAbilities},
 };
@@ -20,22 +21,49 @@ pub(super) struct PlannedRun<'a> {
     pub(super) seed: u64,
     pub(super) planted: Option<&'static PlantedBug>,
     pub(super) is_strict: bool,
+    /// Whether `--manifest` has changed the scenario.
+    pub(super) has_manifest: bool,
 }
 
 /// Returns a run for each scenario and seed. Command-line options override the scenario file's seed and planted bug.
 pub(super) fn plan_runs<'a>(
     options: &RunArgs,
     entries: &'a [NamedScenario],
-    is_strict: bool,
+    are_regressions: bool,
 ) -> CommandResult<Vec<PlannedRun<'a>>> {
-    let mut runs = Vec::new();
+    let (mut runs, is_strict) = (Vec::new(), options.strict && !are_regressions);
     for entry in entries {
         let first = resolve_seed(options.seed, entry);
         let planted = resolve_planted_bug(options.planted, entry)?;
         let seeds = first..=first.saturating_add(options.seeds - 1);
-        runs.extend(seeds.map(|seed| PlannedRun { entry, seed, planted, is_strict }));
+        runs.extend(seeds.map(|seed| PlannedRun {
+            entry,
+            seed,
+            planted,
+            is_strict,
+            has_manifest: !are_regressions,
+        }));
     }
     Ok(runs)
+}
+
+/// Makes `entries` test the cluster of `manifest`, and skips those that contradict it. Fails if none is left.
+pub(super) fn apply_manifest(
+    manifest: &Manifest,
+    entries: Vec<NamedScenario>,
+) -> CommandResult<Vec<NamedScenario>> {
+    let fit = |entry: NamedScenario| {
+        let fitted =
+            manifest.fit(&entry).inspect_err(|why| eprintln!("skipped {}: {why}", entry.name));
+        Some(NamedScenario { scenario: fitted.ok()?, ..entry })
+    };
+    let fitted: Vec<NamedScenario> = entries.into_iter().filter_map(fit).collect();
+    if fitted.is_empty() {
+        return Err(bad_input_error(
+            "every scenario contradicts the manifest. Write your own, or use `scenarios assess`",
+        ));
+    }
+    Ok(fitted)
 }
 
 pub(super) fn resolve_seed(from_command_line: Option<u64>, entry: &NamedScenario) -> u64 {

@@ -10,6 +10,7 @@ use simulator::determinism::real_monotonic_time;
 
 use super::{
     CommandError, CommandResult,
+    interruption::RunInProgress,
     recording::RunRecording,
     run_plan::{PlannedRun, RunSetup},
     timeout,
@@ -54,7 +55,9 @@ pub(super) fn run_once(
     };
     let (mut recording, mut behavior) = (RunRecording::default(), RunBehavior::default());
     let began = real_monotonic_time();
+    let in_progress = RunInProgress::new(options.world, &subject);
     let mut on_event = |event: RunEvent| {
+        in_progress.iter().for_each(RunInProgress::exit_if_interrupted);
         behavior.record_event(&event);
         reporter.event(&recording.record_event(event));
     };
@@ -85,7 +88,7 @@ fn build_run_parameters(
     planned: &PlannedRun<'_>,
     etcd_version: &str,
 ) -> RunParameters {
-    let PlannedRun { entry, seed, planted, is_strict } = *planned;
+    let PlannedRun { entry, seed, planted, is_strict, .. } = *planned;
     let mut args: Vec<String> = ["scenarios", "run", &entry.name].map(str::to_owned).into();
     let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);
     match options.worlds {
@@ -105,6 +108,8 @@ fn build_run_parameters(
     if is_strict {
         args.push("--strict".to_owned());
     }
+    // A regression test runs as it is.
+    args.extend(options.manifest.to_args().filter(|_| planned.has_manifest));
     args.extend(options.kube.to_arguments());
     args.extend(options.any.to_args());
     RunParameters {

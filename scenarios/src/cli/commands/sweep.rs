@@ -15,13 +15,16 @@ use chaos::{
 };
 use simulator::determinism::real_monotonic_time;
 
-use super::{CommandResult, bad_input_error, path_that_avoids_overwriting, save_report};
+use super::{
+    CommandResult, bad_input_error, path_that_avoids_overwriting, run_plan::apply_manifest,
+    save_report,
+};
 use crate::{
     cli::{
-        SweepArgs,
+        SweepArgs, WorldKind,
         output::{format_seconds, progress::ProgressSpinner},
     },
-    fuzz::{object_churn, run_fuzz_scenario},
+    fuzz::{FuzzRunResult, object_churn, run_fuzz_scenario},
     report::{Verdict, format_count, reproduce},
     scenario::{
         Action, Instruction, Scenario, lexer, library, library::NamedScenario, matching, sentence,
@@ -29,16 +32,7 @@ use crate::{
 };
 
 pub(super) fn run(options: &SweepArgs) -> CommandResult<Verdict> {
-    let entry = library::find(&options.scenario)?;
-    let baseline = run_fuzz_scenario(&entry.scenario, options.seed);
-    if !baseline.passed() {
-        let why = baseline.reason.unwrap_or_default();
-        return Err(bad_input_error(format!(
-            "scenario {} already fails without an added fault, but `scenarios sweep` needs a \
-             scenario that passes. Failure: {why}",
-            entry.name
-        )));
-    }
+    let (entry, baseline) = run_without_added_fault(options)?;
     let took = Duration::from_millis(baseline.world_ms);
     let scheduled_faults = match &options.fault {
         None => faults_to_kill_operator_at_each_write(baseline.writes),
@@ -88,6 +82,23 @@ pub(super) fn run(options: &SweepArgs) -> CommandResult<Verdict> {
     let seconds = (real_monotonic_time() - began).as_secs_f64();
     println!("{}, {failed} failed, {seconds:.0} s", format_count(runs, "run"));
     Ok(worst)
+}
+
+fn run_without_added_fault(options: &SweepArgs) -> CommandResult<(NamedScenario, FuzzRunResult)> {
+    let mut entry = library::find(&options.scenario)?;
+    if let Some(manifest) = options.manifest.load(WorldKind::Sim)? {
+        entry = apply_manifest(&manifest, vec![entry])?.swap_remove(0);
+    }
+    let baseline = run_fuzz_scenario(&entry.scenario, options.seed);
+    if !baseline.passed() {
+        let why = baseline.reason.unwrap_or_default();
+        return Err(bad_input_error(format!(
+            "scenario {} already fails without an added fault, but `scenarios sweep` needs a \
+             scenario that passes. Failure: {why}",
+            entry.name
+        )));
+    }
+    Ok((entry, baseline))
 }
 
 /// Returns one line for each reason why a run fails the sweep: the run's own failure, if any, and each of its extra

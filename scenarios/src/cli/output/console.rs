@@ -85,6 +85,9 @@ impl RunReporter for ConsoleReporter {
         if self.brief && report.verdict == Verdict::Pass {
             let (seed, verdict) = (report.subject.seed, self.verdict_line(report));
             self.print_line(&format!("seed {seed:<6}  {verdict}"));
+            for line in report.client_figures().iter().filter(|_| !self.quiet).collect::<Vec<_>>() {
+                self.print_line(&self.paint.dim(&format!("{:13}{line}", "")));
+            }
             self.print_coverage_warnings(report);
             return;
         }
@@ -106,6 +109,7 @@ impl RunReporter for ConsoleReporter {
         if let Some(clients) = traffic_summary(report) {
             self.print_line(&clients);
         }
+        report.client_figures().iter().for_each(|line| self.print_line(line));
         self.print_coverage_warnings(report);
         if let Some(reason) = &report.reason {
             self.print_line(&self.paint.red(&format!("why: {reason}")));

@@ -41,7 +41,7 @@ pub(crate) fn render_campaign_html(
     }
     html.push_str("</table>\n<ul>\n");
     let known = campaign.known.iter().map(findings::format_known_cause);
-    let coverage = findings::format_coverage_section(campaign.tally);
+    let coverage = findings::format_coverage_section(campaign.tally, true);
     let notes = campaign.campaign_level_errors().into_iter().chain(known).chain(coverage);
     html.extend(notes.map(|note| format!("<li>{}</li>\n", escape_markup(&note))));
     html + "</ul>\n</body>\n</html>\n"

@@ -39,6 +39,7 @@ fn write_test_suite(xml: &mut String, run: &Report) {
         let took = step.wall.as_secs_f64();
         write_test_case(&mut cases, &subject.scenario, &step.title, took, failed.as_deref());
     }
+    let is_in_step = failures > 0 && verdict.is_none();
     match skipped {
         Some(skipped) => {
             let class = escape_markup(&subject.scenario);
@@ -46,6 +47,8 @@ fn write_test_suite(xml: &mut String, run: &Report) {
                 format!("    <testcase classname=\"{class}\" name=\"verdict\" time=\"0.000\">");
             cases += &format!("{head}\n{skipped}    </testcase>\n");
         }
+        // The failed step has the failure, and a passing `verdict` would contradict it.
+        None if is_in_step => {}
         None => write_test_case(&mut cases, &subject.scenario, "verdict", 0.0, verdict.as_deref()),
     }
     let not_tested = [run.why_run_is_incompletely_tested(), run.environment_limits()].concat();
@@ -53,7 +56,7 @@ fn write_test_suite(xml: &mut String, run: &Report) {
         cases +=
             &format!("    <system-out>{}</system-out>\n", escape_markup(&not_tested.join("\n")));
     }
-    let tests = run.steps.len() + 1;
+    let tests = run.steps.len() + usize::from(!is_in_step);
     let time = run.wall.as_secs_f64();
     *xml += &format!(
         "  <testsuite name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\" time=\"{time:.3}\">\n{cases}  </testsuite>\n"

@@ -2,6 +2,7 @@
 //!
 //! Invariants: all output is derived from the report; JSON is a single document on stdout.
 
+pub(crate) mod assessment;
 pub mod campaign;
 pub mod card;
 pub mod color;

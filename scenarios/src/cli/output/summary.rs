@@ -38,7 +38,7 @@ pub(crate) fn render_errors_and_coverage(campaign: &CampaignResult<'_>) -> Strin
     let errors = campaign.campaign_level_errors().into_iter();
     let problems = errors.map(|it| format!("**{}**\n\n", escape_markdown(&it)));
     let known = campaign.known.iter().map(findings::format_known_cause);
-    let items = known.chain(findings::format_coverage_section(campaign.tally));
+    let items = known.chain(findings::format_coverage_section(campaign.tally, true));
     problems.chain(items.map(|item| format!("- {}\n", escape_markdown(&item)))).collect()
 }
 

@@ -79,6 +79,8 @@ pub struct ScenarioGenerator {
     pub(super) goes_back: bool,
     /// Whether the cluster has already migrated from external etcd members.
     has_moved: bool,
+    /// Whether the spec is the user's, so that no step may edit it.
+    keeps_spec: bool,
 }
 
 impl ScenarioGenerator {
@@ -104,6 +106,7 @@ impl ScenarioGenerator {
             loses_quorum: false,
             goes_back: false,
             has_moved: false,
+            keeps_spec: cluster.spec.is_some(),
         }
     }
 
@@ -150,9 +153,10 @@ impl ScenarioGenerator {
 
     /// Generates a step that scales or edits the cluster under faults, heals them, and expects convergence.
     pub fn random_change_step(&mut self, step_number: u32) -> Step {
+        const FAULTS_ONLY: i32 = 9;
         let before = self.desired_size();
         let mut edits = Vec::new();
-        let what = self.random.random_range(0..10);
+        let what = if self.keeps_spec { FAULTS_ONLY } else { self.random.random_range(0..10) };
         if what < 7 {
             self.push_random_size_change(&mut edits);
             if self.random.random_bool(0.3) {

@@ -77,7 +77,8 @@ impl FaultGenerator {
         let target = self.pick_random_fault_target();
         let lasts =
             draw_log_uniform(&mut self.random, Duration::from_millis(500), MAX_FAULT_DURATION)?;
-        let mut fault = kind.with_target(target).with_duration(lasts);
+        let mut fault = with_random_amount(kind, &mut self.random)?;
+        fault = fault.with_target(target).with_duration(lasts);
         if fault.triggering_call_number_and_kind().is_some() {
             let (_, call) = *OperatorCall::ALL.choose(&mut self.random)?;
             let last = if call == OperatorCall::Write { 12 } else { 2 };
@@ -103,6 +104,20 @@ impl FaultGenerator {
             _ => FaultTarget::Any,
         }
     }
+}
+
+/// Draws the delay or the packet loss of `fault`, if it has one.
+fn with_random_amount(fault: Fault, random: &mut SmallRng) -> Option<Fault> {
+    if fault.packet_loss_percent().is_some() {
+        return Some(fault.with_packet_loss(*[1, 2, 5, 10, 20, 30, 50].choose(random)?));
+    }
+    let (least, most) = match (fault.delay(), fault.target()) {
+        (None, _) => return Some(fault),
+        // A member's delays range from harmless to longer than the election timeout.
+        (Some(_), Some(_)) => (Duration::from_millis(10), Duration::from_millis(1500)),
+        (Some(_), None) => (Duration::from_millis(100), Duration::from_secs(30)),
+    };
+    Some(fault.with_delay(draw_log_uniform(random, least, most)?))
 }
 
 /// Draws a duration from a log-uniform distribution, so that every order of magnitude is equally likely.

@@ -10,7 +10,7 @@ use chaos::{
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
-use super::draw_log_uniform;
+use super::{draw_log_uniform, with_random_amount};
 
 const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
 /// The maximum duration of a short fault, which ends before any of the [`FAILURE_DETECTION_TIMEOUTS_SECS`] expires.
@@ -65,10 +65,7 @@ impl UnscriptedFaultPicker {
         if fault.client_traffic_multiplier().is_some() {
             fault = fault.with_traffic_multiplier(self.random.random_range(2..=10));
         }
-        if fault.delay().is_some() {
-            let (least, most) = (Duration::from_millis(100), Duration::from_secs(30));
-            fault = fault.with_delay(draw_log_uniform(&mut self.random, least, most)?);
-        }
+        fault = with_random_amount(fault, &mut self.random)?;
         // Prefer the generic write trigger, the only call that the operator is certain to make.
         Some(match self.random.random_bool(0.8) {
             true => fault.with_trigger_call(self.random.random_range(1..=8), OperatorCall::Write),
@@ -87,7 +84,10 @@ impl UnscriptedFaultPicker {
         ];
         let definition = kind.definition();
         let removes_nodes = definition.place == FaultLocation::Node && definition.destroys_data;
-        let hits_one = kind.peer().is_some() || definition.damage.is_some() || removes_nodes;
+        let hits_one = kind.peer().is_some()
+            || kind.hits_zone()
+            || definition.damage.is_some()
+            || removes_nodes;
         let all = FAULT_TARGET_WEIGHTS.into_iter();
         let possible = all.filter(|(target, _)| !(hits_one && target.selects_multiple_members()));
         let weighted: Vec<FaultTarget> =

@@ -49,8 +49,12 @@ impl UnscriptedGenerator {
         if self.is_safety_only {
             self.push_wait_instruction(150_000);
         } else {
-            self.push_oracle_expectation(Oracle::Recovers, CONVERGE_TIMEOUT_SECS);
+            self.push_recovery_expectation();
         }
+    }
+
+    pub(super) fn push_recovery_expectation(&mut self) {
+        self.push_oracle_expectation(Oracle::Recovers, CONVERGE_TIMEOUT_SECS);
     }
 
     pub(super) fn push_convergence_expectation(&mut self) {

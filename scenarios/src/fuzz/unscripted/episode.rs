@@ -4,13 +4,17 @@
 //! follow can therefore ignore it.
 
 use chaos::{faults::Fault, json_path};
+use rand::Rng;
 use serde_json::json;
 use simulator::determinism::Seed;
 
 use super::{UnscriptedGenerator, spec::SpecGenerator};
 use crate::scenario::{
-    Cluster, KubernetesSetup, Step,
-    actions::{cluster::CREATE, generic::IGNORE_STATUS_ADVICE},
+    Action, Cluster, Instruction, KubernetesSetup, Span, Step,
+    actions::{
+        cluster::CREATE,
+        generic::{FOLLOW_URGENT_STATUS_ADVICE, IGNORE_STATUS_ADVICE},
+    },
 };
 
 /// The parts of the spec that an episode may edit. No scripted episode sets them, except for `size`.
@@ -41,17 +45,11 @@ fn is_reversible(path: &str) -> bool {
 pub(in crate::fuzz) fn generate_episode(seed: Seed, kinds: &[Fault], cluster: &Cluster) -> Step {
     let mut kinds = kinds.to_vec();
     kinds.retain(|it| !it.definition().destroys_data && it.definition().damage.is_none());
-    let spec = SpecGenerator::for_existing_cluster(&mut seed.stream("spec"), is_reversible);
-    let original = spec.valid_spec().clone();
-    let mut generator = UnscriptedGenerator {
-        is_episode: true,
-        is_safety_only: false,
-        ..UnscriptedGenerator::with_spec(seed, &kinds, &KubernetesSetup::default(), spec, None)
-    };
-    // The state learns that the cluster exists. The episode itself does not create it.
-    generator.push_if_valid(CREATE.to_instruction());
-    generator.lines.clear();
-    generator.try_push_reaction_to_status_advice();
+    if cluster.spec.is_some() {
+        return generate_overlapping_faults(seed, &kinds);
+    }
+    let mut generator = generator_for_existing_cluster(seed, &kinds);
+    let original = generator.spec.valid_spec().clone();
     generator.push_random_operations();
     generator.push_recovery_phase();
     generator.push_convergence_expectation();
@@ -66,10 +64,42 @@ pub(in crate::fuzz) fn generate_episode(seed: Seed, kinds: &[Fault], cluster: &C
     Step { title: "overlapping operations".to_owned(), instructions: generator.lines }
 }
 
+/// Generates a step of overlapping faults that leaves the spec alone.
+pub(in crate::fuzz) fn generate_overlapping_faults(seed: Seed, kinds: &[Fault]) -> Step {
+    let mut generator = generator_for_existing_cluster(seed, kinds);
+    for _ in 0..generator.random.random_range(3..=8) {
+        let fault = generator.swarm.draw_unscripted_fault();
+        if fault.is_some_and(|fault| generator.try_push_fault(fault)) {
+            generator.push_random_wait();
+        }
+    }
+    generator.push_wait_instruction(1_000);
+    generator.push_if_valid(Instruction::Do(Action::Heal));
+    generator.push_if_valid(FOLLOW_URGENT_STATUS_ADVICE.with_duration(Span::SECOND));
+    generator.push_recovery_expectation();
+    generator.push_convergence_expectation();
+    generator.push_if_valid(IGNORE_STATUS_ADVICE.to_instruction());
+    Step { title: "overlapping faults".to_owned(), instructions: generator.lines }
+}
+
+fn generator_for_existing_cluster(seed: Seed, kinds: &[Fault]) -> UnscriptedGenerator {
+    let spec = SpecGenerator::for_existing_cluster(&mut seed.stream("spec"), is_reversible);
+    let mut generator = UnscriptedGenerator {
+        is_episode: true,
+        is_safety_only: false,
+        ..UnscriptedGenerator::with_spec(seed, kinds, &KubernetesSetup::default(), spec, None)
+    };
+    // The state learns that the cluster exists. The episode itself does not create it.
+    generator.push_if_valid(CREATE.to_instruction());
+    generator.lines.clear();
+    generator.try_push_reaction_to_status_advice();
+    generator
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::{Instruction, Scenario, actions::generic::PATCH_SPEC, parse};
+    use crate::scenario::{Scenario, actions::generic::PATCH_SPEC, parse};
 
     #[test]
     fn an_episode_is_valid_and_restores_the_spec() {

@@ -20,7 +20,10 @@ use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
 use self::spec::SpecGenerator;
-pub(super) use self::{episode::generate_episode, fairness::check_scenario_is_feasible};
+pub(super) use self::{
+    episode::{generate_episode, generate_overlapping_faults},
+    fairness::check_scenario_is_feasible,
+};
 use super::{
     generate,
     neighbours::maybe_add_other_tenant_clusters,
@@ -85,6 +88,7 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
         traffic: Some(Traffic { puts: 1, reads: 1, keys: 4 }),
         surroundings,
         unscripted: true,
+        invariants: Vec::new(),
         steps,
         finally: vec![Expectation::NoViolation],
     };

@@ -136,6 +136,7 @@ impl SpecGenerator {
             volumes: if is_retained { VolumeRetention::Kept } else { VolumeRetention::Deleted },
             tls: false,
             quota_follows: true,
+            spec: None,
         }
     }
 

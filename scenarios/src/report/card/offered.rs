@@ -83,6 +83,7 @@ pub(crate) fn describe_unsupported_line(line: &str) -> String {
 pub fn first_line_needing_our_operator(scenario: &Scenario) -> Option<String> {
     let cluster = &scenario.cluster;
     let heading = [
+        (cluster.spec.is_some(), "the spec has"),
         (cluster.tls, "clients connect over TLS"),
         (cluster.quota_follows, "the quota follows the volumes"),
     ];
@@ -178,10 +179,13 @@ fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
             !is_unsupported(adapter, DELETE_PVCS_WITH_CLUSTER_FEATURE)
         }
         Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, RETAIN_PVCS_FEATURE_NAME),
-        Expectation::Condition { kind: Condition::Available, .. } => {
+        Expectation::Condition { kind: Condition::Available, .. }
+        | Expectation::ConditionStays { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
-        Expectation::Condition { .. } | Expectation::StatusNames { .. } => false,
+        Expectation::Condition { .. }
+        | Expectation::ConditionStays { .. }
+        | Expectation::StatusNames { .. } => false,
         _ => true,
     }
 }

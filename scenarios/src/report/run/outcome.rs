@@ -7,11 +7,11 @@ use std::{
 
 use chaos::{
     Violation,
-    history::{History, HistorySummary},
+    history::{History, HistorySummary, latency::ClientLatencies},
 };
 use simulator::kubernetes::api::CreateDeleteCounts;
 
-use crate::report::{AdapterNotes, SimulationCost, UntestedFault, Verdict};
+use crate::report::{AdapterNotes, ClientImpact, SimulationCost, UntestedFault, Verdict};
 
 /// The results of executing a scenario. Together with the run parameters, they make up a report.
 #[derive(Clone, Debug)]
@@ -25,6 +25,9 @@ pub struct RunOutcome {
     /// Whether a signal interrupted the run. The verdict is then `Crash`, even if no check failed.
     pub interrupted: bool,
     pub traffic: Option<HistorySummary>,
+    pub latency: Option<ClientLatencies>,
+    /// Set only for unscripted scenarios.
+    pub impact: Option<ClientImpact>,
     /// The logs of client requests and their results, oldest first. Empty unless the run set `keep_histories`.
     pub histories: Vec<History>,
     pub violations: Vec<Violation>,
@@ -71,6 +74,8 @@ impl RunOutcomeWithTrace {
             is_timing_failure: false,
             interrupted: false,
             traffic: None,
+            latency: None,
+            impact: None,
             histories: Vec::new(),
             violations: Vec::new(),
             remarks: None,

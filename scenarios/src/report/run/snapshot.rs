@@ -21,6 +21,8 @@ pub struct ClusterSnapshot {
     pub conditions: Vec<Condition>,
     /// How often the operator made each mutating API call, such as `MemberAdd`, since the previous snapshot.
     pub writes: BTreeMap<String, u64>,
+    /// The calls in `writes`, in the order of their first occurrence. Empty if calls are not recorded.
+    pub write_order: Vec<String>,
     /// The reconcile plans logged since the previous snapshot. Empty if the operator runs on another thread.
     pub plans: LoggedReconcilePlans,
     /// The operator's calls since the previous snapshot that can destroy data, such as `DELETE pods demo-1`.
@@ -40,6 +42,8 @@ pub enum PodRole {
     Silent,
     /// The pod exists but is not running.
     Down,
+    /// The member has no pod.
+    Missing,
 }
 
 impl ClusterSnapshot {
@@ -64,6 +68,7 @@ impl ClusterSnapshot {
             ready: resource.map_or(0, |it| it.ready),
             conditions: resource.map_or(Vec::new(), |it| it.conditions.clone()),
             writes: new_calls.map(ApiAndEtcdCallCounts::writes_by_kind).unwrap_or_default(),
+            write_order: Vec::new(),
             plans: take_logged_plans(),
             destructive_calls: calls.map(|it| it.call.clone()).collect(),
         }
@@ -84,7 +89,10 @@ fn raft_roles_by_pod_name(observed: &Observation) -> BTreeMap<String, PodRole> {
         None if pod.running => PodRole::Silent,
         None => PodRole::Down,
     };
-    observed.pods.iter().map(|pod| (pod.name.clone(), role(pod))).collect()
+    let reported = observed.resource.iter().flat_map(|it| it.member_names.values());
+    let own = reported.filter(|name| observed.others.iter().all(|pod| pod.name != **name));
+    let missing = own.map(|name| (name.clone(), PodRole::Missing));
+    missing.chain(observed.pods.iter().map(|pod| (pod.name.clone(), role(pod)))).collect()
 }
 
 #[cfg(test)]

@@ -88,6 +88,10 @@ impl ScenarioRun<'_> {
         if matches!(action.row.data, Begins | BeginsAgain | Returns) {
             self.oracles.is_creation_rejected =
                 !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
+            let is_recreated = self.cluster_deleted_at.is_some();
+            self.oracles
+                .manual_steps
+                .extend(is_recreated.then(|| "recreate the cluster".to_owned()));
             self.track_recreated_cluster().await?;
             self.oracles.ledger.get_or_insert_with(|| self.user.start_lost_write_detector());
         }
@@ -188,6 +192,7 @@ impl ScenarioRun<'_> {
     }
 
     fn log_recommended_command(&mut self, command: String) -> String {
+        self.oracles.manual_steps.push(command.clone());
         let what = format!("follows the advice in the status: {command}");
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {what}"));
         self.emit_diagram_marker(DiagramMarkerKind::User, what, None);

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::dead_end::DeadEndKind;
+use crate::client::LOST_WRITE_CHECK_INTERVAL;
 use crate::oracles::{
     durability::{DataHistoryId, PendingRecoveryRequests, RecoveryOutcomeEvidence},
     facts::restorable_times,
@@ -55,9 +56,17 @@ pub(in crate::runner) struct UnscriptedOracleState {
     /// Whether the last attempt to create the cluster failed after an outdated CRD, installed by a fault, had pruned
     /// fields from the spec. If so, the runner skips expectations while the cluster does not exist.
     pub(super) is_creation_rejected: bool,
+    /// What the user has done to recover the cluster: advised commands, and recreating it.
+    pub(in crate::runner) manual_steps: Vec<String>,
 }
 
 impl UnscriptedOracleState {
+    /// See [`ClientWriteLedger::lost_period`].
+    pub(in crate::runner) fn lost_writes(&self) -> Option<(Duration, bool)> {
+        let is_all_lost = self.dead_end == Some(DeadEndKind::DataLost);
+        Some(self.ledger.as_ref()?.lock().lost_period(is_all_lost, LOST_WRITE_CHECK_INTERVAL))
+    }
+
     /// Returns when the most recent acknowledged write in the [`ClientWriteLedger`] was sent, as time since the run started.
     pub(super) fn last_acked_write_sent_at(&self) -> Option<Duration> {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
@@ -77,7 +86,7 @@ impl UnscriptedOracleState {
     }
 
     /// Whether the cluster has acknowledged a write within [`AVAILABILITY_LOOKBACK_PERIOD`].
-    pub(super) fn has_recent_acknowledged_write(&self, now: Duration) -> bool {
+    pub(in crate::runner) fn has_recent_acknowledged_write(&self, now: Duration) -> bool {
         self.last_acked_write_sent_at().is_some_and(|at| at + AVAILABILITY_LOOKBACK_PERIOD > now)
     }
 

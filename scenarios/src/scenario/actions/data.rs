@@ -147,7 +147,7 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     },
     data: EffectOnClusterData::Returns,
     act: |user, cluster, _| {
-        let bootstrap = user.bootstrap_spec_for_point_in_time_restore(&cluster.name);
+        let bootstrap = user.bootstrap_spec_for_point_in_time_restore(cluster);
         Box::pin(user.create_cluster(cluster, Some(bootstrap)))
     },
     ..ACTION_DEFAULTS

@@ -99,7 +99,7 @@ pub(super) const CA_CHANGE_ACTION_DEFAULTS: ActionDefinition = ActionDefinition 
     ..ACTION_DEFAULTS
 };
 
-static INSTALL_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
+pub(crate) static INSTALL_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
     words: "install cert-manager with a CA issuer",
     meaning: "the user installs cert-manager (in the simulator only) and creates an Issuer named \
         `company`. The cluster does not use the Issuer yet",

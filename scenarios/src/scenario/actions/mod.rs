@@ -91,19 +91,21 @@ const ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
 };
 
+/// All actions, under their titles in the reference.
+pub(super) static GROUPS: [(&str, &[&ActionDefinition]); 9] = [
+    ("Actions: create, edit and delete the cluster", cluster::ACTIONS),
+    ("Actions: clients", clients::ACTIONS),
+    ("Actions: backups, restores and quorum recovery", data::ACTIONS),
+    ("Actions: other objects and other clusters", external::ACTIONS),
+    ("Actions: maintenance", maintenance::ACTIONS),
+    ("Actions: changes by hand or by other tools", manual_changes::ACTIONS),
+    ("Actions: neighbours in another namespace", neighbours::ACTIONS),
+    ("Actions: migration with TLS or a password", secure_join::ACTIONS),
+    ("Actions: any field, annotation or manifest", generic::ACTIONS),
+];
+
 pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
-    let all = [
-        cluster::ACTIONS,
-        clients::ACTIONS,
-        data::ACTIONS,
-        external::ACTIONS,
-        maintenance::ACTIONS,
-        manual_changes::ACTIONS,
-        neighbours::ACTIONS,
-        secure_join::ACTIONS,
-        generic::ACTIONS,
-    ];
-    all.into_iter().flatten().copied()
+    GROUPS.iter().flat_map(|(_, actions)| *actions).copied()
 }
 
 #[derive(Clone, Debug)]

@@ -1,12 +1,14 @@
 //! The `expect` sentences. Each produces one [`Expectation`].
 
+use chaos::history::latency::RequestKind;
+
 use super::{
     ScenarioFileSection::{End, Step},
     Sentence, Statement, StatementBuilder, sole_duration,
 };
 use crate::scenario::{
     Expectation, Oracle,
-    slot::SlotValue::{self, Condition, Number, Span, Text, Truth, Yaml},
+    slot::SlotValue::{self, Condition, Number, Percentile, Span, Text, Truth, Yaml},
 };
 
 pub(super) static SENTENCES: &[Sentence] = &[
@@ -51,6 +53,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect <condition> is <truth> within <duration>",
         "the status condition CONDITION has the value TRUTH, which is `true` or `false`",
         parse_condition,
+    ),
+    with_args(
+        "expect <condition> is <truth> for <duration>",
+        "the status condition has this value now, and keeps it for the whole duration",
+        |values| {
+            let [Condition(kind), Truth(holds), Span(lasting)] = values else { return None };
+            Some(Expectation::ConditionStays { kind: *kind, holds: *holds, lasting: *lasting })
+        },
     ),
     with_args("expect <condition> within <duration>", "the status condition is True", |values| {
         let [Condition(kind), Span(within)] = values else { return None };
@@ -106,6 +116,19 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect no write stalled longer than <duration>",
         "in this step, the longest gap between acknowledged writes was at most DURATION",
         |values| sole_duration(values).map(|longest| Expectation::NoStall { longest }),
+    ),
+    Sentence::new(
+        "expect <percentile> write latency below|under <duration>",
+        &[Step, End],
+        "at this percentile, the writes of this step were faster than DURATION. After `finally`, \
+         all writes of the run count. A failed request counts as slower than any limit",
+        StatementBuilder::Expectation(|values| parse_latency(values, RequestKind::Write)),
+    ),
+    Sentence::new(
+        "expect <percentile> read latency below|under <duration>",
+        &[Step, End],
+        "the same for linearizable reads",
+        StatementBuilder::Expectation(|values| parse_latency(values, RequestKind::Read)),
     ),
     with_args(
         "expect at most <count> failed requests|request",
@@ -218,6 +241,11 @@ fn from_count(
 fn parse_condition(values: &[SlotValue]) -> Option<Expectation> {
     let [Condition(kind), Truth(holds), Span(within)] = values else { return None };
     Some(Expectation::Condition { kind: *kind, holds: *holds, within: *within })
+}
+
+fn parse_latency(values: &[SlotValue], kind: RequestKind) -> Option<Expectation> {
+    let [Percentile(percentile), Span(below)] = values else { return None };
+    Some(Expectation::Latency { percentile: *percentile, kind, below: *below })
 }
 
 fn from_text(

@@ -7,8 +7,9 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{ScenarioFileSection::Heading, Sentence, Statement, StatementBuilder, sole_duration};
 use crate::scenario::{
-    Cluster, EnvironmentSetting, Span, Traffic, VolumeRetention, environment, kubernetes_setup,
-    slot::SlotValue::{self, Number, Seed, Text, Version},
+    Cluster, EnvironmentSetting, ScenarioInvariant, Span, Traffic, VolumeRetention, environment,
+    kubernetes_setup,
+    slot::SlotValue::{self, Number, Seed, Text, Version, Yaml},
 };
 
 pub(super) static HEADER_SENTENCES: &[Sentence] = &[
@@ -21,6 +22,18 @@ pub(super) static HEADER_SENTENCES: &[Sentence] = &[
         "cluster <name> : size <size> , version <version> , volumes deleted with it",
         "declares the EtcdCluster under test. Deleting this cluster also deletes its volumes",
         |values| parse_cluster(values, VolumeRetention::Deleted),
+    ),
+    with_args(
+        "the spec has <yaml>",
+        "adds these fields to the spec of the cluster, as `--manifest` does. Placeholders are not \
+         filled in",
+        |values| if let [Yaml(spec)] = values { Some(Statement::Spec(spec.clone())) } else { None },
+    ),
+    with_args(
+        "invariant <title> : <expression>",
+        "the CEL expression over `cluster`, `pods` and `members` must be true at every observation \
+         after the cluster has first become healthy",
+        parse_invariant,
     ),
     with_args(
         "traffic : <rate> puts and <rate> reads per second over <keys> keys",
@@ -183,8 +196,15 @@ const fn with_args(
 fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<Statement> {
     let [Text(name), Number(size), Version(version)] = values else { return None };
     let (name, size, version) = (name.clone(), *size, *version);
-    let cluster = Cluster { name, size, version, volumes, tls: false, quota_follows: false };
+    let cluster =
+        Cluster { name, size, version, volumes, tls: false, quota_follows: false, spec: None };
     Some(Statement::Cluster(cluster))
+}
+
+fn parse_invariant(values: &[SlotValue]) -> Option<Statement> {
+    let [Text(title), Text(expression)] = values else { return None };
+    let (title, expression) = (title.clone(), expression.clone());
+    Some(Statement::Invariant(ScenarioInvariant { title, expression }))
 }
 
 fn number_setting(

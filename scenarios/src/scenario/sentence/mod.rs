@@ -14,10 +14,11 @@ use chaos::faults::Fault;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
-    Action, Cluster, EnvironmentSetting, Expectation, Span, Traffic, actions,
+    Action, Cluster, EnvironmentSetting, Expectation, ScenarioInvariant, Span, Traffic, actions,
     aliases::current_and_legacy_syntax_pairs, slot::SlotValue,
 };
 pub use crate::compat::scenario_sentence::*;
+use crate::inputs::YamlFlowMapping;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ScenarioFileSection {
@@ -32,6 +33,9 @@ pub enum ScenarioFileSection {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Statement {
     Cluster(Cluster),
+    /// The fields of the cluster's spec that the `cluster` line does not set.
+    Spec(YamlFlowMapping),
+    Invariant(ScenarioInvariant),
     Traffic(Traffic),
     Seed(u64),
     /// Runs the operator with the named deliberate bug, to test that the checks detect the bug.

@@ -11,7 +11,11 @@ use super::{
 };
 use crate::scenario::{
     Action, actions,
-    actions::{action_definitions, external::CREATE_UNMANAGED_OBJECT},
+    actions::{
+        action_definitions,
+        external::{CREATE_UNMANAGED_OBJECT, INSTALL_CERT_MANAGER_ISSUER},
+        generic::APPLY_MANIFEST,
+    },
     slot::SlotValue::{self, Fault, Number, Span, Text},
 };
 
@@ -75,9 +79,10 @@ fn sentence_for_user_action(
     definition: &'static actions::ActionDefinition,
     pattern: &'static str,
 ) -> Sentence {
-    // A user-owned object may exist before the cluster does, so the heading allows it too.
-    let places: &[ScenarioFileSection] =
-        if definition.words == CREATE_UNMANAGED_OBJECT.words { &[Heading, Step] } else { &[Step] };
+    // Objects may exist before the cluster does, so the heading allows these actions too.
+    let prepares = [&CREATE_UNMANAGED_OBJECT, &APPLY_MANIFEST, &INSTALL_CERT_MANAGER_ISSUER];
+    let is_preparation = prepares.iter().any(|it| it.words == definition.words);
+    let places: &[ScenarioFileSection] = if is_preparation { &[Heading, Step] } else { &[Step] };
     Sentence::new(pattern, places, definition.meaning, StatementBuilder::User(definition))
 }
 

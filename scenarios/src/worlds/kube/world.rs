@@ -264,7 +264,7 @@ impl World for KubeWorld {
 
     /// Partitions the fault's target pod, like a failed overlay network. Probes from the pod's own node still pass.
     async fn disturb(&self, fault: &ActiveFault, packets: NetworkFault) -> WorldResult {
-        if packets == NetworkFault::Late {
+        if !matches!(packets, NetworkFault::Lost { .. }) {
             return Err(unsupported_error(""));
         }
         self.commands.check_command_is_defined(HostFaultCommand::Cut)?;

@@ -3,6 +3,7 @@
 //! Invariants: a new machine never reuses the name or disks of an earlier machine.
 
 use jiff::Timestamp;
+use serde_json::Value;
 
 use super::{
     ControlPlane,
@@ -52,13 +53,32 @@ impl ControlPlane {
         self.notes.push(ControlPlaneTraceEntry { who: node.to_owned(), what });
     }
 
-    /// Adds a worker node to replace the node named by `removed`. The new node is in the same zone.
+    /// Adds a worker node to replace the node named by `removed`. The new node has the same zone, labels and taints.
     pub fn replace_node(&mut self, api: &mut ApiServer, now: Timestamp, removed: &str) {
-        let zone = self.machines.iter().find(|it| it.name == removed);
-        let zone = zone.and_then(|it| it.zone.clone());
-        let workers = self.machines.iter().filter(|it| !it.control_plane);
-        let machine = NodeMachine { zone, ..NodeMachine::new_worker(workers.count() + 1) };
+        let mut machine = self.next_worker();
+        while self.machines.iter().any(|it| it.name == machine.name) {
+            machine.name.push_str("-new");
+        }
+        if let Some(removed) = self.machines.iter().find(|it| it.name == removed) {
+            (machine.zone, machine.template) = (removed.zone.clone(), removed.template.clone());
+        }
+        if let Some(Value::Object(labels)) = machine.template.pointer_mut("/metadata/labels") {
+            labels.remove(topology::HOSTNAME_LABEL);
+        }
         self.add_machine(api, now, machine);
+    }
+
+    /// Adds a worker with the name, labels, `spec` and `status.allocatable` of the Node `node`. Does nothing if a
+    /// machine has had that name.
+    pub fn add_node(&mut self, api: &mut ApiServer, now: Timestamp, node: &Value) {
+        if self.machines.iter().all(|it| it.name != node.name()) {
+            let (name, template) = (node.name().to_owned(), node.clone());
+            self.add_machine(api, now, NodeMachine { name, template, ..self.next_worker() });
+        }
+    }
+
+    fn next_worker(&self) -> NodeMachine {
+        NodeMachine::new_worker(self.machines.iter().filter(|it| !it.control_plane).count() + 1)
     }
 
     pub(super) fn add_machine(

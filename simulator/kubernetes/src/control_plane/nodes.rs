@@ -49,6 +49,8 @@ pub(super) struct NodeMachine {
     pub(super) zone: Option<String>,
     /// Whether this is a control plane node, which is tainted `NoSchedule`.
     pub(super) control_plane: bool,
+    /// The Node that a user described. It supplies the labels, the taints and the allocatable resources.
+    pub(super) template: Value,
 }
 
 impl NodeMachine {
@@ -59,6 +61,7 @@ impl NodeMachine {
             ip: format!("172.18.0.{}", number + 1),
             zone: None,
             control_plane: false,
+            template: Value::Null,
         }
     }
 }
@@ -75,6 +78,7 @@ pub(super) fn initial_machines(worker_count: usize, topology: ClusterTopology) -
         ip: "172.18.0.254".to_owned(),
         zone: None,
         control_plane: true,
+        template: Value::Null,
     });
     workers.chain(control_plane).collect()
 }
@@ -107,6 +111,11 @@ pub(super) fn register_node(
     if let Ok(created) = &created {
         let mut ready = (**created).clone();
         ready["status"] = node_status(&machine.name, &machine.ip, now);
+        let allocatable = machine.template["status"]["allocatable"].as_object();
+        for (resource, amount) in allocatable.into_iter().flatten() {
+            ready["status"]["capacity"][resource] = amount.clone();
+            ready["status"]["allocatable"][resource] = amount.clone();
+        }
         ignore_already_exists(api.update(now, "kubelet", &NODES, "status", ready));
         ignore_already_exists(api.create(now, "kubelet", &LEASES, node_lease(&machine.name, now)));
     }
@@ -143,6 +152,12 @@ fn node_object(machine: &NodeMachine, workers: WorkerNodeOptions) -> Value {
     } else if workers.tainted {
         node["spec"]["taints"] =
             json!([{"key": "dedicated", "value": "etcd", "effect": "NoSchedule"}]);
+    }
+    for (key, value) in machine.template["metadata"]["labels"].as_object().into_iter().flatten() {
+        node["metadata"]["labels"][key] = value.clone();
+    }
+    if machine.template["spec"].is_object() {
+        node["spec"] = machine.template["spec"].clone();
     }
     node
 }

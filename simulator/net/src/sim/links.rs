@@ -44,6 +44,7 @@ pub(super) struct NetworkLinks {
     sent: u64,
     latest: BTreeMap<SourceAndDestination, Instant>,
     extra_latency: BTreeMap<SourceAndDestination, Duration>,
+    loss_percent: BTreeMap<SourceAndDestination, u32>,
     cut: BTreeMap<SourceAndDestination, Vec<(Instant, Packet)>>,
     retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
@@ -60,6 +61,7 @@ impl NetworkLinks {
             sent: 0,
             latest: BTreeMap::new(),
             extra_latency: BTreeMap::new(),
+            loss_percent: BTreeMap::new(),
             cut: BTreeMap::new(),
             retransmission: RetransmitTimers::default(),
             silent: BTreeSet::new(),
@@ -87,7 +89,11 @@ impl NetworkLinks {
         let arrival = now + self.sample_latency() + extra_latency;
         let latest = self.latest.entry(direction).or_insert(arrival);
         *latest = arrival.max(*latest);
-        let at = *latest;
+        let mut at = *latest;
+        if let Some(&percent) = self.loss_percent.get(&direction) {
+            let is_lost = || self.random.random_range(0..100) < percent;
+            at = self.retransmission.retransmit_while_lost(at, &packet, is_lost);
+        }
         self.schedule_arrival(at, packet);
     }
 
@@ -155,6 +161,15 @@ impl NetworkLinks {
         }
     }
 
+    /// Loses `percent` of the packets from `from` to `to`, at most 99. Zero ends the loss.
+    pub(super) fn set_packet_loss(&mut self, from: IpAddr, to: IpAddr, percent: u32) {
+        if percent == 0 {
+            self.loss_percent.remove(&(from, to));
+        } else {
+            self.loss_percent.insert((from, to), percent.min(99));
+        }
+    }
+
     /// Drops all packets to and from `ip` until [`NetworkLinks::mark_host_up`].
     pub(super) fn mark_host_down(&mut self, ip: IpAddr) {
         self.silent.insert(ip);
@@ -172,10 +187,11 @@ impl NetworkLinks {
             && !self.silent.contains(&to)
     }
 
-    /// Whether there is no partition, extra latency, lost node or pending retransmission.
+    /// Whether there is no partition, extra latency, packet loss, lost node or pending retransmission.
     pub(super) fn is_fault_free(&self) -> bool {
         self.cut.is_empty()
             && self.extra_latency.is_empty()
+            && self.loss_percent.is_empty()
             && self.lost.is_empty()
             && self.retransmission.is_empty()
     }
@@ -185,6 +201,7 @@ impl NetworkLinks {
         let concerns = |(from, to): &SourceAndDestination| *from == ip || *to == ip;
         self.cut.retain(|direction, _| !concerns(direction));
         self.extra_latency.retain(|direction, _| !concerns(direction));
+        self.loss_percent.retain(|direction, _| !concerns(direction));
         self.retransmission.remove_timers_for_host(ip);
         self.silent.insert(ip);
         self.lost.remove(&ip);

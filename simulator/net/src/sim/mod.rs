@@ -201,6 +201,14 @@ impl SimNet {
         self.shared.record_trace(format_args!("extra latency of link {link} set to {delay:?}"));
     }
 
+    /// Loses `percent` of the packets from `from` to `to`, which TCP then retransmits. Zero ends the loss.
+    pub fn set_packet_loss(&self, from: HostId, to: HostId, percent: u32) {
+        let (from_ip, to_ip) = (self.ip(from), self.ip(to));
+        self.shared.with_switch(|switch| switch.links.set_packet_loss(from_ip, to_ip, percent));
+        let link = self.describe_link(from, to);
+        self.shared.record_trace(format_args!("packet loss of link {link} set to {percent}%"));
+    }
+
     /// Sets the speed at which one etcd member sends a large database snapshot to another. The new speed also applies
     /// to transfers in progress. Other traffic has no bandwidth limit.
     pub fn set_bandwidth(&self, bytes_per_second: u64) {

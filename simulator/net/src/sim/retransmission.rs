@@ -1,4 +1,4 @@
-//! Models the delay until TCP retransmits the packets that a network partition blocked.
+//! Models the delay until TCP retransmits the packets that a network partition or a lossy link dropped.
 //!
 //! The wait between retransmissions doubles each time, up to two minutes (RFC 6298, section 5.5). After a partition
 //! heals, an existing connection stalls until its next retransmission. That can take as long as the partition lasted.
@@ -43,6 +43,26 @@ impl RetransmitTimers {
         let first = if segment.flags.syn { INITIAL_SYN_RTO } else { MIN_RTO };
         let end = source_and_destination(packet, segment);
         Some(*self.0.entry(end).or_insert_with(|| next_retransmit_time(blocked_at, first, now)))
+    }
+
+    /// Returns when `packet` arrives on a lossy link, if it would otherwise arrive at `due`. `is_lost` decides the
+    /// fate of each transmission. The packet's connection stalls until then.
+    pub(super) fn retransmit_while_lost(
+        &mut self,
+        due: Instant,
+        packet: &Packet,
+        mut is_lost: impl FnMut() -> bool,
+    ) -> Instant {
+        let Transport::Tcp(segment) = &packet.payload else { return due };
+        let (mut at, mut pause) = (due, if segment.flags.syn { INITIAL_SYN_RTO } else { MIN_RTO });
+        while pause < MAX_RTO && is_lost() {
+            at += pause;
+            pause *= 2;
+        }
+        if at > due {
+            self.0.insert(source_and_destination(packet, segment), at);
+        }
+        at
     }
 
     /// Returns the time until which `packet` must wait, because an earlier packet on its connection has yet to be

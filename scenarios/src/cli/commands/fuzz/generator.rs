@@ -1,6 +1,6 @@
 //! Turns seeds into scenarios, according to the generator and fault options of `scenarios fuzz`.
 
-use std::iter;
+use std::{iter, sync::Arc};
 
 use chaos::{faults::Fault, mutants::PlantedBug};
 use clap::ValueEnum;
@@ -13,7 +13,8 @@ use crate::{
         FuzzArgs, ScenarioGeneratorKind, WorldKind,
         commands::{CommandError, CommandResult, bad_input_error},
     },
-    fuzz::{generate, unscripted},
+    fuzz::{generate, given_cluster, unscripted, worker::FuzzWorkerTask},
+    manifest::Manifest,
     scenario::Scenario,
     worlds::{MissingAbilities, WorldAbilities},
 };
@@ -33,6 +34,7 @@ pub(super) struct SeededScenarioFactory {
     all_kinds: Vec<Fault>,
     pub(super) abilities: WorldAbilities,
     planted: Option<&'static PlantedBug>,
+    manifest: Option<Arc<Manifest>>,
 }
 
 impl SeededScenarioFactory {
@@ -55,8 +57,11 @@ impl SeededScenarioFactory {
                 options.world.name()
             )));
         }
+        let manifest = options.manifest.load(options.world)?;
+        all_kinds.retain(|fault| manifest.as_ref().is_none_or(|it| it.allows_fault(fault)));
         let kinds = all_kinds.iter().copied().filter(|it| it.definition().is_drawn).collect();
-        let factory = Self { kind, kinds, all_kinds, abilities, planted: options.planted };
+        let factory =
+            Self { kind, kinds, all_kinds, abilities, planted: options.planted, manifest };
         if !factory.draws(options.seed).take(MAX_DRAWS_OF_FIRST_SEED).any(|it| it.is_ok()) {
             let first = factory.fit_to_world(factory.draw(options.seed));
             first.map_err(|it| bad_input_error(format!("no generated scenario can run. {it}")))?;
@@ -86,6 +91,12 @@ impl SeededScenarioFactory {
         runnable.unwrap_or_else(|| unreachable!("the sequence of draws has no end"))
     }
 
+    /// Returns the task that runs `seed`. It carries the scenario if that needs the manifest, which workers do not read.
+    pub(super) fn task_for_seed(&self, seed: u64) -> FuzzWorkerTask {
+        let scenario = self.manifest.as_ref().map(|_| self.generate_scenario(seed).to_string());
+        FuzzWorkerTask { scenario, ..FuzzWorkerTask::from_seed(seed) }
+    }
+
     fn draws(&self, seed: u64) -> impl Iterator<Item = Result<Scenario, MissingAbilities>> {
         let seeds = iter::successors(Some(Seed(seed)), |it| Some(it.derive("redraw")));
         seeds.map(|it| self.fit_to_world(self.draw(it.0)))
@@ -99,9 +110,11 @@ impl SeededScenarioFactory {
             }
             kind => kind == ScenarioGeneratorKind::Unscripted,
         };
-        match is_unscripted {
-            true => unscripted::generate_unscripted_scenario(seed, &self.all_kinds),
-            false => generate::scenario(seed, &self.kinds),
+        let kinds = if is_unscripted { &self.all_kinds } else { &self.kinds };
+        match &self.manifest {
+            Some(manifest) => given_cluster::scenario(manifest, seed, kinds, is_unscripted),
+            None if is_unscripted => unscripted::generate_unscripted_scenario(seed, kinds),
+            None => generate::scenario(seed, kinds),
         }
     }
 }

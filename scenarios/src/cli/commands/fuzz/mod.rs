@@ -24,7 +24,6 @@ use self::{campaign::FuzzCampaign, generator::SeededScenarioFactory, reports::Ca
 use super::{CommandResult, bad_input_error};
 use crate::{
     cli::FuzzArgs,
-    fuzz::worker::FuzzWorkerTask,
     report::{Verdict, run::WorldKind},
     scenario::sentence::format_pattern_for_help,
     stop_signal,
@@ -75,7 +74,8 @@ pub(super) fn run_campaign(
     let mut campaign = FuzzCampaign::new(options, role)?;
     eprintln!("{}", crate::cli::output::campaign::campaign_name(options));
     let fixed = campaign.rerun_known_failures()?;
-    campaign.run(fixed, shard_seeds(options).map(FuzzWorkerTask::from_seed))?;
+    let generator = SeededScenarioFactory::new(options)?;
+    campaign.run(fixed, shard_seeds(options).map(|seed| generator.task_for_seed(seed)))?;
     campaign.shrink_failures()?;
     campaign.finish()
 }

@@ -29,6 +29,7 @@ use crate::{
         generator::UPGRADE_TARGET_VERSIONS,
         soak::{MixedSoakEpisodes, SoakEpisodeGenerator},
     },
+    manifest::Manifest,
     report::{
         RunParameters, Verdict, reproduce,
         run::{RunRequest, SoakConfig, WorldKind},
@@ -51,9 +52,12 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     let entered = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
     let world = into_prepared_world(entered)?;
     let abilities = world.abilities().map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let manifest = options.manifest.load(options.world)?;
+    kinds.retain(|fault| manifest.as_ref().is_none_or(|it| it.allows_fault(fault)));
+    let mut scenario = initial_scenario(options, manifest.as_deref());
     let version =
-        options.etcd_version.unwrap_or(abilities.nearest_etcd_version(DEFAULT_ETCD_VERSION));
-    let scenario = initial_scenario(options, version);
+        options.etcd_version.unwrap_or(abilities.nearest_etcd_version(scenario.cluster.version));
+    scenario.cluster.version = version;
     // An unscripted episode needs what an unscripted scenario needs.
     let unscripted = options.generator == Some(ScenarioGeneratorKind::Unscripted);
     let most_demanding = Scenario { unscripted, ..scenario.clone() };
@@ -183,7 +187,9 @@ fn soak_config(
         // Most real StorageClasses do not allow volume expansion.
         volumes_grow: options.world != WorldKind::Kube,
         // Filling the database would write gigabytes of real database files.
-        fills_up: options.world == WorldKind::Sim && !options.moments,
+        fills_up: options.world == WorldKind::Sim
+            && !options.moments
+            && options.manifest.manifest.is_empty(),
         goes_back: options.moments,
         upgrades,
     };
@@ -214,25 +220,33 @@ fn versions_to_upgrade_to(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion>
 
 /// Builds the scenario that creates the cluster and starts the clients at the beginning of a soak run, before the first
 /// episode (round of changes and faults).
-fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
+fn initial_scenario(options: &cli::SoakArgs, manifest: Option<&Manifest>) -> Scenario {
+    let planted = options.planted.map(|it| it.name.to_owned());
+    let story = vec!["The initial cluster of a soak run.".to_owned()];
+    let run_as = ScenarioOptions { planted, ..ScenarioOptions::default() };
+    let traffic = Traffic { puts: options.puts, reads: options.reads, keys: 8 };
+    if let Some(manifest) = manifest {
+        return Scenario { story, run_as, ..manifest.creation_scenario(traffic) };
+    }
     let mut create = episode::cluster_creation_step(3);
     let schedule = options.backups.map(|every| SCHEDULE_BACKUPS.with_duration(every));
     create.instructions.extend(schedule);
-    let planted = options.planted.map(|it| it.name.to_owned());
     Scenario {
-        story: vec!["The initial cluster of a soak run.".to_owned()],
-        run_as: ScenarioOptions { planted, ..ScenarioOptions::default() },
+        story,
+        run_as,
         cluster: Cluster {
             name: "demo".to_owned(),
             size: 3,
-            version,
+            version: DEFAULT_ETCD_VERSION,
             volumes: VolumeRetention::Deleted,
             tls: false,
             quota_follows: true,
+            spec: None,
         },
-        traffic: Some(Traffic { puts: options.puts, reads: options.reads, keys: 8 }),
+        traffic: Some(traffic),
         surroundings: KubernetesSetup::default(),
         unscripted: false,
+        invariants: Vec::new(),
         steps: vec![create],
         finally: vec![],
     }

@@ -304,6 +304,7 @@ impl<'a> SoakReporter<'a> {
             "verdict": verdict,
             "reason": reason,
             "said": outcome.said,
+            "latency": outcome.latency,
             "inactive_checks": outcome.inactive_checks,
             "episode": self.episode.episode_summary_lines(),
             "situations": outcome.situations,
@@ -311,6 +312,7 @@ impl<'a> SoakReporter<'a> {
             "reproduce": self.subject.reproduce,
         });
         let mut text: Vec<String> = reason.iter().map(|reason| format!("why: {reason}")).collect();
+        text.extend(outcome.latency.iter().map(ToString::to_string));
         text.extend(describe_environment_limits(&outcome.inactive_checks, &[]));
         if outcome.verdict != Verdict::Pass {
             let rule = outcome.violations.first().map(|it| it.describe_violated_invariant());

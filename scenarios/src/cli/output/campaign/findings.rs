@@ -123,13 +123,16 @@ pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> S
 
 /// Returns the coverage section of a fuzz report: how much of the operator's planner was exercised, and how many of the
 /// scheduled faults were injected.
-pub(in crate::cli::output) fn format_coverage_section(tally: &CampaignStats) -> Vec<String> {
+pub(in crate::cli::output) fn format_coverage_section(
+    tally: &CampaignStats,
+    lists_gaps: bool,
+) -> Vec<String> {
     let sections = tally.coverage.coverage_by_category().map(|section| {
         let (reached, total) = (section.reached.len(), section.total);
         let mut line = format!("{reached} of {total} {} reached", section.title);
         let exempt: Vec<&str> = section.exempt.into_keys().collect();
         for (label, names) in [("never reached", section.never_reached), ("exempt", exempt)] {
-            if !names.is_empty() {
+            if lists_gaps && !names.is_empty() {
                 line.push_str(&format!("; {label}: {}", names.join(", ")));
             }
         }

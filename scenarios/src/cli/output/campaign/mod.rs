@@ -59,7 +59,7 @@ pub fn campaign_name(options: &FuzzArgs) -> String {
     format!("fuzz seeds {seed} {last}, shard {shard}")
 }
 
-/// Renders the text report: findings first, verdict last.
+/// Renders the text report: statistics, then the findings, and the verdict last.
 #[must_use]
 pub fn render_text(campaign: &CampaignResult<'_>) -> String {
     let CampaignResult { tally, options, .. } = campaign;
@@ -80,12 +80,10 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
         let described = missing.iter().copied().map(describe_coverage_key);
         text.extend(described.map(|situation| format!("  not reached: {situation}\n")));
     }
-    text.extend(campaign.all_failure_entries().iter().map(format_failure));
-    let known = campaign.known.iter().map(findings::format_known_cause);
-    let notes = known
-        .chain(findings::format_coverage_section(tally))
-        .chain(campaign.campaign_level_errors());
-    text.extend(notes.map(|note| note + "\n"));
+    let lists_gaps = options.situations || options.require_coverage;
+    text.extend(
+        findings::format_coverage_section(tally, lists_gaps).into_iter().map(|it| it + "\n"),
+    );
     for (dead_end, runs) in &tally.dead_ends {
         text += &format!("{runs} of {} runs ended in a dead end: {dead_end}\n", tally.runs);
     }
@@ -107,6 +105,9 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
         format_short_duration(Duration::from_millis(tally.cpu_ms)),
         campaign.runs_per_core_minute(),
     );
+    text.extend(campaign.all_failure_entries().iter().map(format_failure));
+    let known = campaign.known.iter().map(findings::format_known_cause);
+    text.extend(known.chain(campaign.campaign_level_errors()).map(|note| note + "\n"));
     let paint = Colorizer::for_stdout();
     let verdict = match campaign.verdict {
         Verdict::Pass if campaign.stopped.is_some() => "STOPPED".to_owned(),
@@ -173,7 +174,7 @@ pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     // A campaign that is still running may yet reach the missing coverage.
     problems.retain(|_| campaign.verdict != Verdict::Pass);
     if !problems.is_empty() {
-        problems.extend(findings::format_coverage_section(campaign.tally));
+        problems.extend(findings::format_coverage_section(campaign.tally, true));
     }
     let missing = campaign.unreached_coverage_targets();
     if options.until_reached.is_some() && !missing.is_empty() {

@@ -28,6 +28,13 @@ const LANE_GAP: f64 = 16.0;
 
 const MAX_REASON_CHARS: usize = 150;
 
+const MARGIN_FILL: &str = "#7fb98d";
+const NO_QUORUM_FILL: &str = "#c0262d";
+const UNKNOWN_FILL: &str = "#c7ccd4";
+const HEALTHY_FILL: &str = "#d3ead9";
+const UNHEALTHY_FILL: &str = "#f5c6a8";
+const FAULT_FILL: &str = "#fcd9a5";
+
 pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> String {
     let end = report.took.max(Duration::from_secs(1));
     let log = &log.clipped_to_start_at(from);
@@ -51,14 +58,31 @@ pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> Str
 
 /// Renders the legend as HTML outside the SVG, so that it wraps in a narrow window.
 fn render_legend() -> String {
-    use PodRole::{Down, Leader, Leaderless, Learner, Silent, Voter};
-    let roles = [Leader, Voter, Learner, Leaderless, Silent, Down];
+    use PodRole::{Down, Leader, Leaderless, Learner, Missing, Silent, Voter};
+    let roles = [Leader, Voter, Learner, Leaderless, Silent, Down, Missing];
     let entry =
         |sign, (fill, label)| format!("<span><b style=\"color: {fill}\">{sign}</b> {label}</span>");
     let roles = roles.map(|role| entry('■', role_style(role))).concat();
     let writes =
         entry('●', ("#6d28d9", "write requests by the operator (larger dot: more requests)"));
-    format!("<p class=\"legend\">{roles}{writes}</p>\n")
+    let margin = [
+        (MARGIN_FILL, "voters that may still fail"),
+        (NO_QUORUM_FILL, "voters missing for quorum"),
+        (UNKNOWN_FILL, "no member answers"),
+    ];
+    let margin = margin.map(|it| entry('■', it)).concat();
+    let conditions = [(HEALTHY_FILL, "healthy"), (UNHEALTHY_FILL, "unhealthy, with its reason")];
+    let conditions = conditions.map(|it| entry('■', it)).concat();
+    let faults =
+        entry('■', (FAULT_FILL, "lasting fault")) + &entry('●', ("#d97706", "one-off fault"));
+    let groups = [
+        ("Members", roles),
+        ("Quorum margin", margin),
+        ("Conditions", conditions),
+        ("Events", faults + &writes),
+    ];
+    let groups = groups.map(|(title, entries)| format!("<span><b>{title}:</b></span>{entries}"));
+    format!("<p class=\"legend\">{}</p>\n", groups.join("<br>"))
 }
 
 struct ChartBuilder<'a> {
@@ -120,23 +144,31 @@ impl ChartBuilder<'_> {
             let (height, fill, hint) = match margin {
                 None => {
                     let hint = "quorum is unknown: no member returned a member list";
-                    (PIXELS_PER_VOTER, "#e5e7eb", hint.into())
+                    (PIXELS_PER_VOTER, UNKNOWN_FILL, hint.into())
                 }
                 Some(margin) if margin < 0 => {
                     let height = PIXELS_PER_VOTER * -margin as f64;
-                    (height, "#c0262d", format!("additional voters needed for quorum: {}", -margin))
+                    (
+                        height,
+                        NO_QUORUM_FILL,
+                        format!("additional voters needed for quorum: {}", -margin),
+                    )
                 }
                 Some(margin) => {
                     let height = (margin as f64 * PIXELS_PER_VOTER).max(2.0);
                     let hint =
                         format!("members that can still fail without losing quorum: {margin}");
-                    (height, "#7fb98d", hint)
+                    (height, MARGIN_FILL, hint)
                 }
             };
             let above = margin.is_some_and(|margin| margin >= 0);
             let y = if above { zero - height } else { zero };
             let height = height.min(2.0 * PIXELS_PER_VOTER);
             self.canvas.draw_rect((x, y), (width, height), fill, &hint);
+            if let Some(margin) = margin.filter(|_| width > 16.0) {
+                let y = if above { y - 2.0 } else { zero - 2.0 };
+                self.canvas.draw_text((x + 2.0, y), &margin.to_string(), "fill=\"#667\"");
+            }
         }
         self.draw_horizontal_line(zero);
         self.canvas.draw_lane_name(zero + 4.0, "quorum margin");
@@ -178,7 +210,7 @@ impl ChartBuilder<'_> {
             };
             for (from, to, condition) in self.time_spans_of_equal_value(condition) {
                 let Some(condition) = condition else { continue };
-                let fill = if condition.is_healthy() { "#d3ead9" } else { "#f5c6a8" };
+                let fill = if condition.is_healthy() { HEALTHY_FILL } else { UNHEALTHY_FILL };
                 let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
                 let Condition { reason, message, .. } = &condition;
                 let hint = format!("{reason}: {message}, {}", format_time_range(from, to));
@@ -214,7 +246,7 @@ impl ChartBuilder<'_> {
                 self.canvas.draw_dot((x, y + 7.0), 5.0, "#d97706", &hint);
             } else {
                 let size = (self.span_width(bar.from, to), 14.0);
-                self.canvas.draw_rect((x, y), size, "#fcd9a5", &hint);
+                self.canvas.draw_rect((x, y), size, FAULT_FILL, &hint);
             }
             let style = "fill=\"#92400e\"";
             self.canvas.draw_text((x + 7.0, y + 11.0), &label(bar), style);
@@ -359,6 +391,7 @@ fn role_style(role: PodRole) -> (&'static str, &'static str) {
         PodRole::Leaderless => ("#e3b341", "has no leader"),
         PodRole::Silent => ("#e08c8c", "running, not responding"),
         PodRole::Down => ("#d5d9df", "not running"),
+        PodRole::Missing => ("#6b7280", "has no pod"),
     }
 }
 

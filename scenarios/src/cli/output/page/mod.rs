@@ -3,8 +3,10 @@
 //! Invariants: the page needs no scripts or other files; all text is escaped.
 //!
 //! [`run_log`] collects the data during the run, `chart` lays it out, `canvas` writes the SVG, `events` lists the
-//! events, and `writes` names the planner rule behind each write. `soak` renders the report of a soak run.
+//! events, and `writes` names the planner rule behind each write. `soak` and `assessment` render the reports of those
+//! commands.
 
+pub(crate) mod assessment;
 mod canvas;
 mod chart;
 mod events;
@@ -47,7 +49,9 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
     if let Some(reason) = &report.reason {
         html += &format!("<p class=\"reason\">{}</p>\n", escape_markup(reason));
     }
-    for line in [report.failure_explanation(), report.environment_limits()].concat() {
+    for line in [report.failure_explanation(), report.client_figures(), report.environment_limits()]
+        .concat()
+    {
         html += &format!("<p class=\"said\">{}</p>\n", escape_markup(&line));
     }
     html += &format!("<p>reproduce: <code>{}</code></p>\n", escape_markup(&subject.reproduce));
@@ -211,7 +215,7 @@ mod tests {
                         ),
                     ],
                 },
-                destructive_calls: Vec::new(),
+                ..ClusterSnapshot::default()
             })));
         }
         use DiagramMarkerKind::{FaultBegins, User, Violation};

@@ -11,7 +11,11 @@ pub(super) fn writes_except_leases_and_events(
     snapshot: &ClusterSnapshot,
 ) -> impl Iterator<Item = (&str, u64)> {
     let writes = snapshot.writes.iter().map(|(call, count)| (call.as_str(), *count));
-    writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
+    let mut writes: Vec<_> = writes
+        .filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
+        .collect();
+    writes.sort_by_key(|(call, _)| snapshot.write_order.iter().position(|it| it == call));
+    writes.into_iter()
 }
 
 /// Returns text for the HTML report that names the planner rule which caused the operator's write request `call`.

@@ -152,7 +152,7 @@ pub(super) fn run_filters(
     if !can_attach_volumes(cluster, node, claims) {
         return Some(NodeFilterFailure::VolumeAffinity);
     }
-    if !can_provision_volumes(node, claims) {
+    if !can_provision_volumes(cluster, node, claims) {
         return Some(NodeFilterFailure::VolumeElsewhere);
     }
     if !scheduled.spread.iter().all(|it| it.allows(node)) {
@@ -180,11 +180,27 @@ fn can_attach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodVolu
 }
 
 /// Whether the pod's unbound PVCs can be provisioned for `node`. Each PVC's `selected-node` annotation must be absent
-/// or name this node.
-fn can_provision_volumes(node: &Value, claims: &PodVolumeClaims) -> bool {
+/// or name this node, and its StorageClass must allow the node's topology.
+fn can_provision_volumes(
+    cluster: &ControllerClient,
+    node: &Value,
+    claims: &PodVolumeClaims,
+) -> bool {
     claims.unbound.iter().all(|claim| {
+        let class = cluster.get(&STORAGE_CLASSES, "", claim.text("/spec/storageClassName"));
         claim.annotation(SELECTED_NODE_ANNOTATION).is_none_or(|selected| selected == node.name())
+            && class.is_none_or(|class| is_in_allowed_topology(&class, node))
     })
+}
+
+fn is_in_allowed_topology(class: &Value, node: &Value) -> bool {
+    let has_label = |it: &Value| {
+        let label = node.label(it.text("/key"));
+        it.items("/values").iter().any(|value| value.as_str() == label)
+    };
+    let terms = class.items("/allowedTopologies");
+    terms.is_empty()
+        || terms.iter().any(|it| it.items("/matchLabelExpressions").iter().all(has_label))
 }
 
 fn check_resources(

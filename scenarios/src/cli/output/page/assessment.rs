@@ -1,0 +1,62 @@
+//! Renders the HTML report of `scenarios assess`: the table, and the timeline of each row's worst run.
+
+use super::{PAGE_CSS, chart, escape_markup, events, render_page_start, run_log::RunLog};
+use crate::{
+    assess::Assessment,
+    cli::output::assessment::{HEADINGS, cells, details, title},
+    report::Report,
+};
+
+const TABLE_CSS: &str = "
+table.results { font: inherit; border-collapse: collapse; margin: 1em 0; }
+.results td, .results th { padding: .3em 1.4em .3em 0; border-bottom: 1px solid #dde; text-align: left; color: inherit; }
+.results td:not(:last-child) { white-space: nowrap; }
+.results span { padding: .1em .5em; border-radius: .3em; color: #fff; }
+.survives { background: #2c7a3f; }
+.outage { background: #a16207; }
+.manual-recovery { background: #c2410c; }
+.data-loss { background: #c0262d; }
+";
+
+/// Renders the part of a run that begins shortly before the failure.
+pub(crate) fn render_timeline(report: &Report, log: &RunLog) -> String {
+    let from = report.steps.get(1).map(|it| it.began).unwrap_or_default();
+    let chart =
+        chart::render_chart(report, log, from.saturating_sub(std::time::Duration::from_secs(5)));
+    let events = events::render_events_by_step(report);
+    format!("{chart}<details>\n<summary>Events</summary>\n{events}</details>\n")
+}
+
+pub(crate) fn render_html(assessment: &Assessment<'_>) -> String {
+    let name = format!("What EtcdCluster {} survives", assessment.manifest.cluster.name);
+    let mut html = render_page_start(&name, &[PAGE_CSS, TABLE_CSS].concat());
+    let (name, setting) = (escape_markup(&name), escape_markup(&title(assessment)));
+    let headings = HEADINGS.map(|it| format!("<th>{it}</th>")).concat();
+    html += &format!(
+        "<h1>{name}</h1>\n<p class=\"setting\">{setting}</p>\n<table class=\"results\">\n<tr>{headings}</tr>\n"
+    );
+    for row in &assessment.rows {
+        let [failure, outcome, rest @ ..] = cells(assessment, row).map(|it| escape_markup(&it));
+        html += &format!(
+            "<tr><td><a href=\"#{failure}\">{failure}</a></td><td><span class=\"{outcome}\">{outcome}</span></td>{}</tr>\n",
+            rest.map(|it| format!("<td>{it}</td>")).concat()
+        );
+    }
+    let paragraphs = |lines: Vec<String>| -> String {
+        lines.iter().map(|it| format!("<p class=\"said\">{}</p>\n", escape_markup(it))).collect()
+    };
+    html += &format!("</table>\n{}", paragraphs(assessment.manifest.notes.lines()));
+    for row in &assessment.rows {
+        let (failure, outcome) = (row.failure, row.worst.outcome);
+        let about = format!("{}. Seed {}.", failure.description(), row.report.subject.seed);
+        html += &format!(
+            "<h2 id=\"{failure}\">{failure}: {outcome}</h2>\n{}{}<details>\n<summary>Scenario</summary>\n<pre>{}</pre>\n</details>\n",
+            paragraphs(
+                [vec![about], details(assessment, row), row.report.client_figures()].concat()
+            ),
+            row.timeline,
+            escape_markup(&row.scenario.to_string()),
+        );
+    }
+    html + "</body>\n</html>\n"
+}

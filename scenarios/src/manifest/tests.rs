@@ -1,0 +1,116 @@
+use serde_json::json;
+
+use super::*;
+use crate::scenario::{library, parse};
+
+const CLUSTER: &str =
+    "apiVersion: etcd.etcd.io/v1alpha1\nkind: EtcdCluster\nmetadata: {name: demo}\n";
+
+fn load(text: &str) -> Result<Manifest, String> {
+    Manifest::from_objects(read::parse_objects(text)?, true).map_err(|it| it.to_string())
+}
+
+fn with_spec(spec: &str) -> Manifest {
+    load(&format!("{CLUSTER}spec: {spec}")).unwrap()
+}
+
+fn header(manifest: &Manifest) -> String {
+    manifest.creation_scenario(Traffic { puts: 1, reads: 1, keys: 1 }).to_string()
+}
+
+#[test]
+fn every_form_of_the_same_objects_gives_the_same_scenario() {
+    let object = json!({
+        "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+        "metadata": {"name": "demo", "namespace": "shop", "uid": "1", "resourceVersion": "7"},
+        "spec": {"size": 5, "tls": {}, "storage": {"size": "8Gi"}}, "status": {"phase": "Running"},
+    });
+    let owned = json!({
+        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
+        "metadata": {"name": "demo", "ownerReferences": [{"kind": "EtcdCluster"}]},
+    });
+    let yaml = format!("{CLUSTER}spec:\n  size: 5\n  tls: {{}}\n  storage: 8GiB\n");
+    let expected = header(&load(&yaml).unwrap());
+    assert!(expected.starts_with("cluster demo: size 5,"), "{expected}");
+    for text in [
+        format!("{object:#}"),
+        format!("{owned}\n{object}"),
+        json!([object]).to_string(),
+        json!({"apiVersion": "v1", "kind": "List", "items": [owned, object]}).to_string(),
+        format!("Pulled: x\n---\n# Source: a.yaml\n---\n# Source: b.yaml\n{yaml}---\n"),
+        format!("{CLUSTER}spec: {{size: 1}}\n---\n\u{feff}{yaml}"),
+    ] {
+        assert_eq!(load(&text).map(|it| header(&it)).as_ref(), Ok(&expected), "{text}");
+    }
+}
+
+#[test]
+fn a_mistake_gets_a_message_that_names_it() {
+    for (text, expected) in [
+        (format!("{CLUSTER}spec: {{sise: 3}}"), "did you mean size?"),
+        (format!("{CLUSTER}spec: {{version: 3.4.1}}"), "is not supported"),
+        (format!("{CLUSTER}spec:\nsize: 5"), "`size` is outside `spec`"),
+        (format!("{CLUSTER}spec:\n\u{a0}\u{a0}size: 5"), "line 5 has a no-break"),
+        (format!("{CLUSTER}spec:\n  version: \u{201c}3.6.17\u{201d}"), "line 5 has a curly quote"),
+        (CLUSTER.replace("v1alpha1", "v1"), "apiVersion: etcd.etcd.io/v1`"),
+        (format!("{CLUSTER}---\n{}", CLUSTER.replace("demo", "other")), "(demo, other)"),
+        ("kind: EtcdCluster".to_owned(), "document 1: it is not a Kubernetes object"),
+        (String::new(), "no Kubernetes object at all"),
+    ] {
+        let message = load(&text).map(|it| header(&it)).unwrap_err();
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[test]
+fn no_secret_value_and_no_address_reaches_the_scenario_or_a_message() {
+    let secret =
+        "apiVersion: v1\nkind: Secret\nmetadata: {name: keys}\nstringData: {key: hunter2}\n";
+    let spec = "{backup: {store: {s3: {bucket: b, endpoint: 'https://hunter2.example', credentialsSecretRef: keys}}}, \
+        podTemplate: {spec: {containers: [{name: proxy, image: a, env: [{name: A, value: hunter2}]}]}}}";
+    let manifest = load(&format!("{secret}---\n{CLUSTER}spec: {spec}")).unwrap();
+    let notes = manifest.notes.lines().join("\n");
+    assert!(!format!("{}{notes}", header(&manifest)).contains("hunter2"));
+    assert!(notes.contains("the Secret keys") && notes.contains("containers (proxy)"), "{notes}");
+    for broken in
+        ["{key: hunter2", "{key: *hunter2}", "{key: !!int hunter2}", "{key: \"hunter2\\q\"}"]
+    {
+        let message = load(&secret.replace("{key: hunter2}", broken)).map(drop).unwrap_err();
+        assert!(!message.contains("hunter2"), "{message}");
+    }
+}
+
+#[test]
+fn stand_in_nodes_have_the_labels_that_the_spec_requires() {
+    let manifest =
+        with_spec("{podTemplate: {nodeSelector: {topology.kubernetes.io/zone: west, pool: db}}}");
+    let labels = json!({"topology.kubernetes.io/zone": "west", "pool": "db"});
+    let found: Vec<&Value> =
+        manifest.nodes.all.iter().map(|it| &it["metadata"]["labels"]).collect();
+    assert_eq!(found, [&labels; 4]);
+    assert_eq!(with_spec("{size: 7}").nodes.all.len(), 9);
+}
+
+#[test]
+fn the_header_parses_back_with_the_users_text_unchanged() {
+    let manifest = with_spec("{commonMetadata: {annotations: {a: '${HOME} # \u{201c}}\"'}}}");
+    let parsed = parse(&header(&manifest)).unwrap();
+    assert_eq!(parsed.cluster, manifest.cluster);
+}
+
+#[test]
+fn a_scenario_gets_the_users_size_or_names_the_contradiction() {
+    let fit = |name: &str, spec: &str| with_spec(spec).fit(&library::find(name).unwrap());
+    let walk = fit("walk-1-3-5-3-1", "{size: 3}").unwrap().to_string();
+    assert!(walk.contains("create the cluster\n  expect 3 members"), "{walk}");
+    assert_eq!(walk.matches("scale to 3").count(), 1, "{walk}");
+    assert!(walk.contains("expect only volumes are left"), "{walk}");
+    for (name, spec, why) in [
+        ("power-cut", "{size: 5}", "`spec.size: 3`"),
+        ("goes-back-to-its-backup", "{}", "no `spec.backup.store`"),
+        ("tls-switched-on-and-off", "{tls: {}}", "`spec.tls`"),
+    ] {
+        let message = fit(name, spec).unwrap_err().to_string();
+        assert!(message.contains(why), "{name}: {message}");
+    }
+}

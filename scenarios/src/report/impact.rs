@@ -1,0 +1,42 @@
+//! What the faults of an unscripted run cost the clients and the user.
+
+use std::{fmt, time::Duration};
+
+use serde::Serialize;
+
+use super::serialize_millis;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct ClientImpact {
+    /// The longest time between two acknowledged writes, or after the last one.
+    #[serde(rename = "longest_write_outage_ms", serialize_with = "serialize_millis")]
+    pub longest_write_outage: Duration,
+    /// Whether fewer than a majority of the voters responded at some time after the cluster had started.
+    pub has_lost_quorum: bool,
+    /// The period in which the lost writes were acknowledged, accurate to one second.
+    #[serde(rename = "writes_lost_ms", serialize_with = "serialize_millis")]
+    pub writes_lost: Duration,
+    pub is_all_data_lost: bool,
+    pub is_serving_at_end: bool,
+    /// Whether a member still had etcd data when the run ended.
+    pub has_member_with_data: bool,
+    /// The state in which the run gave up on a recovery, if it did.
+    pub dead_end: Option<String>,
+    /// The commands that the user ran to recover the cluster.
+    pub manual_steps: Vec<String>,
+}
+
+impl fmt::Display for ClientImpact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lost = match self.is_all_data_lost {
+            true => "all".to_owned(),
+            false => format!("{:.0} s", self.writes_lost.as_secs_f64()),
+        };
+        let (outage, steps) = (self.longest_write_outage.as_secs_f64(), self.manual_steps.len());
+        write!(
+            f,
+            "impact: longest write outage {outage:.1} s; writes lost: {lost}; manual steps: {steps}"
+        )
+    }
+}

@@ -1,0 +1,142 @@
+//! Checks the scenario's own invariants, from the first time that each EtcdCluster is healthy until its deletion.
+//!
+//! An expression may fail to evaluate while the cluster changes, as when a new pod has no node yet. If it fails on a
+//! healthy cluster, or is never evaluated, the run is undecided.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chaos::{Observation, Violation, adapter::Expression, faults::node_zones};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use super::{RunFailure, ScenarioRun, StepResult};
+use crate::{report::Verdict, scenario::ScenarioInvariant};
+
+pub(super) struct OwnInvariants {
+    checks: Vec<Check>,
+    /// The UID of the EtcdCluster that was last seen healthy.
+    healthy_cluster: Option<String>,
+}
+
+struct Check {
+    invariant: ScenarioInvariant,
+    expression: Result<Expression, String>,
+    was_decided: bool,
+    is_violated: bool,
+    /// Why the expression failed to evaluate on a healthy cluster.
+    error: Option<String>,
+}
+
+impl OwnInvariants {
+    pub(super) fn new(invariants: &[ScenarioInvariant]) -> Self {
+        let check = |invariant: &ScenarioInvariant| Check {
+            invariant: invariant.clone(),
+            expression: invariant.expression.clone().try_into(),
+            was_decided: false,
+            is_violated: false,
+            error: None,
+        };
+        Self { checks: invariants.iter().map(check).collect(), healthy_cluster: None }
+    }
+
+    pub(super) fn fail_if_undecided(&self) -> StepResult {
+        let Some(check) = self.checks.iter().find(|it| it.error.is_some() || !it.was_decided)
+        else {
+            return Ok(());
+        };
+        let why = check.error.as_deref().unwrap_or("the cluster never became healthy");
+        let title = &check.invariant.title;
+        let reason = format!("the invariant \"{title}\" could not be evaluated: {why}");
+        Err(RunFailure::new(Verdict::Undecided, reason))
+    }
+}
+
+impl Check {
+    /// Returns whether the invariant is violated for the first time.
+    fn evaluate(&mut self, values: &[Value; 3], is_healthy: bool) -> bool {
+        let result = self.expression.as_ref().map_err(String::clone).and_then(|expression| {
+            let holds = expression.eval_bool_with_variables(&ScenarioInvariant::variables(values));
+            holds.ok_or_else(|| {
+                expression.evaluation_summary().last.and_then(Result::err).unwrap_or_default()
+            })
+        });
+        self.was_decided |= result.is_ok();
+        let is_new = result == Ok(false) && !std::mem::replace(&mut self.is_violated, true);
+        self.error = self.error.take().or(result.err().filter(|_| is_healthy));
+        is_new
+    }
+}
+
+impl ScenarioRun<'_> {
+    pub(super) async fn check_own_invariants(
+        &mut self,
+        observed: &Observation,
+    ) -> Result<Vec<Violation>, RunFailure> {
+        let own = &mut self.own_invariants;
+        let resource = observed.resource.as_ref().filter(|it| !it.deleting);
+        let Some(resource) = resource.filter(|_| !own.checks.is_empty()) else {
+            return Ok(Vec::new());
+        };
+        let is_healthy = resource.wanted > 0 && observed.check_converged(resource.wanted).is_ok();
+        if is_healthy {
+            own.healthy_cluster = Some(resource.uid.clone());
+        } else if own.healthy_cluster.as_ref() != Some(&resource.uid) {
+            return Ok(Vec::new());
+        }
+        let needs_zones = own.checks.iter().any(|it| it.invariant.expression.contains("zone"));
+        let values = self.with_api_retries(async |user, cluster| {
+            let object = user.read_cluster_json(&cluster.name).await?.unwrap_or_default();
+            let zones =
+                if needs_zones { node_zones(user.world.kube()).await? } else { BTreeMap::new() };
+            Ok([
+                json!(*object),
+                user.read_pods_json(observed).await?.into(),
+                members(observed, &zones),
+            ])
+        });
+        let values = values.await?;
+        let checks = self.own_invariants.checks.iter_mut();
+        let violated =
+            checks.filter_map(|it| it.evaluate(&values, is_healthy).then_some(&it.invariant));
+        let violation = |it: &ScenarioInvariant| Violation {
+            invariant: intern(&it.title),
+            at: observed.at,
+            evidence: format!("the invariant \"{}\" is false: {}", it.title, it.expression),
+        };
+        Ok(violated.map(violation).collect())
+    }
+}
+
+/// Returns the variable `members`: one entry for each member in the latest member list.
+fn members(observed: &Observation, zones: &BTreeMap<String, String>) -> Value {
+    let latest = observed.last_member_list.as_ref().map(|(_, list)| list);
+    let list = latest.or(observed.newest_applied_index_and_member_list().map(|(_, list)| list));
+    let members = list.iter().flat_map(|it| &it.members).map(|listed| {
+        let name = observed.member_name(listed.id);
+        let pod = observed.all_pods().find(|it| it.name == name);
+        let status = observed.member_statuses().find(|it| it.id == listed.id);
+        let node = pod.map_or("", |it| &it.node);
+        json!({
+            "name": name,
+            "id": format!("{:x}", listed.id),
+            "node": node,
+            "zone": zones.get(node).map_or("", String::as_str),
+            "learner": listed.learner,
+            "leader": status.is_some_and(|it| it.is_leader()),
+            "healthy": status.is_some_and(|it| it.leader != 0),
+            "revision": status.map_or(0, |it| it.revision),
+            "dbSize": status.map_or(0, |it| it.database),
+            "version": status.map_or("", |it| &it.version),
+        })
+    });
+    members.collect()
+}
+
+/// Returns `title` with the lifetime that [`Violation`] needs. Each distinct title is allocated once.
+fn intern(title: &str) -> &'static str {
+    static TITLES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    let mut titles = TITLES.lock();
+    let title = titles.get(title).copied().unwrap_or_else(|| title.to_owned().leak());
+    titles.insert(title);
+    title
+}
