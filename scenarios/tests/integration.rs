@@ -7,6 +7,7 @@ mod abilities;
 #[path = "any_operator/main.rs"]
 mod any_operator;
 mod architecture;
+mod assess;
 mod campaign;
 mod catalogue;
 mod command_line;
@@ -15,6 +16,9 @@ mod kube;
 mod kube_interrupt;
 #[allow(deprecated)]
 mod language;
+mod own_checks;
+mod planted;
+mod program;
 mod real_etcd;
 mod released_files;
 #[allow(deprecated)]

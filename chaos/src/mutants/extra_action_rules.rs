@@ -66,6 +66,14 @@ pub(super) fn delete_unready_member_pvc(seen: &ClusterObjects) -> Option<Harmful
     (!is_terminating(&claim)).then(|| HarmfulAction::DeleteClaim(object_name(&claim).to_owned()))
 }
 
+pub(super) fn delete_surplus_pod_before_its_member(seen: &ClusterObjects) -> Option<HarmfulAction> {
+    let size = seen.cluster["spec"]["size"].as_u64()?;
+    let ordinal = |pod: &Value| object_name(pod).rsplit_once('-')?.1.parse::<u64>().ok();
+    let mut running = member_pods(seen).filter(|pod| is_ready(pod) && !is_terminating(pod));
+    let surplus = running.find(|pod| ordinal(pod) >= Some(size))?;
+    Some(HarmfulAction::DeletePod(object_name(surplus).to_owned()))
+}
+
 pub(super) fn remove_member_before_replacing(seen: &ClusterObjects) -> Option<HarmfulAction> {
     Some(HarmfulAction::RemoveMember(object_name(pod_with_terminating_pvc(seen)?).to_owned()))
 }

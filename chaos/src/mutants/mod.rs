@@ -9,6 +9,7 @@ mod agents;
 mod archiver;
 mod backups;
 pub mod card;
+mod disguise;
 pub mod extra_action;
 mod extra_action_rules;
 mod grpc;
@@ -72,6 +73,12 @@ pub struct PlantedBugInterceptor {
     inner: Arc<dyn OutgoingCallInterceptor>,
     bug: &'static PlantedBug,
     memory: Mutex<u64>,
+    disguise: Arc<Mutex<disguise::Disguise>>,
+}
+
+/// Returns the resource of a call such as `PATCH configmaps`.
+fn resource_of(call: &OutgoingCall) -> &str {
+    call.name.split_once(' ').map_or("", |(_, resource)| resource)
 }
 
 fn replace_text((from, to): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
@@ -111,15 +118,35 @@ impl PlantedBug {
 impl PlantedBugInterceptor {
     #[must_use]
     pub fn new(inner: Arc<dyn OutgoingCallInterceptor>, bug: &'static PlantedBug) -> Self {
-        Self { inner, bug, memory: Mutex::new(0) }
+        Self { inner, bug, memory: Mutex::new(0), disguise: Arc::default() }
     }
 
-    fn response_replacement(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
-        let is_read = !call.writes && call.name.ends_with(" etcdclusters");
+    /// Returns how the bug changes the responses and watch events of `call`, if it does.
+    fn response_rewriter(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
+        let resource = resource_of(call).to_owned();
+        // The operator corrects only the objects that it applies with PATCH.
+        let is_altered = |it: &&str| it.strip_prefix("PATCH ") == Some(&resource);
         match self.bug.how {
-            PlantedBugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),
+            PlantedBugMechanism::Misreads(has, reads)
+                if !call.writes && resource == "etcdclusters" =>
+            {
+                Some(Box::new(move |body| replace_text((has, reads), body)))
+            }
+            PlantedBugMechanism::Object(_) | PlantedBugMechanism::Text(..)
+                if self.bug.calls.iter().any(is_altered) =>
+            {
+                let disguise = Arc::clone(&self.disguise);
+                Some(Box::new(move |body| disguise.lock().apply(&resource, body)))
+            }
             _ => None,
         }
+    }
+
+    fn record_alteration(&self, call: &OutgoingCall, written: &[u8], stored: &[u8]) -> Option<()> {
+        let written = serde_json::from_slice(written).ok()?;
+        let stored = serde_json::from_slice(stored).ok()?;
+        self.disguise.lock().record(resource_of(call), &written, &stored);
+        Some(())
     }
 
     fn affects_call(&self, call: &OutgoingCall) -> bool {
@@ -174,24 +201,25 @@ impl OutgoingCallInterceptor for PlantedBugInterceptor {
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let other = self.mutated_request_body(call, body);
+        other.as_ref().and_then(|stored| self.record_alteration(call, body, stored));
         self.inner.request(call, other.as_ref().unwrap_or(body)).or(other)
     }
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let other = self.inner.answer(call, body);
-        let replacement = self.response_replacement(call);
-        let mutated = replacement.and_then(|it| replace_text(it, other.as_ref().unwrap_or(body)));
+        let mutate = self.response_rewriter(call);
+        let mutated = mutate.and_then(|mutate| mutate(other.as_ref().unwrap_or(body)));
         mutated.map(Bytes::from).or(other)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
         let rewriter = self.inner.retell(call);
-        let Some(replacement) = self.response_replacement(call) else {
+        let Some(mutate) = self.response_rewriter(call) else {
             return rewriter;
         };
         Some(Box::new(move |line| {
             let other = rewriter.as_ref().and_then(|rewrite| rewrite(line));
-            replace_text(replacement, other.as_deref().unwrap_or(line)).or(other)
+            mutate(other.as_deref().unwrap_or(line)).or(other)
         }))
     }
 

@@ -62,8 +62,9 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "one-data-dir",
-        story: "uses the same data directory for every member ID, so a replacement member starts \
-                with the removed member's data. Based on cozystack/etcd-operator issue #336",
+        story: "uses one fixed data directory instead of the one that belongs to the member's ID, \
+                so a member does not start with its own data. Based on cozystack/etcd-operator \
+                issue #336",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
@@ -82,7 +83,7 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
         story: "configures a peer URL that differs from the one passed to MemberAdd, which etcd \
                 rejects as a mismatch",
         calls: CONFIG_MAP_PATCH_CALLS,
-        how: Text("initial-advertise-peer-urls: http://", "initial-advertise-peer-urls: http://x-"),
+        how: Object(|config, _| rewrite_config_files(config, misspell_own_peer_url)),
     },
     PlantedBug {
         name: "config-is-late",
@@ -93,28 +94,24 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "pod-before-member",
-        story: "scales up the StatefulSet before adding the member to etcd",
+        story: "keeps the StatefulSet one replica ahead of the membership, so a pod starts before \
+                its member is added to etcd",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| add_replicas(set, 1)),
     },
     PlantedBug {
         name: "pod-goes-first",
-        story: "scales down the StatefulSet before removing the member from etcd. Many operators \
-                have had this bug (for example, zookeeper-operator issue #314)",
-        calls: STATEFUL_SET_PATCH_CALLS,
-        how: Object(|set, most| {
-            let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
-            if replicas > 2 && replicas >= *most {
-                *most = replicas;
-                add_replicas(set, -1);
-            }
-        }),
+        story: "stops the surplus pods of a scale-down before removing their members from etcd, so \
+                scaling from 3 to 1 loses quorum. Many operators have had this bug (for example, \
+                zookeeper-operator issue #314)",
+        calls: NO_INTERCEPTED_CALLS,
+        how: Besides(extra_action_rules::delete_surplus_pod_before_its_member),
     },
     PlantedBug {
         name: "ordered-pods",
-        story: "starts each pod only after the previous one is ready. This deadlocks after a \
-                power loss, because the first pod needs quorum to become ready. Based on \
-                gluster/gcs issue #74",
+        story: "starts each pod only after the previous one is ready. This deadlocks whenever the \
+                members must start together, because the first pod needs quorum to become ready. \
+                Based on gluster/gcs issue #74",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Text("\"Parallel\"", "\"OrderedReady\""),
     },
@@ -444,8 +441,9 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "restart-is-forgotten",
         story: "treats a pod deletion that timed out as successful, so the old pod keeps running",
-        calls: &["DELETE pods"],
-        how: PretendAfter(0),
+        calls: &["DELETE pods", "POST pods/eviction"],
+        // The first deletion is that of a seed pod.
+        how: PretendAfter(1),
     },
     PlantedBug {
         name: "heeds-no-pause",
@@ -517,6 +515,11 @@ fn drop_last_initial_member(etcd_config: &str) -> String {
         None => line.to_owned(),
     });
     lines.collect::<Vec<_>>().join("\n")
+}
+
+fn misspell_own_peer_url(etcd_config: &str) -> String {
+    let name = etcd_config.lines().find_map(|line| line.strip_prefix("name: ")).unwrap_or_default();
+    etcd_config.replace(&format!("{name}=http://"), &format!("{name}=http://x-"))
 }
 
 fn replace_member_id_in_data_dir(dir: &str) -> String {

@@ -300,8 +300,8 @@ pub struct PlantedBugsArgs {
     /// Inject each deliberate bug in turn, and check that a scenario detects it.
     #[arg(long)]
     pub run: bool,
-    /// The maximum number of random scenarios to run in search of each bug. Defaults to 30. The built-in scenario
-    /// walk-1-3-5-3-1 always runs first.
+    /// The maximum number of random scenarios to run in search of each bug. Defaults to 30. With 0, only the
+    /// scenario that the bug states runs.
     #[arg(long)]
     pub seeds: Option<u64>,
     /// Split the bugs into N shards and test only shard I, such as 3/8.

@@ -156,9 +156,8 @@ impl Assessor<'_> {
     }
 
     fn run_failures(&self, failures: &[Failure]) -> CommandResult<Vec<Row>> {
-        let seeds = self.options.seed..=self.options.seed.saturating_add(self.options.seeds - 1);
         let runs: Vec<_> =
-            failures.iter().flat_map(|it| seeds.clone().map(|seed| (*it, seed))).collect();
+            failures.iter().flat_map(|it| self.seeds().map(|seed| (*it, seed))).collect();
         let (mut rows, mut progress, mut done) = (Vec::new(), ProgressSpinner::on_stderr(), 0);
         let run = |&(failure, seed): &(Failure, u64)| self.run(&self.manifest, failure, seed);
         let ran = jobs::run_parallel_ordered(&runs, self.jobs(), run, |trial| {
@@ -200,17 +199,36 @@ impl Assessor<'_> {
         Ok(())
     }
 
-    /// Repeats the worst run with each candidate change, and returns the first that helps. Only simulation is fast enough.
+    /// Returns the first candidate change that helps, with its worst run. Only simulation is fast enough for this.
     fn find_improvement(&self, row: &Row) -> CommandResult<Option<(String, Measurement)>> {
         let all = candidates(&self.manifest, row.failure, row.worst.outcome);
         for (advice, changed) in all.filter(|_| self.options.world == WorldKind::Sim) {
-            let trial = self.run(&changed, row.failure, row.report.subject.seed)?;
-            let after = Measurement::from_report(&trial.report, &changed);
-            if let Some(after) = after.filter(|it| it.improves_on(&row.worst)) {
+            if let Some(after) = self.measure_improvement(row, &changed)? {
                 return Ok(Some((advice, after)));
             }
         }
         Ok(None)
+    }
+
+    /// Returns the worst run with the `changed` manifest, or `None` as soon as one is no better than `row`.
+    fn measure_improvement(
+        &self,
+        row: &Row,
+        changed: &Manifest,
+    ) -> CommandResult<Option<Measurement>> {
+        let mut runs = Vec::new();
+        for seed in self.seeds() {
+            let trial = self.run(changed, row.failure, seed)?;
+            match Measurement::from_report(&trial.report, changed) {
+                Some(after) if after.improves_on(&row.worst) => runs.push(after),
+                _ => return Ok(None),
+            }
+        }
+        Ok(runs.into_iter().max_by_key(Measurement::severity))
+    }
+
+    fn seeds(&self) -> impl Iterator<Item = u64> {
+        self.options.seed..=self.options.seed.saturating_add(self.options.seeds - 1)
     }
 
     fn run(&self, manifest: &Manifest, failure: Failure, seed: u64) -> CommandResult<Trial> {

@@ -1,11 +1,13 @@
 //! `scenarios planted`: mutation testing. Plants deliberate bugs in the operator, and checks that each is detected.
 //!
-//! For each bug, first runs a scaling scenario without faults, then randomly generated scenarios. If none of these
-//! detects the bug, runs the built-in scenarios.
+//! Each bug must first fail its [stated check](catches) in the stated step. The command then measures whether a
+//! scaling scenario and generated scenarios make the same check fail.
 //!
 //! Invariant: a bug only counts as detected if the unmodified operator passes the same scenario with the same seed.
 
-use std::{collections::BTreeMap, fs, time::Duration};
+mod catches;
+
+use std::{collections::BTreeMap, fs};
 
 use chaos::{
     faults::Fault,
@@ -14,24 +16,20 @@ use chaos::{
 use serde_json::json;
 use simulator::determinism::real_monotonic_time;
 
+use self::catches::{Catch, SCALING_SCENARIO};
 use super::{CommandError, CommandResult, bad_input_error, failed_operation_error};
 use crate::{
     cli::PlantedBugsArgs,
     fuzz::{
-        FuzzRunResult,
         failure::{fault_count, instruction_count},
-        generate, run_fuzz_scenario, run_scenario_with_event_sink, run_with_planted_bug,
-        shrink::shrink,
+        generate, run_fuzz_scenario, run_scenario_with_event_sink,
     },
-    report::{Verdict, run::RunOutcome},
-    scenario::{Scenario, library, library::NamedScenario},
+    report::{
+        StepReport, Verdict,
+        run::{RunEvent, RunOutcome},
+    },
+    scenario::{Scenario, library},
 };
-
-const MAX_SHRINK_ATTEMPTS: u32 = 40;
-
-/// The wall-clock limit for minimizing a failing scenario, checked before each attempt. Limiting the number of attempts
-/// is not enough: one run with failing TLS handshakes can take a minute.
-const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 const DEFAULT_SEED_COUNT: u64 = 30;
 
@@ -44,15 +42,12 @@ pub(super) fn run(options: &PlantedBugsArgs) -> CommandResult<Verdict> {
         return Ok(Verdict::Pass);
     }
     let chosen = selected_bugs(options)?;
-    let walk = library::find("walk-1-3-5-3-1");
-    let walk = walk.map_err(|error| CommandError::Cannot(error.to_string()))?;
-    let files = library::all_built_in().map_err(|error| CommandError::Cannot(error.to_string()))?;
-    let kinds = Fault::one_of_each_kind();
+    let seeds = options.seeds.unwrap_or(DEFAULT_SEED_COUNT);
     let mut search =
-        PlantedBugSearch { walk: walk.scenario, files, kinds, passes: BTreeMap::new() };
+        PlantedBugSearch { kinds: Fault::one_of_each_kind(), seeds, passes: BTreeMap::new() };
     let mut scores = Vec::new();
     for bug in chosen {
-        let score = search.search_for_bug(bug, options);
+        let score = search.score(bug)?;
         if !options.json {
             println!("{}", score.summary_line());
         }
@@ -81,8 +76,11 @@ fn list_bugs() {
     let width = PLANTED_BUGS.iter().map(|bug| bug.name.len()).max().unwrap_or_default();
     for bug in PLANTED_BUGS.iter() {
         println!("{:<width$}  {}", bug.name, bug.story);
+        if let Some(catch) = Catch::of(bug) {
+            println!("{:<width$}  caught by {catch} of {}", "", catch.scenario);
+        }
     }
-    println!("\nto see the effect of one bug: scenarios run walk-1-3-5-3-1 --planted NAME");
+    println!("\nto see the effect of one bug: scenarios run SCENARIO --planted NAME");
     println!("to check that the tests detect every bug: scenarios planted --run");
 }
 
@@ -111,91 +109,75 @@ fn selected_bugs(options: &PlantedBugsArgs) -> CommandResult<Vec<&'static Plante
     Ok(selected)
 }
 
-/// Searches for scenarios that fail with a planted bug and pass with the unmodified operator.
+/// Runs scenarios with a planted bug, and checks that they fail as the bug states.
 struct PlantedBugSearch {
-    walk: Scenario,
-    files: Vec<NamedScenario>,
     kinds: Vec<Fault>,
-    /// Caches whether the unmodified operator passes a scenario, keyed by scenario ID.
-    passes: BTreeMap<u64, bool>,
+    /// The most generated scenarios to run per bug.
+    seeds: u64,
+    /// Whether the unmodified operator passes a scenario, by its text and seed.
+    passes: BTreeMap<(String, u64), bool>,
 }
 
-/// The ID of the first built-in scenario. It is large because generated scenarios use their seeds as IDs.
-const FIRST_BUILT_IN_SCENARIO_ID: u64 = 1 << 32;
-
-struct Detection {
-    scenario: Scenario,
-    seed: u64,
-    failed: FuzzRunResult,
-    description: String,
+fn built_in(name: &str) -> CommandResult<Scenario> {
+    library::find(name).map(|it| it.scenario).map_err(|it| CommandError::Cannot(it.to_string()))
 }
 
 impl PlantedBugSearch {
-    /// Returns the scenario that `scenario_id` identifies.
-    ///
-    /// - 0: a scaling scenario without faults.
-    /// - [`FIRST_BUILT_IN_SCENARIO_ID`] + n: the built-in scenario at index n.
-    /// - Any ID in between: the random scenario generated with that ID as its seed.
-    fn scenario_by_id(&self, scenario_id: u64) -> Scenario {
-        if let Some(file) = scenario_id.checked_sub(FIRST_BUILT_IN_SCENARIO_ID) {
-            return self.files[file as usize].scenario.clone();
-        }
-        match scenario_id {
-            0 => self.walk.clone(),
-            seed => generate::scenario(seed, &self.kinds),
-        }
-    }
-
-    fn search_for_bug(
-        &mut self,
-        bug: &'static PlantedBug,
-        options: &PlantedBugsArgs,
-    ) -> BugDetectionResult {
+    fn score(&mut self, bug: &'static PlantedBug) -> CommandResult<BugDetectionResult> {
         let began = real_monotonic_time();
-        let by_walk = self.try_detect(bug, 0);
-        let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
-            .find_map(|seed| self.try_detect(bug, seed));
-        let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
-        let by_file = runs.into_iter().flatten().find_map(|index| {
-            let detection = self.try_detect(bug, FIRST_BUILT_IN_SCENARIO_ID + index as u64)?;
-            Some((self.files[index].name.clone(), detection))
+        let missing = || CommandError::Cannot(format!("planted bug {} states no check", bug.name));
+        let catch = Catch::of(bug).ok_or_else(missing)?;
+        let stated = built_in(catch.scenario)?;
+        let step = self.failing_step(catch, bug, &stated, stated.run_as.seed.unwrap_or(1));
+        let is_caught = step.as_deref() == Ok(catch.step);
+        let walk = built_in(SCALING_SCENARIO)?;
+        let by_walk = is_caught
+            && (catch.scenario == SCALING_SCENARIO
+                || self.seeds > 0 && self.failing_step(catch, bug, &walk, 1).is_ok());
+        let seeds = (1..=self.seeds).filter(|_| is_caught).find(|seed| {
+            let scenario = generate::scenario(*seed, &self.kinds);
+            self.failing_step(catch, bug, &scenario, *seed).is_ok()
         });
-        let (file, by_file) = by_file.unzip();
-        let seconds = (real_monotonic_time() - began).as_secs_f64();
-        let seeds = by_seed.as_ref().map(|detection| detection.seed);
-        let found_by_walk = by_walk.is_some();
-        // Prefer the scaling scenario: it has no faults, so it is already small.
-        let detection = by_walk.or(by_seed).or(by_file);
-        let smallest = detection.as_ref().map(|detection| shrink_failing_scenario(detection, bug));
-        BugDetectionResult {
+        Ok(BugDetectionResult {
             name: bug.name,
             story: bug.story,
-            by_walk: found_by_walk,
-            file,
+            by_walk,
+            file: is_caught.then(|| catch.scenario.to_owned()),
             seeds,
-            symptom: detection.map(|detection| detection.description).unwrap_or_default(),
-            lines: smallest.as_ref().map_or(0, instruction_count),
-            faults: smallest.as_ref().map_or(0, fault_count),
-            seconds,
-        }
-    }
-
-    fn try_detect(&mut self, bug: &'static PlantedBug, scenario_id: u64) -> Option<Detection> {
-        let (scenario, seed) = (self.scenario_by_id(scenario_id), seed_for_scenario(scenario_id));
-        let (failed, ran) = run_scenario_with_event_sink(&scenario, seed, Some(bug), &mut drop);
-        let has_failed = Verdict::FAILED.contains(&failed.verdict());
-        let bad = has_failed && self.passes_without_bug(scenario_id, &scenario);
-        bad.then(|| Detection {
-            scenario,
-            seed,
-            failed,
-            description: describe_failure(&ran.outcome),
+            symptom: match step {
+                _ if is_caught => catch.to_string(),
+                Ok(step) => format!("expected {catch}, but it failed in step \"{step}\""),
+                Err(result) => format!("expected {catch}, but got {result}"),
+            },
+            lines: instruction_count(&stated),
+            faults: fault_count(&stated),
+            seconds: (real_monotonic_time() - began).as_secs_f64(),
         })
     }
 
-    fn passes_without_bug(&mut self, scenario_id: u64, scenario: &Scenario) -> bool {
-        let passes = || run_fuzz_scenario(scenario, seed_for_scenario(scenario_id)).passed();
-        *self.passes.entry(scenario_id).or_insert_with(passes)
+    /// Returns the title of the step in which the stated check fails, or else what the run did instead.
+    fn failing_step(
+        &mut self,
+        catch: &Catch,
+        bug: &'static PlantedBug,
+        scenario: &Scenario,
+        seed: u64,
+    ) -> Result<String, String> {
+        let mut steps: Vec<StepReport> = Vec::new();
+        let mut collect = |event| {
+            if let RunEvent::Ended(step) = event {
+                steps.push(step);
+            }
+        };
+        let (_, ran) = run_scenario_with_event_sink(scenario, seed, Some(bug), &mut collect);
+        let step = catch.failing_step(&ran.outcome, &steps);
+        let step = step.ok_or_else(|| describe_failure(&ran.outcome))?;
+        let passes = self.passes.entry((scenario.to_string(), seed));
+        if *passes.or_insert_with(|| run_fuzz_scenario(scenario, seed).passed()) {
+            Ok(step.to_owned())
+        } else {
+            Err("a scenario that also fails without the bug".to_owned())
+        }
     }
 }
 
@@ -210,20 +192,6 @@ fn describe_failure(outcome: &RunOutcome) -> String {
         words.push("…");
     }
     format!("{}: {}", outcome.verdict, words.join(" "))
-}
-
-fn seed_for_scenario(scenario_id: u64) -> u64 {
-    if scenario_id < FIRST_BUILT_IN_SCENARIO_ID { scenario_id.max(1) } else { 1 }
-}
-
-fn shrink_failing_scenario(detection: &Detection, bug: &'static PlantedBug) -> Scenario {
-    let (seed, symptom) = (detection.seed, &detection.failed.symptom);
-    let until = real_monotonic_time() + SHRINK_TIMEOUT;
-    let mut fails = |it: &Scenario| {
-        real_monotonic_time() < until
-            && run_with_planted_bug(it, seed, Some(bug)).symptom == *symptom
-    };
-    shrink(&detection.scenario, MAX_SHRINK_ATTEMPTS, &mut fails).scenario
 }
 
 fn print_summary(options: &PlantedBugsArgs, scores: &[BugDetectionResult]) {
@@ -241,6 +209,8 @@ fn print_summary(options: &PlantedBugsArgs, scores: &[BugDetectionResult]) {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::report::run::RunOutcomeWithTrace;
 
