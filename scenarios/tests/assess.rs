@@ -73,6 +73,15 @@ fn backups_limit_the_writes_that_a_total_loss_takes() {
 }
 
 #[test]
+fn a_drain_that_a_disruption_budget_blocks_needs_a_person() {
+    let budget = "{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: b}, \
+                  spec: {maxUnavailable: 0, selector: {}}}";
+    let spec = format!("  size: 3\n---\n{budget}\n");
+    let rows = assert_outcomes(&spec, &[("node-drain", "manual-recovery")]);
+    assert_eq!(rows[0]["improvement"]["outcome"], "survives");
+}
+
+#[test]
 fn an_unmet_requirement_fails_and_its_saved_scenario_runs() {
     let folder = manifest("  size: 1\n");
     let args = "assess m.yaml --seeds 1 --only pod-loss --require pod-loss";
@@ -86,7 +95,8 @@ fn an_unmet_requirement_fails_and_its_saved_scenario_runs() {
 #[test]
 fn reports_name_stand_ins_and_omit_secrets_and_addresses() {
     let secret = "{apiVersion: v1, kind: Secret, metadata: {name: s3}, stringData: {k: hunter2}}";
-    let limits = "  resources: {limits: {memory: 8Mi}}\n";
+    let limits =
+        "  resources: {limits: {memory: 8Mi}}\n  commonMetadata: {annotations: {a: hunter2}}\n";
     let folder = manifest(&format!("  size: 1\n{limits}{DAILY_BACKUP}---\n{secret}\n"));
     let output = folder.run("assess m.yaml --seeds 1 --only slow-disk --html r.html --save .");
     output.expect(0, &["stand-in: a simulated S3 bucket", "not modelled: spec.resources.limits"]);

@@ -36,6 +36,11 @@ fn latency_follows_the_amount_of_a_fault() {
 }
 
 #[test]
+fn requests_before_the_cluster_serves_do_not_count() {
+    run("", "wait 5s\nfinally\nexpect p100 write latency below 500ms").expect(0, &[]);
+}
+
+#[test]
 fn a_condition_must_hold_for_the_whole_time() {
     run("", "expect available is true for 30s").expect(0, &[]);
     run("", "in 5s: partition all members for 1m\nexpect available is true for 40s").expect(2, &[]);
@@ -48,6 +53,10 @@ fn an_own_invariant_passes_fails_or_is_undecided() {
     run(header, "kill the leader\nwait 5s").expect(1, &["all are healthy"]);
     run("invariant \"typo\": cluster.status.redyReplicas == 3", "wait 5s").expect(5, &["typo"]);
     run("invariant \"typo\": pod.all(p, true)", "wait 5s").expect(64, &["pod"]);
+    let header = "invariant \"led\": members.filter(m, m.leader)[0].healthy";
+    run(header, "partition all members for 1m\nwait 40s").expect(5, &["led"]);
+    let loops = format!("{}true{}", "pods.all(p, ".repeat(5), ")".repeat(5));
+    run(&format!("invariant \"deep\": {loops}"), "wait 5s").expect(64, &["may nest at most"]);
 }
 
 #[test]

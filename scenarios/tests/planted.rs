@@ -21,3 +21,9 @@ fn the_second_half_is_caught_as_stated() {
 fn pod_goes_first_does_not_break_a_scale_up() {
     Folder::with(&[]).run("run three-grow-to-five --planted pod-goes-first").expect(0, &["PASS"]);
 }
+
+#[test]
+fn a_liveness_report_says_why_the_stuck_member_exits() {
+    let output = Folder::with(&[]).run("run walk-1-3-5-3-1 --planted wrong-peer-url");
+    output.expect(2, &["member: demo-1 last exited with code 1", "error validating peerURLs"]);
+}

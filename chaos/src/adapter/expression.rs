@@ -14,8 +14,15 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The maximum length of a CEL expression, in bytes. The parser is recursive, so this also limits its stack depth.
+/// The maximum length of a CEL expression, in bytes.
 const MAX_EXPRESSION_LENGTH: usize = 500;
+
+/// The parser is recursive, so deeper brackets could overflow its stack.
+const MAX_BRACKET_DEPTH: usize = 24;
+
+/// Each nested loop multiplies the work, and the interpreter has no cost limit.
+const MAX_LOOP_DEPTH: usize = 4;
+const LOOP_MACROS: [&str; 6] = ["all", "exists", "exists_one", "existsOne", "map", "filter"];
 
 static CEL_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());
 
@@ -43,9 +50,29 @@ impl TryFrom<String> for Expression {
         if text.len() > MAX_EXPRESSION_LENGTH {
             return Err(format!("an expression may be at most {MAX_EXPRESSION_LENGTH} bytes long"));
         }
+        check_nesting(&text)?;
         let program = Program::compile(&text).map_err(|why| format!("invalid CEL: {why}"))?;
         Ok(Self { program, summary: Mutex::default() })
     }
+}
+
+fn check_nesting(text: &str) -> Result<(), String> {
+    let mut is_loop = Vec::new();
+    for (at, bracket) in text.match_indices(['(', '[', '{', ')', ']', '}']) {
+        if "([{".contains(bracket) {
+            is_loop.push(LOOP_MACROS.iter().any(|it| text[..at].trim_end().ends_with(it)));
+        } else {
+            is_loop.pop();
+        }
+        let loops = is_loop.iter().filter(|it| **it).count();
+        if is_loop.len() > MAX_BRACKET_DEPTH || loops > MAX_LOOP_DEPTH {
+            return Err(format!(
+                "an expression may nest at most {MAX_BRACKET_DEPTH} brackets, and {MAX_LOOP_DEPTH} \
+                 macros such as `all`"
+            ));
+        }
+    }
+    Ok(())
 }
 
 impl Expression {

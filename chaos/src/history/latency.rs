@@ -1,6 +1,7 @@
 //! The latency percentiles of the clients' requests.
 //!
 //! Invariants: a failed request counts as slower than every answered one. Memory does not grow with the request count.
+//! A client sends nothing while it waits, so a slow request also counts for each request that was due meanwhile.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -40,18 +41,33 @@ pub struct ClientLatencies {
 }
 
 impl ClientLatencies {
-    /// Adds the requests of `history` that ended at or after `from`.
+    /// Adds the requests of `history` that ended at or after `from`. Leaves out those that began before the first
+    /// answer, because the clients start before the cluster does.
     pub fn add_requests(&mut self, history: &History, from: Duration) {
-        for put in history.puts.iter().filter(|it| it.ended >= from) {
-            self.writes.record(put.acknowledged.map(|_| put.ended.saturating_sub(put.began)));
-        }
-        for read in history.reads.iter().filter(|it| it.ended >= from) {
-            self.reads.record(Some(read.ended.saturating_sub(read.began)));
-        }
-        for (kind, _) in history.unrecorded_failures.iter().filter(|(_, at)| *at >= from) {
-            match kind {
-                RequestKind::Write => self.writes.record(None),
-                RequestKind::Read => self.reads.record(None),
+        let first_put = history.acknowledged_puts().next().map(|(put, _)| put.ended);
+        let first_answer = first_put.into_iter().chain(history.reads.first().map(|it| it.ended));
+        let started = first_answer.min().unwrap_or_default();
+        let puts = history.puts.iter().map(|it| {
+            (
+                RequestKind::Write,
+                it.ended,
+                it.ended.saturating_sub(it.began),
+                it.acknowledged.is_some(),
+            )
+        });
+        let reads = history.reads.iter();
+        let reads =
+            reads.map(|it| (RequestKind::Read, it.ended, it.ended.saturating_sub(it.began), true));
+        let failures =
+            history.unrecorded_failures.iter().map(|&(kind, at, took)| (kind, at, took, false));
+        for (kind, ended, took, is_answered) in puts.chain(reads).chain(failures) {
+            let (latencies, interval) = match kind {
+                RequestKind::Write => (&mut self.writes, history.request_intervals[0]),
+                RequestKind::Read => (&mut self.reads, history.request_intervals[1]),
+            };
+            if ended >= from && ended.saturating_sub(took) >= started {
+                let due = took.as_micros().checked_div(interval.as_micros()).unwrap_or(1).max(1);
+                latencies.record(is_answered.then_some(took), u64::try_from(due).unwrap_or(1));
             }
         }
     }
@@ -66,11 +82,11 @@ impl ClientLatencies {
 }
 
 impl Latencies {
-    fn record(&mut self, latency: Option<Duration>) {
-        let Some(latency) = latency else { return self.failed += 1 };
+    fn record(&mut self, latency: Option<Duration>, count: u64) {
+        let Some(latency) = latency else { return self.failed += count };
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
         let unit = 10_u64.pow(micros.max(1).ilog10().saturating_sub(2));
-        *self.answered.entry(micros / unit * unit).or_default() += 1;
+        *self.answered.entry(micros / unit * unit).or_default() += count;
     }
 
     #[must_use]
@@ -166,17 +182,31 @@ mod tests {
 
     #[test]
     fn a_percentile_is_the_nearest_rank_and_failures_rank_last() {
-        let mut puts: Vec<_> = (1..=98).map(|ms| recorded_put("a", "", (0, ms), Some(1))).collect();
-        puts.push(recorded_put("a", "", (0, 1), None));
+        let mut puts =
+            vec![recorded_put("a", "", (0, 1), None), recorded_put("a", "", (1, 2), Some(1))];
+        puts.extend((1..=98).map(|ms| recorded_put("a", "", (2, 2 + ms), Some(1))));
+        puts.push(recorded_put("a", "", (2, 3), None));
         let mut history = history_of(puts, Vec::new());
-        history.unrecorded_failures.push((RequestKind::Write, Duration::from_millis(1)));
+        let failure = (RequestKind::Write, Duration::from_millis(3), Duration::ZERO);
+        history.unrecorded_failures.push(failure);
         let mut latencies = ClientLatencies::default();
         latencies.add_requests(&history, Duration::ZERO);
         let expected = "latency: writes p50 50 ms, p90 90 ms, p99 failed; reads none sent";
         assert_eq!(latencies.to_string(), expected);
         let mut late = ClientLatencies::default();
-        late.add_requests(&history, Duration::from_millis(98));
+        late.add_requests(&history, Duration::from_millis(100));
         assert_eq!(late.writes.to_string(), "p50 98 ms, p90 98 ms, p99 98 ms");
+    }
+
+    #[test]
+    fn a_slow_request_counts_for_those_that_it_held_up() {
+        let fast = (0..10).map(|it| recorded_put("a", "", (it * 10, it * 10 + 1), Some(1)));
+        let slow = recorded_put("a", "", (100, 300), Some(1));
+        let mut history = history_of(fast.chain([slow]).collect(), Vec::new());
+        history.request_intervals[0] = Duration::from_millis(10);
+        let mut latencies = ClientLatencies::default();
+        latencies.add_requests(&history, Duration::ZERO);
+        assert_eq!(latencies.writes.to_string(), "p50 200 ms, p90 200 ms, p99 200 ms");
     }
 
     #[test]

@@ -67,8 +67,11 @@ pub struct History {
     /// The time of each failed read or connection attempt. Does not include failures of the clients that write to
     /// shared keys (keys with several writers).
     pub read_and_connect_failures: Vec<Duration>,
-    /// The failures that `puts` and `reads` lack, with their times: failed reads, and connection attempts.
-    pub unrecorded_failures: Vec<(latency::RequestKind, Duration)>,
+    /// The failures that `puts` and `reads` lack, which are failed reads and connection attempts. Each has its time, and
+    /// how long it kept the client from sending.
+    pub unrecorded_failures: Vec<(latency::RequestKind, Duration, Duration)>,
+    /// The time between two writes of one client, and between two reads.
+    pub request_intervals: [Duration; 2],
     /// The highest revision that clients saw before this history began (for example, before a restore), or 0.
     pub after: i64,
     /// The time at which the clients started.
@@ -116,9 +119,10 @@ impl History {
         &mut self,
         kind: latency::RequestKind,
         at: Duration,
+        lost_time: Duration,
     ) {
         self.read_and_connect_failures.push(at);
-        self.unrecorded_failures.push((kind, at));
+        self.unrecorded_failures.push((kind, at, lost_time));
     }
 
     /// Returns the acknowledged puts to single-writer keys, each with its revision. Puts to keys with several writers

@@ -95,10 +95,11 @@ impl Traffic {
                 drop(alive);
             }));
         };
-        let history =
-            Arc::new(Mutex::new(History { began: clock.elapsed(), ..History::default() }));
-        let factor = Arc::new(AtomicU32::new(1));
         let clients = CLIENTS_PER_OPERATION_TYPE.min(rates.keys.max(1));
+        let request_intervals = [rates.puts, rates.reads]
+            .map(|rate| operation_interval(rate, rates.per, clients, 0).unwrap_or_default());
+        let history = History { began: clock.elapsed(), request_intervals, ..History::default() };
+        let (history, factor) = (Arc::new(Mutex::new(history)), Arc::new(AtomicU32::new(1)));
         let roles = [(RequestKind::Write, rates.puts), (RequestKind::Read, rates.reads)];
         for index in 0..clients {
             for (role, rate) in roles {
@@ -232,7 +233,9 @@ impl TrafficClient {
                     RequestKind::Read => self.get(&mut connection, turn).await,
                 }
             } else {
-                self.history.lock().record_read_or_connect_failure(self.role, self.clock.elapsed());
+                let now = self.clock.elapsed();
+                let lost_time = next.elapsed() + RETRY_DELAY;
+                self.history.lock().record_read_or_connect_failure(self.role, now, lost_time);
                 next = Instant::now() + RETRY_DELAY;
             }
             // After a stall, resume the normal pace without a burst to catch up.
@@ -274,7 +277,7 @@ impl TrafficClient {
         let header = answer.as_ref().ok().and_then(|response| response.header());
         let (Ok(response), Some(header)) = (&answer, header) else {
             history.failed_reads += 1;
-            history.record_read_or_connect_failure(self.role, ended);
+            history.record_read_or_connect_failure(self.role, ended, ended - began);
             return;
         };
         let found = response.kvs().first().map(|pair| (value_as_string(pair), pair.mod_revision()));

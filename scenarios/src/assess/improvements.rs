@@ -22,6 +22,7 @@ pub(crate) fn candidates(
         (Outcome::DataLoss, _) => vec![vec![use_three_members], vec![backups]],
         (_, Failure::QuorumLoss | Failure::TotalLoss) => Vec::new(),
         _ => vec![
+            vec![remove_disruption_budgets],
             vec![use_three_members],
             vec![use_three_zones],
             vec![use_three_members, use_three_zones],
@@ -33,6 +34,13 @@ pub(crate) fn candidates(
         let advice: Option<Vec<String>> = changes.iter().map(|change| change(&mut input)).collect();
         Some((advice?.join(", and "), input.resolve(Notes::default()).ok()?))
     })
+}
+
+fn remove_disruption_budgets(input: &mut ManifestInput) -> Option<String> {
+    let count = input.objects.len();
+    input.objects.retain(|it| it["kind"] != "PodDisruptionBudget");
+    let advice = "remove your PodDisruptionBudget, because the operator creates one";
+    (input.objects.len() < count).then(|| advice.to_owned())
 }
 
 fn use_three_members(input: &mut ManifestInput) -> Option<String> {
@@ -78,7 +86,8 @@ fn use_three_zones(input: &mut ManifestInput) -> Option<String> {
     if input.objects.len() < count {
         steps.push("have two or more nodes in each of three zones".to_owned());
     }
-    (!steps.is_empty()).then(|| steps.join(", and "))
+    (!steps.is_empty())
+        .then(|| steps.join(", and ") + ". In a running cluster, also move the members")
 }
 
 fn add_backups(input: &mut ManifestInput) -> Option<String> {

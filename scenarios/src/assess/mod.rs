@@ -56,10 +56,19 @@ pub(crate) struct Measurement {
 
 impl Measurement {
     /// Returns `None` if the run says nothing about the failure: the cluster did not start, or a check failed.
-    pub(crate) fn from_report(report: &Report, manifest: &Manifest) -> Option<Self> {
+    pub(crate) fn from_report(
+        report: &Report,
+        manifest: &Manifest,
+        failure: Failure,
+    ) -> Option<Self> {
         let has_started = report.steps.len() > 1;
         let is_decided = matches!(report.verdict, Verdict::Pass | Verdict::Liveness);
-        let impact = report.impact.clone().filter(|_| has_started && is_decided)?;
+        let mut impact = report.impact.clone().filter(|_| has_started && is_decided)?;
+        if failure == Failure::NodeDrain && !impact.has_deleted_pod {
+            let step =
+                "power off the node without a drain, because Kubernetes refused every eviction";
+            impact.manual_steps.push(step.to_owned());
+        }
         let unrecovered = impact.dead_end.clone().or(report.reason.clone());
         let outage = impact.longest_write_outage;
         let outcome = if !impact.writes_lost.is_zero() || !impact.has_member_with_data {
@@ -76,9 +85,9 @@ impl Measurement {
         Some(Self { outcome, impact, unrecovered })
     }
 
-    /// Returns `None` if no client could check, because the cluster never served again.
+    /// Returns `None` if all writes are lost, or if no client could check because the cluster never served again.
     pub(crate) fn writes_lost(&self) -> Option<Duration> {
-        let is_known = self.impact.is_all_data_lost || !self.has_lasting_outage();
+        let is_known = !self.impact.is_all_data_lost && !self.has_lasting_outage();
         is_known.then_some(self.impact.writes_lost)
     }
 

@@ -169,6 +169,9 @@ fn parse_report_path(text: &str) -> Result<PathBuf, &'static str> {
              path directly after the option, and the scenario files after that",
         );
     }
+    if path.extension().is_some_and(|it| it == "yaml" || it == "yml") {
+        return Err("this is the name of a manifest, which the report would overwrite");
+    }
     Ok(path)
 }
 

@@ -21,10 +21,13 @@ const WRITE_LEDGER_KEY: &str = "scenarios/ledger";
 pub(crate) const LOST_WRITE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
-    pub(crate) fn start_lost_write_detector(&self) -> Arc<Mutex<ClientWriteLedger>> {
+    /// Starts a client that writes `rate` times a second, but at least once and at most four times.
+    pub(crate) fn start_lost_write_detector(&self, rate: u32) -> Arc<Mutex<ClientWriteLedger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());
-        self.world.spawn(Box::pin(detect_lost_writes(Arc::downgrade(&ledger), endpoint, clock)));
+        let interval = LOST_WRITE_CHECK_INTERVAL / rate.clamp(1, 4);
+        let detect = detect_lost_writes(Arc::downgrade(&ledger), endpoint, clock, interval);
+        self.world.spawn(Box::pin(detect));
         ledger
     }
 
@@ -48,6 +51,7 @@ async fn detect_lost_writes(
     ledger: Weak<Mutex<ClientWriteLedger>>,
     endpoint: Arc<dyn Connector>,
     clock: Clock,
+    interval: Duration,
 ) {
     let mut connection = Connection::new(0);
     while let Some(ledger) = ledger.upgrade() {
@@ -68,7 +72,7 @@ async fn detect_lost_writes(
                 Err(_) => {}
             }
         }
-        tokio::time::sleep(LOST_WRITE_CHECK_INTERVAL).await;
+        tokio::time::sleep(interval).await;
     }
 }
 

@@ -108,7 +108,9 @@ impl Manifest {
             refuse_if(is_join, || "it migrates from another cluster".to_owned())?;
             let grows = action.matches_definition(&SCALE) && action.number_arg() > given.size;
             refuse_if(grows && (self.nodes.are_required || differs("podTemplate")), || {
-                format!("`{action}` assumes that members may run on any node")
+                format!(
+                    "`{action}` needs room for more members, which the manifest's nodes or `spec.podTemplate` may not leave"
+                )
             })?;
         }
         let creations =

@@ -1,9 +1,9 @@
 //! Turns a user's Kubernetes manifests into the header of a scenario, for `--manifest` and `scenarios assess`.
 //!
-//! Invariants: the header has no address and no Secret value from the input. Whatever it replaces or leaves out is in
+//! Invariants: the header has no endpoint, annotation or Secret value from the input. Whatever it replaces or leaves out is in
 //! the [`Notes`]. A scenario with this header needs no other file.
 //!
-//! Reading order: [`read`], this file, [`spec`], [`objects`], [`nodes`], [`volumes`], and [`fit`], which adapts existing
+//! Reading order: [`read`], this file, [`spec`], [`unmodelled`], [`objects`], [`nodes`], [`volumes`], and [`fit`], which adapts existing
 //! scenarios.
 
 mod fit;
@@ -14,6 +14,7 @@ mod read;
 mod spec;
 #[cfg(test)]
 mod tests;
+mod unmodelled;
 mod volumes;
 
 use std::path::PathBuf;
@@ -25,7 +26,11 @@ use chaos::{
 use serde_json::Value;
 use simulator::kubernetes::{control_plane::VolumeTopology, object::Meta};
 
-pub(crate) use self::{nodes::is_zone_key, notes::Notes, spec::stand_in_bucket};
+pub(crate) use self::{
+    nodes::is_zone_key,
+    notes::{Notes, printable},
+    spec::stand_in_bucket,
+};
 use crate::{
     inputs::YamlFlowMapping,
     scenario::{
@@ -38,6 +43,7 @@ use crate::{
     },
 };
 
+const MAX_APPLIED_OBJECTS: usize = 200;
 const CREATION_TIMEOUT_MS: u64 = 10 * 60_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +60,11 @@ pub(crate) enum ManifestError {
         max = nodes::MAX_NODES
     )]
     TooManyNodes(usize),
+    #[error(
+        "the manifests have {0} StorageClasses and other objects to apply, and the limit is \
+         {MAX_APPLIED_OBJECTS}. Pass only those that affect the EtcdCluster"
+    )]
+    TooManyObjects(usize),
     #[error("the manifests have no EtcdCluster with `apiVersion: {}`{hint}", spec::API_VERSION)]
     NoCluster { hint: String },
     #[error("the manifests have several EtcdClusters ({0}). Pass one at a time")]
@@ -146,8 +157,13 @@ impl ManifestInput {
     pub(crate) fn resolve(self, mut notes: Notes) -> Result<Manifest, ManifestError> {
         let mut spec = self.spec.clone();
         let mut objects = objects::applicable_objects(&self, &mut notes);
+        let count =
+            objects.len() + self.objects.iter().filter(|it| it["kind"] == "StorageClass").count();
+        if count > MAX_APPLIED_OBJECTS {
+            return Err(ManifestError::TooManyObjects(count));
+        }
         objects.extend(spec::replace_references(&mut spec, &self, &mut notes));
-        spec::remove_unmodelled_settings(&mut spec, self.is_simulated, &mut notes);
+        unmodelled::remove_unmodelled_settings(&mut spec, self.is_simulated, &mut notes);
         let (volumes, nodes) = if self.is_simulated {
             let volumes = volumes::Volumes::new(&spec, &self.objects, &objects, &mut notes);
             let nodes = nodes::Nodes::new(&spec, &self.objects, volumes.zones.clone(), &mut notes)?;

@@ -44,6 +44,12 @@ impl Nodes {
         if given.len() > MAX_NODES {
             return Err(ManifestError::TooManyNodes(given.len()));
         }
+        let is_ready = |it: &Value| it["type"] != "Ready" || it["status"] == "True";
+        let down = given.iter().filter(|it| !it.items("/status/conditions").iter().all(is_ready));
+        if let Some(names) = Some(list_names(down.map(|it| it.name()))).filter(|it| !it.is_empty())
+        {
+            notes.add_not_modelled(format!("Node {names} is not Ready, but the run assumes it is"));
+        }
         if !given.is_empty() {
             let all: Vec<Value> = given.into_iter().map(|it| given_node(it, spec)).collect();
             notes.add_environment(format!("{}, from the input", describe(&all)));

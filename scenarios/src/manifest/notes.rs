@@ -50,6 +50,6 @@ pub(super) fn list_names<'a>(names: impl IntoIterator<Item = &'a str>) -> String
 }
 
 /// Keeps a name from the input from controlling the terminal.
-pub(super) fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.replace(char::is_control, "?")
 }

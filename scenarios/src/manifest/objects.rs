@@ -11,8 +11,13 @@ use super::{
     spec::{API_VERSION, backup_claim_name},
 };
 
-/// The kinds that can change what happens to the members.
-const APPLIED_KINDS: [&str; 4] = ["EtcdUser", "LimitRange", "PodDisruptionBudget", "ResourceQuota"];
+/// The kinds that can change what happens to the members, each with its API version.
+const APPLIED_KINDS: [(&str, &str); 4] = [
+    ("EtcdUser", API_VERSION),
+    ("LimitRange", "v1"),
+    ("PodDisruptionBudget", "policy/v1"),
+    ("ResourceQuota", "v1"),
+];
 
 /// The kinds that would change the result, but that no run applies. Each has the reason.
 const UNMODELLED_KINDS: [(&str, &str); 5] = [
@@ -34,7 +39,7 @@ pub(super) fn split_off_cluster(
         let is_cluster = it["kind"] == "EtcdCluster";
         let is_ours = it.label("app.kubernetes.io/managed-by") == Some("etcd-operator");
         let mut owners = it.items("/metadata/ownerReferences").iter();
-        let is_owned = owners.any(|owner| !is_cluster || owner["apiVersion"] == API_VERSION);
+        let is_owned = owners.any(|owner| owner["apiVersion"] == API_VERSION);
         is_environment || !is_owned && (is_cluster || !is_ours)
     });
     // As with `kubectl apply`, a later object replaces an earlier one.
@@ -43,7 +48,10 @@ pub(super) fn split_off_cluster(
     let is_cluster = |it: &Value| it["kind"] == "EtcdCluster" && it["apiVersion"] == API_VERSION;
     let (mut clusters, others): (Vec<Value>, Vec<Value>) = all.into_values().partition(is_cluster);
     if clusters.len() > 1 {
-        return Err(ManifestError::SeveralClusters(list_names(clusters.iter().map(Meta::name))));
+        let name = |it: &Value| format!("{}/{}", it.namespace(), it.name());
+        let names: Vec<String> = clusters.iter().map(name).collect();
+        let names = list_names(names.iter().map(|it| it.trim_start_matches('/')));
+        return Err(ManifestError::SeveralClusters(names));
     }
     let cluster =
         clusters.pop().ok_or_else(|| ManifestError::NoCluster { hint: describe_found(&others) })?;
@@ -92,8 +100,8 @@ pub(super) fn applicable_objects(input: &ManifestInput, notes: &mut Notes) -> Ve
         let is_for_cluster = [cluster, &cluster["name"]].contains(&&json!(input.name));
         let is_backup_claim =
             kind == "PersistentVolumeClaim" && backup_claim_name(&input.spec) == Some(name);
-        if APPLIED_KINDS.contains(&kind) && (kind != "EtcdUser" || is_for_cluster) && is_name(name)
-        {
+        let is_applied = APPLIED_KINDS.contains(&(kind, object.text("/apiVersion")));
+        if is_applied && (kind != "EtcdUser" || is_for_cluster) && is_name(name) {
             let mut copy = json!({"apiVersion": object["apiVersion"], "kind": kind, "metadata": {"name": name}});
             copy["spec"] = object["spec"].clone();
             applied.push(copy);

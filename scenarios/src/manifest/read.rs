@@ -17,6 +17,8 @@ use super::ManifestError;
 /// The limit for all files together. `kubectl get nodes -o yaml` prints about 15 KiB for each node.
 pub(super) const MAX_INPUT_BYTES: usize = 8 << 20;
 
+const MAX_TYPE_NAME_BYTES: usize = 400;
+
 pub(super) fn read_objects(files: &[PathBuf]) -> Result<Vec<Value>, ManifestError> {
     let (mut objects, mut left) = (Vec::new(), MAX_INPUT_BYTES);
     for path in files {
@@ -55,7 +57,14 @@ pub(super) fn parse_objects(text: &str) -> Result<Vec<Value>, String> {
 fn check_punctuation(text: &str) -> Result<(), String> {
     let is_odd_space = |c: char| !c.is_ascii() && text::is_whitespace_or_zero_width(c);
     let is_curly_quote = |c: char| !c.is_ascii() && text::to_ascii_quote(c).is_some();
+    let mut block_scalar_indent = None;
     for (index, line) in text.lines().enumerate() {
+        let indent = line.len() - line.trim_start_matches(' ').len();
+        if block_scalar_indent.is_some_and(|it| indent > it || line.trim().is_empty()) {
+            continue;
+        }
+        let starts_block = line.trim_end_matches([' ', '-', '+']).ends_with(['|', '>']);
+        block_scalar_indent = starts_block.then_some(indent);
         let line = line.trim_start_matches([' ', '-']);
         let (key, value) = line.split_once(':').unwrap_or((line, ""));
         let is_key = |it: &str| it.chars().all(|c| c.is_ascii_alphanumeric() || "-./".contains(c));
@@ -79,6 +88,9 @@ fn parse_yaml(text: &str) -> Result<Vec<Value>, String> {
     let options = serde_saphyr::options! {
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is octal.
         legacy_octal_numbers: true,
+        // As in kubectl. Helm charts often repeat a label, and Kustomize prints a hash such as 123e456 unquoted.
+        duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins,
+        non_finite_float_policy: serde_saphyr::NonFiniteFloatPolicy::AsString,
         with_snippet: false,
         // The size of the input is limited already. Aliases keep their own limits.
         budget: serde_saphyr::budget! {
@@ -106,7 +118,12 @@ fn without_quoted_text(message: &str) -> String {
 }
 
 fn collect_objects(mut document: Value, objects: &mut Vec<Value>) -> Result<(), &'static str> {
-    let (kind, api_version) = (document.text("/kind").to_owned(), document["apiVersion"].clone());
+    let kind = document.text("/kind").to_owned();
+    // The items of a list may each get a copy of these.
+    if kind.len() + document.text("/apiVersion").len() > MAX_TYPE_NAME_BYTES {
+        return Err("its `kind` or `apiVersion` is too long");
+    }
+    let api_version = Value::from(document["apiVersion"].as_str());
     let items = match &mut document {
         Value::Null => return Ok(()),
         Value::Array(items) => std::mem::take(items),

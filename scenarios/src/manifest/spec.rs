@@ -8,11 +8,7 @@ use operator::{EtcdCluster, api::EtcdClusterSpec};
 use serde_json::{Value, json};
 use simulator::kubernetes::object::Meta;
 
-use super::{
-    ManifestError, ManifestInput, Notes,
-    notes::{list_names, printable},
-    volumes::SHARED_CLASS,
-};
+use super::{ManifestError, ManifestInput, Notes, notes::printable, volumes::SHARED_CLASS};
 use crate::{
     client::ISSUER_NAME,
     inputs::YamlFlowMapping,
@@ -28,26 +24,6 @@ const KEY_SECRET: &str = "stand-in-backup-key";
 const BACKUP_KEY: &str =
     "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX";
 const BACKUP_RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj";
-
-/// The fields of `podTemplate.spec` that a run keeps. The others need objects or programs that it does not have.
-const KEPT_POD_FIELDS: [&str; 2] = ["nodeSelector", "terminationGracePeriodSeconds"];
-
-/// The settings that no run keeps, each with the consequence.
-const NEVER_APPLIED: [(&str, &str); 4] = [
-    ("bootstrap", "the cluster starts empty"),
-    ("clientService.spec", "the clients connect to a ClusterIP Service"),
-    ("networkPolicy.clientsFrom", "the test's clients may connect"),
-    ("networkPolicy.metricsFrom", "any pod may read the metrics"),
-];
-
-/// The settings that only a real cluster applies, each with the consequence.
-const NOT_SIMULATED: [(&str, &str); 5] = [
-    ("image", "the official image of the same version runs"),
-    ("options.flags", "the members run without these flags"),
-    ("podTemplate.imagePullSecrets", "no image is pulled"),
-    ("podTemplate.priorityClassName", "no pod is preempted"),
-    ("podTemplate.securityContext", "volumes have no file permissions"),
-];
 
 /// Returns the spec as the operator reads it, without the sections that have their default value.
 pub(super) fn validated_spec(cluster: &Value, notes: &mut Notes) -> Result<Value, ManifestError> {
@@ -70,6 +46,10 @@ pub(super) fn validated_spec(cluster: &Value, notes: &mut Notes) -> Result<Value
             );
             *recipient = BACKUP_RECIPIENT.into();
         }
+    }
+    let annotations = cluster["metadata"]["annotations"].as_object().into_iter().flatten();
+    for (key, _) in annotations.filter(|(key, _)| key.starts_with("etcd.etcd.io/")) {
+        notes.add_not_modelled(format!("the annotation {key}: the cluster runs without it"));
     }
     let metadata = json!({"name": cluster.name(), "namespace": "default", "uid": "00000000"});
     let object = json!({"apiVersion": API_VERSION, "kind": "EtcdCluster", "metadata": metadata, "spec": spec});
@@ -175,6 +155,11 @@ fn backup_claim(name: &str, input: &ManifestInput, notes: &mut Notes) -> Value {
     }
     let is_shared =
         given.is_null() || given.items("/accessModes").contains(&json!("ReadWriteMany"));
+    if !is_shared {
+        notes.add_not_modelled(format!(
+            "the loss of the backup PVC {name}, which may share a node or a disk with a member"
+        ));
+    }
     let mut spec =
         json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}}});
     if is_shared && input.is_simulated {
@@ -189,46 +174,6 @@ fn backup_claim(name: &str, input: &ManifestInput, notes: &mut Notes) -> Value {
 
 fn secret_object(name: &str, data: Value) -> Value {
     json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data})
-}
-
-pub(super) fn remove_unmodelled_settings(spec: &mut Value, is_simulated: bool, notes: &mut Notes) {
-    let simulated = NOT_SIMULATED.iter().filter(|_| is_simulated);
-    for (path, consequence) in NEVER_APPLIED.iter().chain(simulated) {
-        let (parent, field) = path.rsplit_once('.').unwrap_or(("", path));
-        let parent = if parent.is_empty() { Some(&mut *spec) } else { spec.get_mut(parent) };
-        let removed = parent.and_then(Value::as_object_mut).and_then(|it| it.remove(field));
-        if removed.is_some_and(|it| it != json!({}) && it != json!([])) {
-            notes.add_not_modelled(format!("spec.{path}: {consequence}"));
-        }
-    }
-    if let Some(Value::Object(pod)) = spec.pointer_mut("/podTemplate/spec") {
-        pod.retain(|field, value| {
-            let is_kept = KEPT_POD_FIELDS.contains(&field.as_str());
-            if !is_kept {
-                notes.add_not_modelled(describe_pod_field(field, value));
-            }
-            is_kept
-        });
-    }
-    let limits = json_path::get(spec, "resources.limits").and_then(Value::as_object);
-    for resource in limits.into_iter().flat_map(|it| it.keys()).filter(|_| is_simulated) {
-        notes.add_not_modelled(format!(
-            "spec.resources.limits.{resource}: the {resource} limit is not enforced"
-        ));
-    }
-}
-
-fn describe_pod_field(field: &str, value: &Value) -> String {
-    let names = value.as_array().into_iter().flatten().filter_map(|it| it["name"].as_str());
-    let names = Some(list_names(names)).filter(|it| !it.is_empty());
-    let names = names.map(|it| format!(" ({it})")).unwrap_or_default();
-    let consequence = match field {
-        "containers" => {
-            "the pods run without sidecars, and without additions to the etcd container"
-        }
-        _ => "the pods run without this field",
-    };
-    format!("spec.podTemplate.spec.{field}{names}: {consequence}")
 }
 
 /// Moves the fields that the scenario header has its own words for out of `spec`.

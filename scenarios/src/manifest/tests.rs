@@ -27,7 +27,7 @@ fn every_form_of_the_same_objects_gives_the_same_scenario() {
     });
     let owned = json!({
         "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
-        "metadata": {"name": "demo", "ownerReferences": [{"kind": "EtcdCluster"}]},
+        "metadata": {"name": "demo", "ownerReferences": [{"apiVersion": "etcd.etcd.io/v1alpha1"}]},
     });
     let yaml = format!("{CLUSTER}spec:\n  size: 5\n  tls: {{}}\n  storage: 8GiB\n");
     let expected = header(&load(&yaml).unwrap());
@@ -113,4 +113,40 @@ fn a_scenario_gets_the_users_size_or_names_the_contradiction() {
         let message = fit(name, spec).unwrap_err().to_string();
         assert!(message.contains(why), "{name}: {message}");
     }
+}
+
+#[test]
+fn what_kubectl_accepts_in_other_objects_is_no_error() {
+    let other = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, labels: {b: c, b: d}}\n\
+                 data:\n  commit: 123e456\n  text: |\n    - \u{201c}No leader\u{201d}: page\n";
+    assert_eq!(load(&format!("{other}---\n{CLUSTER}")).err(), None);
+}
+
+#[test]
+fn nothing_that_could_change_the_result_is_dropped_without_a_note() {
+    let text = "
+apiVersion: etcd.etcd.io/v1alpha1
+kind: EtcdCluster
+metadata: {name: demo, annotations: {etcd.etcd.io/paused: 'true'}}
+spec:
+  podTemplate: {affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [
+    {topologyKey: kubernetes.io/hostname, labelSelector: {}, namespaces: [db]}]}}}
+---
+{apiVersion: v1, kind: Node, metadata: {name: a}, status: {conditions: [{type: Ready, status: 'False'}]}}
+---
+{apiVersion: v1, kind: ResourceQuota, metadata: {name: q, ownerReferences: [{apiVersion: a/v1}]}}
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: s, annotations: {storageclass.kubernetes.io/is-default-class: 'true'}}
+provisioner: rawfile.csi.openebs.io
+allowedTopologies: [{matchLabelExpressions: [{key: a/location, values: [x]}]}]
+";
+    let manifest = load(text).unwrap();
+    let notes = manifest.notes.lines().join("\n");
+    for part in ["paused", "namespaces", "Node a is not Ready", "node-local", "a/location"] {
+        assert!(notes.contains(part), "{part}: {notes}");
+    }
+    let header = header(&manifest);
+    assert!(header.contains("ResourceQuota") && !header.contains("namespaces"), "{header}");
 }

@@ -31,7 +31,7 @@ const NETWORK_PROVISIONERS: [&str; 12] = [
     "nfs",
     "efs.",
     "filestore",
-    "file.csi",
+    "file.csi.azure",
     "azure-file",
     "ceph",
     "rbd",
@@ -58,8 +58,10 @@ impl Volumes {
     pub(super) fn new(spec: &Value, input: &[Value], applied: &[Value], notes: &mut Notes) -> Self {
         let given: Vec<&Value> =
             input.iter().filter(|it| it["kind"] == "StorageClass" && is_name(it.name())).collect();
-        let default =
-            given.iter().rfind(|it| it.annotation(DEFAULT_CLASS_ANNOTATION) == Some("true"));
+        // Of several defaults, Kubernetes takes the newest, and then the first by name.
+        let defaults =
+            given.iter().filter(|it| it.annotation(DEFAULT_CLASS_ANNOTATION) == Some("true"));
+        let default = defaults.rev().max_by_key(|it| it.text("/metadata/creationTimestamp"));
         let is_given = |name: &str| given.iter().any(|it| it.name() == name);
         let free = if is_given("standard") { "stand-in-default" } else { "standard" };
         let default = default.map_or(free, |it| it.name());
@@ -105,7 +107,9 @@ fn topology_of(class: &Value) -> VolumeTopology {
     let is_one_of = |parts: &[&str]| parts.iter().any(|it| provisioner.contains(it));
     let mut parameters = class["parameters"].as_object().into_iter().flat_map(|it| it.values());
     let is_zone_redundant = parameters.any(|it| it.as_str().is_some_and(|it| it.ends_with("_ZRS")));
-    if is_one_of(&NETWORK_PROVISIONERS) || is_zone_redundant {
+    if class["parameters"]["dataLocality"] == "strict-local" {
+        VolumeTopology::Node
+    } else if is_one_of(&NETWORK_PROVISIONERS) || is_zone_redundant {
         VolumeTopology::Everywhere
     } else if is_one_of(&LOCAL_PROVISIONERS) {
         VolumeTopology::Node
@@ -131,6 +135,14 @@ fn add_notes_on_class(class: &Value, notes: &mut Notes) {
         notes.add_not_modelled(format!(
             "StorageClass {name} binds volumes immediately, and may put them all in one place. The \
              run assumes `volumeBindingMode: WaitForFirstConsumer`"
+        ));
+    }
+    let terms = class.items("/allowedTopologies").iter();
+    let keys = terms.flat_map(|it| it.items("/matchLabelExpressions")).map(|it| it.text("/key"));
+    for key in keys.filter(|it| !is_zone_key(it)) {
+        notes.add_not_modelled(format!(
+            "StorageClass {name} limits volumes by {key}. If that leaves fewer zones or nodes, the \
+             results are too good"
         ));
     }
     if class["parameters"].as_object().is_some_and(|it| !it.is_empty()) {

@@ -18,6 +18,8 @@ pub struct ClientImpact {
     #[serde(rename = "writes_lost_ms", serialize_with = "serialize_millis")]
     pub writes_lost: Duration,
     pub is_all_data_lost: bool,
+    /// Whether a member's pod was deleted or evicted after the cluster had started.
+    pub has_deleted_pod: bool,
     pub is_serving_at_end: bool,
     /// Whether a member still had etcd data when the run ended.
     pub has_member_with_data: bool,
@@ -31,7 +33,7 @@ impl fmt::Display for ClientImpact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lost = match self.is_all_data_lost {
             true => "all".to_owned(),
-            false => format!("{:.0} s", self.writes_lost.as_secs_f64()),
+            false => format!("{:.0} s", self.writes_lost.as_secs_f64().ceil()),
         };
         let (outage, steps) = (self.longest_write_outage.as_secs_f64(), self.manual_steps.len());
         write!(

@@ -12,6 +12,7 @@ pub(super) struct OutageMeter {
     last_acknowledged: Option<Duration>,
     longest: Duration,
     pub(super) has_lost_quorum: bool,
+    pub(super) has_deleted_pod: bool,
 }
 
 impl OutageMeter {
@@ -37,6 +38,7 @@ impl ScenarioRun<'_> {
         Some(ClientImpact {
             longest_write_outage: self.outages.longest_until(end),
             has_lost_quorum: self.outages.has_lost_quorum,
+            has_deleted_pod: self.outages.has_deleted_pod,
             writes_lost,
             is_all_data_lost,
             is_serving_at_end: self.oracles.has_recent_acknowledged_write(end),

@@ -388,6 +388,8 @@ impl<'a> ScenarioRun<'a> {
         let made = calls.as_ref().map(|now| now.increase_since(&self.last_call_counts));
         self.last_call_counts = calls.unwrap_or_default();
         self.emit_snapshot(ClusterSnapshot::from_observation(&observed, made.as_ref()));
+        self.outages.has_deleted_pod |=
+            self.has_converged && observed.pods.iter().any(|it| it.deleting);
         let mut violations = self.monitor.check_observation(&observed);
         let mut found = self.check_facts(&observed);
         found.extend(self.user.member_connections.watch_violation());

@@ -1,9 +1,12 @@
 //! Checks the scenario's own invariants, from the first time that each EtcdCluster is healthy until its deletion.
 //!
 //! An expression may fail to evaluate while the cluster changes, as when a new pod has no node yet. If it fails on a
-//! healthy cluster, or is never evaluated, the run is undecided.
+//! healthy cluster, for longer than [`MAX_UNDECIDED_TIME`], or is never evaluated, the run is undecided.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chaos::{Observation, Violation, adapter::Expression, faults::node_zones};
 use parking_lot::Mutex;
@@ -11,6 +14,8 @@ use serde_json::{Value, json};
 
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::{report::Verdict, scenario::ScenarioInvariant};
+
+const MAX_UNDECIDED_TIME: Duration = Duration::from_secs(20);
 
 pub(super) struct OwnInvariants {
     checks: Vec<Check>,
@@ -23,7 +28,8 @@ struct Check {
     expression: Result<Expression, String>,
     was_decided: bool,
     is_violated: bool,
-    /// Why the expression failed to evaluate on a healthy cluster.
+    failing_since: Option<Duration>,
+    /// The error that makes the run undecided.
     error: Option<String>,
 }
 
@@ -34,6 +40,7 @@ impl OwnInvariants {
             expression: invariant.expression.clone().try_into(),
             was_decided: false,
             is_violated: false,
+            failing_since: None,
             error: None,
         };
         Self { checks: invariants.iter().map(check).collect(), healthy_cluster: None }
@@ -53,7 +60,7 @@ impl OwnInvariants {
 
 impl Check {
     /// Returns whether the invariant is violated for the first time.
-    fn evaluate(&mut self, values: &[Value; 3], is_healthy: bool) -> bool {
+    fn evaluate(&mut self, values: &[Value; 3], is_healthy: bool, now: Duration) -> bool {
         let result = self.expression.as_ref().map_err(String::clone).and_then(|expression| {
             let holds = expression.eval_bool_with_variables(&ScenarioInvariant::variables(values));
             holds.ok_or_else(|| {
@@ -62,7 +69,9 @@ impl Check {
         });
         self.was_decided |= result.is_ok();
         let is_new = result == Ok(false) && !std::mem::replace(&mut self.is_violated, true);
-        self.error = self.error.take().or(result.err().filter(|_| is_healthy));
+        self.failing_since = self.failing_since.or(Some(now)).filter(|_| result.is_err());
+        let is_lasting = self.failing_since.is_some_and(|it| now > it + MAX_UNDECIDED_TIME);
+        self.error = self.error.take().or(result.err().filter(|_| is_healthy || is_lasting));
         is_new
     }
 }
@@ -96,12 +105,16 @@ impl ScenarioRun<'_> {
         });
         let values = values.await?;
         let checks = self.own_invariants.checks.iter_mut();
-        let violated =
-            checks.filter_map(|it| it.evaluate(&values, is_healthy).then_some(&it.invariant));
+        let violated = checks.filter_map(|it| {
+            it.evaluate(&values, is_healthy, observed.at).then_some(&it.invariant)
+        });
         let violation = |it: &ScenarioInvariant| Violation {
             invariant: intern(&it.title),
             at: observed.at,
-            evidence: format!("the invariant \"{}\" is false: {}", it.title, it.expression),
+            evidence: format!(
+                "the invariant \"{}\" is false: {}. The members: {}",
+                it.title, it.expression, values[2]
+            ),
         };
         Ok(violated.map(violation).collect())
     }

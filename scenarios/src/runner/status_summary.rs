@@ -7,6 +7,7 @@ use chaos::{
     Observation,
     observation::{Condition, ObservedPod},
 };
+use simulator::kubernetes::object::Meta;
 
 use super::ScenarioRun;
 use crate::client::WarningEvent;
@@ -106,6 +107,7 @@ impl ScenarioRun<'_> {
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
         let stuck = self.last.iter().flat_map(describe_stuck_members);
         let mut summary: Vec<String> = stuck.chain(conditions).collect();
+        summary.extend(self.last_container_exits().await);
         summary.extend(self.latest_operator_changes());
         let warnings = self.warning_events().await;
         let is_new = |event: &&WarningEvent| !summary.iter().any(|it| it.contains(&event.message));
@@ -117,6 +119,29 @@ impl ScenarioRun<'_> {
         summary.extend(self.operator_log_excerpt());
         summary.extend(self.adapter_warnings());
         summary
+    }
+
+    /// Returns how the container of each member pod that is not ready last exited, with the last line of its message.
+    async fn last_container_exits(&self) -> Vec<String> {
+        let Some(observed) = &self.last else { return Vec::new() };
+        let pods = tokio::select! {
+            biased;
+            pods = self.user.read_pods_json(observed) => pods.unwrap_or_default(),
+            () = self.user.sleep_for(LIST_EVENTS_TIMEOUT) => Vec::new(),
+        };
+        let exits = pods.iter().filter_map(|pod| {
+            let status =
+                pod.items("/status/containerStatuses").iter().find(|it| it["ready"] != true)?;
+            let exit =
+                status["state"].get("terminated").or(status["lastState"].get("terminated"))?;
+            let message = exit.text("/message").lines().next_back().unwrap_or(exit.text("/reason"));
+            Some(format!(
+                "member: {} last exited with code {}: {message:.300}",
+                pod.name(),
+                exit["exitCode"]
+            ))
+        });
+        exits.collect()
     }
 
     fn latest_operator_changes(&self) -> impl Iterator<Item = String> {

@@ -269,9 +269,9 @@ fn parse_annotation_key(text: &str) -> Result<SlotValue, String> {
 }
 
 fn parse_title(text: &str) -> Result<SlotValue, String> {
-    let fine = !text.trim().is_empty() && text.trim() == text;
+    let fine = !text.trim().is_empty() && text.trim() == text && !text.contains('\u{1b}');
     fine.then(|| SlotValue::Text(text.to_owned())).ok_or_else(|| {
-        "the text in quotes must not be empty, and must not start or end with \
+        "the text in quotes must not be empty or have an escape character, and must not start or end with \
             whitespace"
             .to_owned()
     })

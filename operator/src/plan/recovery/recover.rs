@@ -28,7 +28,7 @@ use super::{
     },
 };
 use crate::{
-    observe::{ClaimView, Observed, parse_member_id},
+    observe::{ClaimView, Observed, PodView, parse_member_id},
     plan::{
         Action, ClusterWithKnownMembers, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
         bootstrap::KUBELET_CONFIG_MAP_REFRESH_PERIOD,
@@ -217,10 +217,18 @@ fn restart_with_force_new_cluster(
 /// During a quorum recovery, restarts a pod that still runs a member other than `survivor`. Those dropped members could
 /// otherwise regain a majority and accept writes that would later be lost. The restart keeps the member stopped,
 /// because the new pod has no etcd configuration file until the member is added again.
+///
+/// Also restarts, once, a pod that may have taken the survivor's node while the survivor restarted. Under a required
+/// anti-affinity, a survivor with a node-local volume could otherwise never be scheduled.
 fn restart_pod_of_dropped_member(observed: &Observed, survivor: u32) -> Option<Action> {
-    let mut pods = observed.pods.iter();
+    let unscheduled =
+        observed.pods.get(&survivor).filter(|it| it.node.is_none() && it.trouble.is_some());
+    let may_block = |pod: &PodView| {
+        pod.node.is_some() && unscheduled.is_some_and(|it| pod.created < it.created)
+    };
+    let mut pods = observed.pods.iter().filter(|(_, pod)| pod.joined || may_block(pod));
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
-        **ordinal != survivor && pod.joined && !pod.terminating && observed.is_pvc_intact(**ordinal)
+        **ordinal != survivor && !pod.terminating && observed.is_pvc_intact(**ordinal)
     })?;
     action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
 }

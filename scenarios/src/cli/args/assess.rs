@@ -58,13 +58,11 @@ pub struct AssessArgs {
     pub kube: KubeOptions,
 }
 
-/// Rejects the name of a manifest, which a forgotten value would make the report overwrite.
+/// Also rejects the name of a JSON manifest, which a forgotten value would make the report overwrite.
 fn parse_output_path(text: &str) -> Result<PathBuf, &'static str> {
     let path = crate::cli::parse_report_path(text)?;
-    match path.extension().and_then(|it| it.to_str()) {
-        Some("yaml" | "yml" | "json") => {
-            Err("this is the name of a manifest, which the report would overwrite")
-        }
-        _ => Ok(path),
+    match path.extension().is_some_and(|it| it == "json") {
+        true => Err("this is the name of a manifest, which the report would overwrite"),
+        false => Ok(path),
     }
 }

@@ -20,7 +20,7 @@ use crate::{
         output::{assessment as output, page, progress::ProgressSpinner},
     },
     fuzz::panic_message,
-    manifest::Manifest,
+    manifest::{Manifest, printable},
     report::{
         Report, RunParameters, Verdict, reproduce,
         run::{RunOutcomeWithTrace, RunRequest, WorldKind},
@@ -170,7 +170,8 @@ impl Assessor<'_> {
     }
 
     fn keep_if_worst(&self, rows: &mut Vec<Row>, trial: Trial) -> CommandResult {
-        let Some(worst) = Measurement::from_report(&trial.report, &self.manifest) else {
+        let Some(worst) = Measurement::from_report(&trial.report, &self.manifest, trial.failure)
+        else {
             save_scenario(self.options, trial.failure, &trial.scenario)?;
             return Err(unusable_run_error(&trial.report));
         };
@@ -219,7 +220,7 @@ impl Assessor<'_> {
         let mut runs = Vec::new();
         for seed in self.seeds() {
             let trial = self.run(changed, row.failure, seed)?;
-            match Measurement::from_report(&trial.report, changed) {
+            match Measurement::from_report(&trial.report, changed, row.failure) {
                 Some(after) if after.improves_on(&row.worst) => runs.push(after),
                 _ => return Ok(None),
             }
@@ -295,6 +296,6 @@ fn unusable_run_error(report: &Report) -> CommandError {
     )];
     lines.extend(report.failure_explanation());
     lines.push(format!("reproduce: {reproduce} --save=FOLDER"));
-    eprintln!("{}", lines.join("\n"));
+    lines.iter().for_each(|line| eprintln!("{}", printable(line)));
     CommandError::EndedElsewhere(report.verdict.worse(Verdict::Undecided).exit_code().into())
 }

@@ -45,8 +45,10 @@ pub(super) fn run_ci(options: &CiArgs) -> CommandResult<Verdict> {
         Verdict::Pass => "PASS",
         _ => "FAILED",
     };
+    let is_too_short = campaign.runs == 0 && campaign.verdict != Verdict::Pass;
+    let hint = if is_too_short { ". No generated scenario finished: increase --for" } else { "" };
     println!(
-        "{label}  {} of {} scenario files failed, and {} of {} generated scenarios",
+        "{label}  {} of {} scenario files failed, and {} of {} generated scenarios{hint}",
         failed.count(),
         reports.len(),
         campaign.found.len(),

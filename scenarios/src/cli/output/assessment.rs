@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{junit::write_test_case, markup::escape_markup};
 use crate::{
     assess::{Assessment, Measurement, Outcome, Row},
+    manifest::printable,
     report::format_count,
 };
 
@@ -51,7 +52,7 @@ fn describe_loss(measurement: &Measurement) -> String {
         _ if measurement.impact.is_all_data_lost => "all".to_owned(),
         None => "unknown".to_owned(),
         Some(Duration::ZERO) => "none".to_owned(),
-        Some(lost) => format!("{:.0} s", lost.as_secs_f64()),
+        Some(lost) => format!("{:.0} s", lost.as_secs_f64().ceil()),
     }
 }
 
@@ -77,7 +78,7 @@ pub(super) fn details(assessment: &Assessment<'_>, row: &Row) -> Vec<String> {
             format_time(it)
         )
     }));
-    lines
+    lines.iter().map(|it| printable(it)).collect()
 }
 
 pub(crate) fn render_text(assessment: &Assessment<'_>) -> String {

@@ -41,7 +41,7 @@ impl ScenarioRun<'_> {
     /// Runs one step of a soak run as an unscripted scenario would, with oracles that start from scratch.
     pub(super) async fn run_unscripted_episode(&mut self, index: usize, step: &Step) -> StepResult {
         self.user.forget_lost_write_detector().await?;
-        self.oracles.ledger = Some(self.user.start_lost_write_detector());
+        self.oracles.ledger = Some(self.user.start_lost_write_detector(1));
         self.is_unscripted = true;
         self.run_step(index, step).await?;
         self.is_unscripted = false;
@@ -93,7 +93,8 @@ impl ScenarioRun<'_> {
                 .manual_steps
                 .extend(is_recreated.then(|| "recreate the cluster".to_owned()));
             self.track_recreated_cluster().await?;
-            self.oracles.ledger.get_or_insert_with(|| self.user.start_lost_write_detector());
+            let rate = self.scenario.traffic.map_or(1, |it| it.puts);
+            self.oracles.ledger.get_or_insert_with(|| self.user.start_lost_write_detector(rate));
         }
         self.observe_and_check_invariants().await
     }
