@@ -137,7 +137,7 @@ fn adopted_objects_get_only_non_disruptive_changes() {
     let set = live.stateful_set.expect("a StatefulSet");
     let size = &desired.storage_size;
     let mut wanted = stateful_set::stateful_set(&desired, 3, size);
-    // This annotation, the labels, the node selector and the pod affinity affect only pods that are created later.
+    // This annotation, the labels and the node selector affect only pods that are created later.
     let template = &mut wanted["spec"]["template"]["metadata"]["annotations"];
     let notes = template.as_object_mut().expect("annotations");
     assert!(notes.remove("etcd.etcd.io/rendering").is_some());
@@ -145,8 +145,6 @@ fn adopted_objects_get_only_non_disruptive_changes() {
     assert!(labels.expect("labels").remove(resources::pod::IN_CLIENT_SERVICE_LABEL).is_some());
     let labels = wanted["spec"]["template"]["metadata"]["labels"].as_object_mut();
     assert!(labels.expect("labels").remove("etcd.etcd.io/member-of").is_some());
-    let affinity = wanted["spec"]["template"]["spec"]["affinity"].as_object_mut();
-    assert!(affinity.expect("an affinity").remove("podAffinity").is_some());
     let selector = wanted["spec"]["template"]["spec"].as_object_mut();
     assert!(selector.expect("a pod").remove("nodeSelector").is_some());
     let templates = &set.spec.as_ref().expect("a spec").volume_claim_templates;

@@ -292,6 +292,11 @@ impl PodView {
         self.trouble.as_deref().is_some_and(|it| it.starts_with("Unschedulable"))
     }
 
+    /// Whether a required anti-affinity, its own or another pod's, keeps this pod off a node.
+    pub(crate) fn is_blocked_by_anti_affinity(&self) -> bool {
+        self.trouble.as_deref().is_some_and(|it| it.contains("anti-affinity rules"))
+    }
+
     /// Whether a node would suit this unschedulable pod, but for the required anti-affinity of the pods there.
     pub(crate) fn is_repelled_by_other_pods(&self) -> bool {
         self.trouble.as_deref().is_some_and(|it| it.contains("existing pods anti-affinity"))

@@ -373,7 +373,7 @@ fn a_recovery_retains_a_volume_in_use_despite_a_wrong_record() {
 fn an_unannotated_pvc_of_a_deleted_cluster_may_go_only_if_a_majority_remains() {
     let claims = read(THREE_MEMBERS).1.claims;
     for (annotated, advice) in
-        [(2, "The operator will then replace the member"), (1, "To use this PVC's data")]
+        [(2, "The operator will then replace the member"), (1, "To use the old data")]
     {
         let (desired, mut observed) = read("want 3 on 3.5.21");
         observed.left = claims.clone();

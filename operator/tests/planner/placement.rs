@@ -122,7 +122,7 @@ fn a_misplaced_replacement_is_reported_and_delays_no_restart() {
     cluster.1.status.failure_tolerance = tolerance_in("abc");
     let spread = status(&cluster).conditions.into_iter().find(|it| it.type_ == "MembersSpread");
     assert_eq!(spread.expect("the condition").reason, "MajorityInOneZone");
-    let restart = plan(&cluster.0, &cluster.1, NOW);
+    let restart = plan(&cluster.0, &cluster.1, NOW + jiff::SignedDuration::from_mins(1));
     assert!(matches!(restart.action, Some(Action::RestartPod { ordinal: 1, .. })), "{restart:?}");
     assert_eq!(audit(&cluster.0, &cluster.1, &restart), []);
 

@@ -78,12 +78,14 @@ impl Bootstrap {
         let Some(claim) = claims.get_mut(&ordinal) else { return };
         let is_free = |node: &&String| seeds.values().all(|it| it.pod.node.as_ref() != Some(node));
         let mut free = self.nodes.iter().filter(is_free);
-        let node = free.find(|node| claim.volume.as_ref().is_none_or(|it| it == *node)).cloned();
+        let node =
+            free.find(|node| claim.volume.as_ref().is_none_or(|it| it.starts_with(*node))).cloned();
         let Some(seed) = seeds.get_mut(&ordinal).filter(|it| it.pod.node.is_none()) else { return };
         seed.pod.trouble = node.is_none().then(|| "Unschedulable".to_owned());
         seed.has_data = node.as_ref().is_some_and(|it| it != "slow");
         seed.pod.started = Some(NOW + SignedDuration::from_secs(self.seconds));
-        claim.volume = claim.volume.take().or(node.clone());
+        claim.volume =
+            claim.volume.take().or(node.as_ref().map(|it| format!("{it}-{}", claim.uid)));
         seed.pod.node = node;
     }
 

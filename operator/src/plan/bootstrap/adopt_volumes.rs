@@ -136,8 +136,8 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
     why_version_is_incompatible(desired, observed)
 }
 
-const RESTORE_FROM_PVC_ADVICE: &str = "To use this PVC's data, create an EtcdCluster with another \
-    name. Set spec.bootstrap.restore.store.volume.claimName to this PVC. Set \
+const RESTORE_FROM_PVC_ADVICE: &str = "To use the old data, create an EtcdCluster with another \
+    name. Set spec.bootstrap.restore.store.volume.claimName to the PVC of a former voter. Set \
     spec.bootstrap.restore.file to DIRECTORY/member/snap/db, where DIRECTORY is the data directory \
     that the member last used. To start without the data, remove the annotation \
     etcd.etcd.io/use-volumes, and approve start-empty";

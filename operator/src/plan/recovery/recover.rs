@@ -28,7 +28,7 @@ use super::{
     },
 };
 use crate::{
-    observe::{ClaimView, Observed, PodView, parse_member_id},
+    observe::{ClaimView, Observed, parse_member_id},
     plan::{
         Action, ClusterWithKnownMembers, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
         bootstrap::KUBELET_CONFIG_MAP_REFRESH_PERIOD,
@@ -96,7 +96,10 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
             quorum_loss_advice(desired, observed, &loss, expected.filter(|_| may_act), now)
         }),
     };
+    let voters = voter_config_files_from_status(desired, observed);
+    let is_voter = |it| voters.contains_key(&member_config::file_name(&desired.identity, it));
     Plan {
+        action: restart_pod_on_node_of_voter(observed, is_voter),
         approvals: if has_advice || loss.is_permanent() { approvals } else { Vec::new() },
         waiting: Some(if loss.is_permanent() {
             Waiting::QuorumLost { loss, advice }
@@ -160,7 +163,8 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     plan.replicas = Some(replicas.max(ordinal + 1));
     plan.action = retain_non_survivor_volumes(desired, observed, ordinal)
         .or_else(|| restart_with_force_new_cluster(observed, ordinal, id, earlier, now))
-        .or_else(|| restart_pod_of_dropped_member(observed, ordinal));
+        .or_else(|| restart_pod_of_dropped_member(observed, ordinal))
+        .or_else(|| restart_pod_on_node_of_voter(observed, |it| it == ordinal));
     Some(plan)
 }
 
@@ -217,18 +221,25 @@ fn restart_with_force_new_cluster(
 /// During a quorum recovery, restarts a pod that still runs a member other than `survivor`. Those dropped members could
 /// otherwise regain a majority and accept writes that would later be lost. The restart keeps the member stopped,
 /// because the new pod has no etcd configuration file until the member is added again.
-///
-/// Also restarts, once, a pod that may have taken the survivor's node while the survivor restarted. Under a required
-/// anti-affinity, a survivor with a node-local volume could otherwise never be scheduled.
 fn restart_pod_of_dropped_member(observed: &Observed, survivor: u32) -> Option<Action> {
-    let unscheduled =
-        observed.pods.get(&survivor).filter(|it| it.node.is_none() && it.trouble.is_some());
-    let may_block = |pod: &PodView| {
-        pod.node.is_some() && unscheduled.is_some_and(|it| pod.created < it.created)
-    };
-    let mut pods = observed.pods.iter().filter(|(_, pod)| pod.joined || may_block(pod));
+    let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
-        **ordinal != survivor && !pod.terminating && observed.is_pvc_intact(**ordinal)
+        **ordinal != survivor && pod.joined && !pod.terminating && observed.is_pvc_intact(**ordinal)
+    })?;
+    action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
+}
+
+/// Restarts, once, the pod of a non-voter that may have taken a voter's node while the voter's pod was recreated. Under a
+/// required anti-affinity, a voter with a node-local volume could otherwise never be scheduled.
+fn restart_pod_on_node_of_voter(
+    observed: &Observed,
+    is_voter: impl Fn(u32) -> bool,
+) -> Option<Action> {
+    let (voters, others): (Vec<_>, Vec<_>) = observed.pods.iter().partition(|it| is_voter(*it.0));
+    let (_, repelled) = voters.iter().find(|(_, pod)| pod.is_blocked_by_anti_affinity())?;
+    let (ordinal, _) = others.into_iter().find(|(ordinal, pod)| {
+        let is_older = pod.node.is_some() && pod.created < repelled.created;
+        is_older && !pod.terminating && observed.is_pvc_intact(**ordinal)
     })?;
     action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
 }

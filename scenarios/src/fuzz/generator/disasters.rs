@@ -189,9 +189,9 @@ impl ScenarioGenerator {
     fn push_action_to_enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
         if let (None, Some(span)) = (self.state.moment, Span::from_millis(10_000)) {
             self.push_action(instructions, ENABLE_CONTINUOUS_BACKUP.with_duration(span));
-            // Only points in time after the first full backup can be restored.
-            instructions.extend(expect_status_contains("Continuous"));
         }
+        // Only points in time after the first full backup can be restored, and a recovery needs a new one.
+        instructions.extend(expect_status_contains("Continuous"));
     }
 
     /// Randomly decides whether to partition one member, so that it misses the next writes. Returns the instructions

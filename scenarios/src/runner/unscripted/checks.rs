@@ -256,7 +256,7 @@ impl ScenarioRun<'_> {
             self.oracles.is_damaged || self.oracles.last_acked_write_sent_at().is_none();
         let has_mesh = self.scenario.surroundings.environment.denies_metrics;
         Some(match reason {
-            "EarlierClusterKept" if advises("delete this PVC") => {
+            "EarlierClusterKept" if advises("has no member ID annotation") => {
                 "the user must decide about a PVC of the earlier cluster that has no member ID"
             }
             "EarlierClusterKept" if may_lack_data && advises("approve start-empty") => {
@@ -282,6 +282,10 @@ impl ScenarioRun<'_> {
         observed: &Observation,
         resource: &ObservedCluster,
     ) -> Option<ExpectationProgress> {
+        if advice::mentions_manual_step(resource, "To start now, approve maintenance-approved-at") {
+            let why = "a relaxed anti-affinity rule takes effect only after a maintenance approval";
+            return Some(DeadEnd(ManualRecovery, why.to_owned()));
+        }
         let (oracles, reason) = (&self.oracles, fault_reason_besides_corruption(resource)?);
         let cause = match reason {
             "Restoring" | "RestorePending" if self.has_restore_that_may_fail(resource) => Some((
@@ -548,14 +552,11 @@ fn fault_reason_besides_corruption(resource: &ObservedCluster) -> Option<&str> {
 fn needs_another_node(observed: &Observation, resource: &ObservedCluster) -> bool {
     let mut placed = observed.pods.iter().filter(|pod| !pod.node.is_empty());
     let nodes = placed.clone().count();
-    let refusal = format!(
-        "0/{nodes} nodes are available: {nodes} node(s) didn't satisfy existing pods anti-affinity"
-    );
+    let refusal = format!(" {nodes} node(s) didn't satisfy existing pods anti-affinity");
     let voters = observed.newest_voter_ids().map_or(0, |it| it.len());
     resource.conditions.iter().any(|it| it.message.contains(&refusal))
         && ((nodes + 1..=resource.wanted as usize).contains(&voters)
-            || placed.all(|pod| pod.volume_going)
-            || advice::mentions_manual_step(resource, "approve maintenance-approved-at"))
+            || placed.all(|pod| pod.volume_going))
 }
 
 fn has_only_learners(observed: &Observation) -> bool {
