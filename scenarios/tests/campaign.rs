@@ -38,7 +38,7 @@ fn read_file(folder: &Path, file: &str) -> String {
 #[test]
 fn failure_is_saved_before_it_is_printed_and_reported_after_a_signal() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut campaign = spawn_campaign(folder.path(), &["--planted", "names-when-ready"]);
+    let mut campaign = spawn_campaign(folder.path(), &["--planted", "one-data-dir"]);
     let mut told = stderr_lines(&mut campaign);
     let found = told.find(|line| line.contains("reproduce:"));
     assert!(found.is_some(), "the campaign must find the planted bug");

@@ -238,6 +238,9 @@ fn every_sentence_of_the_table_can_be_written() {
             ("<key>", "etcd.etcd.io/paused"),
             ("<value>", "\"true\""),
             ("<yaml>", "{size: 3}"),
+            ("<expression>", "true"),
+            ("<percent>", "20%"),
+            ("<percentile>", "p99"),
         ];
         values.iter().fold(form.to_owned(), |text, (slot, value)| text.replace(slot, value))
     };

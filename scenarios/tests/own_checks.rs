@@ -69,7 +69,15 @@ fn a_syntax_error_suggests_whole_sentences() {
 /// `RECORD=1` rewrites the page.
 #[test]
 fn the_language_reference_is_current() {
-    let sentences = Folder::with(&[]).run("language").stdout;
+    let listing = Folder::with(&[]).run("language").stdout;
+    let current = listing.lines().take_while(|it| !it.starts_with("Older wordings"));
+    let to_markdown = |line: &str| match line.len() - line.trim_start().len() {
+        0 if line.is_empty() => "\n".to_owned(),
+        0 => format!("## {line}\n\n"),
+        2 => format!("- `{}`: ", line.trim_start()),
+        _ => format!("{}\n", line.trim_start()),
+    };
+    let sentences: String = current.map(to_markdown).collect();
     let page = format!(
         "# Scenario language\n\nThese are the sentences of a [scenario](../harness/scenarios.md). \
          The page is generated from `scenarios language`.\n\n{sentences}"

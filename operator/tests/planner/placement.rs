@@ -117,7 +117,7 @@ fn a_scale_down_replaces_no_member_twice_and_none_to_improve_the_placement() {
 
 #[test]
 fn a_misplaced_replacement_is_reported_and_delays_no_restart() {
-    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter old\n demo-2 leader\n demo-3 voter";
+    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter outdated\n demo-2 leader\n demo-3 voter";
     let mut cluster = in_zones(read(sketch), "bbcb");
     cluster.1.status.failure_tolerance = tolerance_in("abc");
     let spread = status(&cluster).conditions.into_iter().find(|it| it.type_ == "MembersSpread");

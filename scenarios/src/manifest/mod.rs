@@ -7,6 +7,7 @@
 //! scenarios.
 
 mod fit;
+mod names;
 mod nodes;
 mod notes;
 mod objects;
@@ -27,7 +28,7 @@ use serde_json::Value;
 use simulator::kubernetes::{control_plane::VolumeTopology, object::Meta};
 
 pub(crate) use self::{
-    nodes::is_zone_key,
+    names::is_zone_key,
     notes::{Notes, printable},
     spec::stand_in_bucket,
 };

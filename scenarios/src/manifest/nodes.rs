@@ -5,7 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 use simulator::kubernetes::object::Meta;
 
-use super::{ManifestError, Notes, notes::list_names, objects::is_name};
+use super::{
+    ManifestError, Notes,
+    names::{is_name, is_zone_key},
+    notes::list_names,
+};
 use crate::{report::format_count, scenario::kubernetes_setup::ZONE_LABEL};
 
 /// The simulated nodes share a /24 network, which must also have room for their replacements.
@@ -20,11 +24,6 @@ pub(super) struct Nodes {
     pub(super) all: Vec<Value>,
     /// Whether the input has Nodes, or the spec needs certain labels, so that other nodes would not do.
     pub(super) are_required: bool,
-}
-
-/// Whether a node label names the zone. CSI drivers and old Kubernetes versions have their own.
-pub(crate) fn is_zone_key(key: &str) -> bool {
-    key.ends_with("/zone")
 }
 
 impl Nodes {

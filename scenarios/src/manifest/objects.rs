@@ -7,6 +7,7 @@ use simulator::kubernetes::object::Meta;
 
 use super::{
     ManifestError, ManifestInput, Notes,
+    names::is_name,
     notes::list_names,
     spec::{API_VERSION, backup_claim_name},
 };
@@ -113,11 +114,4 @@ pub(super) fn applicable_objects(input: &ManifestInput, notes: &mut Notes) -> Ve
     }
     group_by_kind(ignored).into_iter().for_each(|group| notes.add_ignored(group));
     applied
-}
-
-/// Whether `text` can be the name of an object, and so part of a URL.
-pub(super) fn is_name(text: &str) -> bool {
-    text.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && text.len() <= 253
-        && text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c))
 }

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use simulator::kubernetes::{control_plane::VolumeTopology, object::Meta};
 
-use super::{Notes, nodes::is_zone_key, objects::is_name};
+use super::{
+    Notes,
+    names::{is_name, is_zone_key},
+};
 use crate::scenario::kubernetes_setup::ZONE_LABEL;
 
 /// The stand-in class of a volume that every node can mount.

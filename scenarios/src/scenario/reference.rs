@@ -1,4 +1,4 @@
-//! The reference of the scenario language, for `scenarios language` and the manual. It omits older wordings.
+//! The reference of the scenario language, for `scenarios language` and the manual.
 
 use chaos::{faults::FaultLocation, targeting::OperatorCall};
 
@@ -7,7 +7,7 @@ use super::{
     actions::{self, ActionDefinition},
     sentence::{
         ScenarioFileSection, Sentence, Statement, StatementBuilder, canonical_sentence_patterns,
-        format_pattern_for_help,
+        format_pattern_for_help, sentence_patterns_with_older_wording,
     },
 };
 
@@ -70,6 +70,10 @@ pub(crate) fn groups() -> Vec<(&'static str, Vec<(String, String)>)> {
     let placeholders = PLACEHOLDERS.map(|(name, meaning)| (name.to_owned(), meaning.to_owned()));
     groups.push(("Placeholders", placeholders.into_iter().chain([calls]).collect()));
     groups
+}
+
+pub(crate) fn older_wordings() -> impl Iterator<Item = String> {
+    sentence_patterns_with_older_wording().map(|it| format_pattern_for_help(&it.form))
 }
 
 fn group_of(sentence: &Sentence) -> &'static str {

@@ -6,7 +6,7 @@ use super::{
     sentence::{Sentence, format_pattern_for_help},
 };
 
-const MAX_NEAREST_SENTENCES: usize = 5;
+const MAX_NEAREST_SENTENCES: usize = 3;
 
 /// Words of the language, each with those that users are likely to try instead.
 const SYNONYMS: &[(&str, &[&str])] = &[

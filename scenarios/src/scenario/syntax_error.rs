@@ -89,7 +89,9 @@ fn misplaced_sentence_diagnostic(
     let home = [Step, Heading].into_iter().find(|it| parse_statement(words, *it).is_ok())?;
     let help = match (home, section) {
         (Heading, _) => "move it to the header, above the first `step` line",
-        (_, End) => "move it into a step, above `finally`",
+        (_, End) if words.first()?.text == "expect" => "move it into a step, above `finally`",
+        // The list of the closing checks says more about an action here.
+        (_, End) => return None,
         _ => "add a line `step \"TITLE\"` above it",
     };
     let (first, last) = (words.first()?, words.last()?);

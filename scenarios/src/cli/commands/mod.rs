@@ -182,8 +182,10 @@ pub fn execute(cli: Cli) -> ExitCode {
 
 fn print_language_reference() {
     for (title, entries) in reference::groups() {
-        println!("## {title}\n");
-        entries.iter().for_each(|(form, meaning)| println!("- `{form}`: {meaning}"));
+        println!("{title}");
+        entries.iter().for_each(|(form, meaning)| println!("  {form}\n      {meaning}"));
         println!();
     }
+    println!("Older wordings, which are still accepted");
+    reference::older_wordings().for_each(|form| println!("  {form}"));
 }

@@ -144,6 +144,9 @@ impl Member {
         let (leases, heartbeat) = (LeaseDeadlines::new(&config), config.heartbeat);
         if data.damaged {
             state.store.mark_corrupt();
+        } else if state.store.is_corrupt() {
+            // The directory was restored from the backup of a corrupt member.
+            dir.update(|dir| dir.damaged = true);
         }
         Self {
             id,
