@@ -107,7 +107,12 @@ pub(super) fn why_learner_is_misplaced(
         (0..size).map(|it| if it == ordinal { new } else { other(it) }).collect()
     };
     FailureDomain::ALL.into_iter().find_map(|domain| {
-        let possible = domain.tolerance(observed, &with(future_member(ordinal)));
+        let mut possible = domain.tolerance(observed, &with(future_member(ordinal)));
+        // An even number of voters may need more domains than the odd number did before a scale-down.
+        if size.is_multiple_of(2) {
+            let voters: Vec<u32> = cluster.voters().map(|it| it.0).collect();
+            possible = possible.min(domain.tolerance(observed, &voters));
+        }
         let is_weaker =
             domain.tolerance(observed, &with(ordinal)) < possible.min(domain.recorded_in(before));
         let place = domain.of_pod(observed, ordinal).filter(|_| is_weaker)?;

@@ -117,19 +117,6 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "in this step, the longest gap between acknowledged writes was at most DURATION",
         |values| sole_duration(values).map(|longest| Expectation::NoStall { longest }),
     ),
-    Sentence::new(
-        "expect <percentile> write latency below|under <duration>",
-        &[Step, End],
-        "at this percentile, the writes of this step were faster than DURATION. After `finally`, \
-         all writes of the run count. A failed request counts as slower than any limit",
-        StatementBuilder::Expectation(|values| parse_latency(values, RequestKind::Write)),
-    ),
-    Sentence::new(
-        "expect <percentile> read latency below|under <duration>",
-        &[Step, End],
-        "the same for linearizable reads",
-        StatementBuilder::Expectation(|values| parse_latency(values, RequestKind::Read)),
-    ),
     with_args(
         "expect at most <count> failed requests|request",
         "at most this many client requests (reads, writes and connection attempts) failed \
@@ -206,6 +193,19 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "none of the safety checks (invariants) that run throughout the scenario has failed so \
          far",
         Expectation::NoViolation,
+    ),
+    Sentence::new(
+        "expect <percentile> write latency below <duration>",
+        &[Step, End],
+        "at this percentile, the writes of this step were faster than DURATION. After `finally`, \
+         all writes of the run count. A failed request counts as slower than any limit",
+        StatementBuilder::Expectation(|values| parse_latency(values, RequestKind::Write)),
+    ),
+    Sentence::new(
+        "expect <percentile> read latency below <duration>",
+        &[Step, End],
+        "the same for linearizable reads",
+        StatementBuilder::Expectation(|values| parse_latency(values, RequestKind::Read)),
     ),
 ];
 
