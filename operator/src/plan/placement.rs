@@ -71,16 +71,23 @@ fn future_member(index: u32) -> u32 {
     u32::MAX - index
 }
 
-/// Returns the zone and the node of the first leaving pod, while a voter is missing, and as far as no staying voter is
+/// Returns the zone and the node of the least crowded leaving pod, while a voter is missing, and as far as no staying voter is
 /// there too. The scheduler also counts the pod of a member that has already left.
 pub(super) fn place_of_leaving_voter(cluster: &ClusterWithKnownMembers<'_>) -> PreferredPlace {
     let (observed, size) = (cluster.observed, cluster.desired.size);
     let staying: Vec<u32> = cluster.voters().map(|it| it.0).filter(|it| *it < size).collect();
+    let mut leaving: Vec<u32> = observed.pods.range(size..).map(|it| *it.0).collect();
+    // The scheduler's spreading can outweigh a preference for a place that has more pods than another.
+    leaving.sort_by_key(|ordinal| {
+        FailureDomain::ALL.map(|domain| {
+            let place = domain.of_pod(observed, *ordinal);
+            observed.pods.keys().filter(|it| domain.of_pod(observed, **it) == place).count()
+        })
+    });
     let [zone, node] = FailureDomain::ALL.map(|domain| {
         let is_free =
             |place: &&str| staying.iter().all(|it| domain.of_pod(observed, *it) != Some(place));
-        let mut places =
-            observed.pods.range(size..).filter_map(|(it, _)| domain.of_pod(observed, *it));
+        let mut places = leaving.iter().filter_map(|it| domain.of_pod(observed, *it));
         places
             .find(is_free)
             .filter(|_| size >= 3 && staying.len() < size as usize)
