@@ -139,7 +139,9 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let mut plan = plan_next_step_for_members(desired, observed, now);
     bootstrap::adopt_volumes::remove_config_of_held_back_members(&mut plan, observed);
     if !bootstrap::needs_pods_to_seed_data_dirs(&plan, observed) {
-        plan.seeding = bootstrap::seed::delete_all_seed_pods(observed);
+        plan.seeding = bootstrap::seed::delete_all_seed_pods(observed).or_else(|| {
+            bootstrap::seed::delete_pvcs_created_before_choice(desired, observed, &plan)
+        });
     }
     let mut tasks = backups::plan_backup_tasks(desired, observed, &plan, now);
     let refresh = bootstrap::task_to_refresh_config_after_bootstrap(desired, observed, now);

@@ -171,6 +171,30 @@ pub(in crate::plan) fn delete_all_seed_pods(
     plan_seed_pod_deletion(done, SeedPodDeletionMode::ForMembers).or_else(removal)
 }
 
+/// Deletes the new cluster's own PVCs while it waits for the user's choice about earlier ones, because they would rule out
+/// the adoption. The operator creates them if its cache does not show the earlier PVCs yet.
+pub(in crate::plan) fn delete_pvcs_created_before_choice(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<EmptyClusterBootstrapStep> {
+    let awaits_choice = matches!(plan.waiting, Some(Waiting::EarlierCluster { .. }))
+        && observed.status.cluster_id.is_none();
+    let unused =
+        observed.claims.iter().filter(|(_, it)| !it.terminating && can_delete_pvc(desired, it));
+    let ordinals: Vec<u32> = unused.map(|(ordinal, _)| *ordinal).collect();
+    (awaits_choice && !ordinals.is_empty())
+        .then_some(EmptyClusterBootstrapStep::DeleteClaims { ordinals })
+}
+
+/// Whether the operator created the PVC for this bootstrap, and nothing suggests that a member has used it.
+fn can_delete_pvc(desired: &Desired, claim: &ClaimView) -> bool {
+    let identity = &desired.identity;
+    let is_adopted = !identity.data_volume_name().ends_with(identity.short_uid());
+    let has_data = claim.data_of.is_some() || claim.restored.is_some();
+    claim.first_seed.is_some() && !is_adopted && !has_data
+}
+
 fn has_member_labels(seed: &DataDirSeedPodView) -> bool {
     seed.pod.serving_label.is_some()
 }
@@ -263,7 +287,7 @@ impl InitialDataDirectoryPlanner<'_> {
         let is_majority = seeded.len() >= quorum_size(usize::try_from(self.desired.size).ok()?);
         // A hand-made volume is not bound again after its PVC is deleted. A provisioned one has the PVC's UID in its name.
         let can_be_replaced = |claim: &ClaimView| {
-            self.can_delete_pvc(claim)
+            can_delete_pvc(self.desired, claim)
                 && claim.volume.as_ref().is_none_or(|it| it.ends_with(&claim.uid))
         };
         let is_possible = !needs_new_pvcs || self.observed.claims.values().all(can_be_replaced);
@@ -303,18 +327,10 @@ impl InitialDataDirectoryPlanner<'_> {
             let is_corrected = claim.created_for.as_ref().is_some_and(|it| *it != request);
             let is_unsuitable = limit_on_pvc(self.desired, claim) != self.cluster.limit
                 || is_corrected && !claim.has_persistent_volume();
-            is_unsuitable && !claim.terminating && self.can_delete_pvc(claim)
+            is_unsuitable && !claim.terminating && can_delete_pvc(self.desired, claim)
         });
         let ordinals: Vec<u32> = unsuitable.map(|(ordinal, _)| *ordinal).collect();
         (!ordinals.is_empty()).then_some(EmptyClusterBootstrapStep::DeleteClaims { ordinals })
-    }
-
-    /// Whether the operator created the PVC for this bootstrap, and nothing suggests that a member has used it.
-    fn can_delete_pvc(&self, claim: &ClaimView) -> bool {
-        let identity = &self.desired.identity;
-        let is_adopted = !identity.data_volume_name().ends_with(identity.short_uid());
-        let has_data = claim.data_of.is_some() || claim.restored.is_some();
-        claim.first_seed.is_some() && !is_adopted && !has_data
     }
 
     fn plan_resync_of_stuck_seed_pod(&self) -> Option<EmptyClusterBootstrapStep> {
