@@ -12,6 +12,9 @@ const STATEFUL_SET_PATCH_CALLS: &[&str] = &["PATCH statefulsets"];
 const CONFIG_MAP_PATCH_CALLS: &[&str] = &["PATCH configmaps"];
 const CLUSTER_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdclusters/status"];
 
+/// A patch that changes only the replica count has no container.
+const ETCD_CONTAINER: &str = "/spec/template/spec/containers/0";
+
 pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "voter-instead-of-learner",
@@ -128,7 +131,8 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
                 etcd-io/etcd-operator issue #327",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| {
-            let image = &mut set["spec"]["template"]["spec"]["containers"][0]["image"];
+            let Some(container) = set.pointer_mut(ETCD_CONTAINER) else { return };
+            let image = &mut container["image"];
             if let Some((name, _)) = image.as_str().and_then(|text| text.rsplit_once(':')) {
                 *image = json!(format!("{name}:v3.5.20"));
             }
@@ -141,7 +145,7 @@ pub(super) static CLUSTER_MANAGEMENT_BUGS: &[PlantedBug] = &[
                 improbable-eng/etcd-cluster-operator issue #82",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| {
-            let container = &mut set["spec"]["template"]["spec"]["containers"][0];
+            let Some(container) = set.pointer_mut(ETCD_CONTAINER) else { return };
             let probe = &mut container["livenessProbe"];
             probe["httpGet"]["path"] = json!("/health");
             probe["periodSeconds"] = json!(1);
@@ -482,7 +486,8 @@ fn remove_field(object: &mut Value, key: &str) {
 }
 
 fn make_anti_affinity_required(stateful_set: &mut Value) {
-    let affinity = &mut stateful_set["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"];
+    let path = "/spec/template/spec/affinity/podAntiAffinity";
+    let Some(affinity) = stateful_set.pointer_mut(path) else { return };
     let kind = "preferredDuringSchedulingIgnoredDuringExecution";
     let term = affinity[kind][0]["podAffinityTerm"].clone();
     if !term.is_null() {

@@ -369,7 +369,10 @@ fn a_running_pod_of_the_earlier_cluster_blocks_the_adoption() {
         stage.annotate(USE_VOLUMES_ANNOTATION, &uid).await;
         sleep(Duration::from_secs(30)).await;
         let (_, reason, message) = stage.condition("Progressing").await;
-        assert!(reason == "ObjectNotOwned" && message.contains("delete this Pod"), "{message}");
+        assert!(
+            reason == "ObjectNotOwned" && message.contains("deleting the existing Pod"),
+            "{message}"
+        );
         stage.delete_pod(0).await;
         stage.until_settled(1).await;
     });
