@@ -21,11 +21,12 @@ use crate::scenario::{
 };
 
 /// Words of the action sentences, each with the section of the spec on which such an action depends.
-const SECTIONS_BY_WORD: [(&str, &[&str]); 4] = [
+const SECTIONS_BY_WORD: [(&str, &[&str]); 5] = [
+    ("backup", &["drills", "backup store"]),
     ("tls", &["TLS", "Secret", "issuer", "cert-manager", "EtcdUser"]),
     ("storage", &["volumes", "database"]),
     ("resources", &["memory"]),
-    ("options", &["database"]),
+    ("options", &["database", "grow volumes"]),
 ];
 
 /// Why a scenario cannot test the user's cluster.
