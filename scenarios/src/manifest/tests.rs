@@ -1,3 +1,5 @@
+//! Tests of reading manifests, and of fitting scenarios to them.
+
 use serde_json::json;
 
 use super::*;
@@ -93,9 +95,15 @@ fn stand_in_nodes_have_the_labels_that_the_spec_requires() {
 
 #[test]
 fn the_header_parses_back_with_the_users_text_unchanged() {
-    let manifest = with_spec("{commonMetadata: {annotations: {a: '${HOME} # \u{201c}}\"'}}}");
+    let (manifest, text) = (with_spec("{}"), "${HOME} # \u{201c}}\"");
+    // A run drops annotations, so the text goes into a field that it keeps.
+    let mut input = manifest.input;
+    input.spec["podTemplate"] = json!({"tolerations": [{"key": "a", "value": text}]});
+    let manifest = input.resolve(Notes::default()).unwrap();
     let parsed = parse(&header(&manifest)).unwrap();
     assert_eq!(parsed.cluster, manifest.cluster);
+    let spec = parsed.cluster.to_etcd_cluster_spec();
+    assert_eq!(spec["podTemplate"]["tolerations"][0]["value"], text);
 }
 
 #[test]

@@ -548,7 +548,7 @@ fn fault_reason_besides_corruption(resource: &ObservedCluster) -> Option<&str> {
 }
 
 /// Whether the members' required anti-affinity leaves a pod without a node, and no restart may apply the relaxed rule:
-/// that pod is one of at most `spec.size` voters, every restart would lose a deleted PVC, or restarts need approval.
+/// that pod is one of at most `spec.size` voters, or every restart would lose a deleted PVC.
 fn needs_another_node(observed: &Observation, resource: &ObservedCluster) -> bool {
     let mut placed = observed.pods.iter().filter(|pod| !pod.node.is_empty());
     let nodes = placed.clone().count();
