@@ -6,8 +6,9 @@ use clap::{Args, Parser, Subcommand};
 use simulator::{
     etcd::Version,
     serve::{
-        PlaygroundOptions, ServeError, ServeOptions, StandaloneEtcdSpec, run_member,
-        run_playground_until_stopped, serve_with_hosts_file,
+        EnvtestProgram, PlaygroundOptions, ServeError, ServeFeatures, ServeOptions,
+        StandaloneEtcdSpec, run_member, run_playground_until_stopped, serve_with_features,
+        write_envtest_assets,
     },
 };
 use tokio::{
@@ -32,6 +33,13 @@ enum Command {
     /// Run one simulated etcd member in real time, configured with etcd's flags and environment variables. Its data is
     /// lost on exit.
     Etcd(EtcdMemberArgs),
+    /// Write a folder for KUBEBUILDER_ASSETS, so that Go's envtest starts the simulated API server. Prints the folder's
+    /// absolute path.
+    Envtest {
+        /// The folder. It gets links to this program, so keep the program in place.
+        #[arg(value_name = "DIR")]
+        folder: PathBuf,
+    },
 }
 
 #[derive(Args)]
@@ -64,6 +72,9 @@ struct ServeArgs {
     /// Write pod and Service addresses to this hosts file and keep it updated. For operators that dial etcd by name.
     #[arg(long, value_name = "PATH")]
     hosts: Option<PathBuf>,
+    /// Serve HTTPS, for clients that require it. The kubeconfig gets the CA and a client certificate.
+    #[arg(long)]
+    tls: bool,
     /// The number of Kubernetes nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     nodes: u16,
@@ -86,12 +97,35 @@ fn main() -> ExitCode {
             return print_error_and_fail(format_args!("start the tokio runtime: {error}"));
         }
     };
-    match Cli::parse().command {
+    let mut arguments = std::env::args_os();
+    let exit_code = match arguments.next().and_then(|it| EnvtestProgram::from_path(it.as_ref())) {
+        Some(program) => {
+            let arguments: Vec<String> =
+                arguments.map(|it| it.to_string_lossy().into_owned()).collect();
+            runtime
+                .block_on(program.run(&arguments))
+                .map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS)
+        }
+        None => run_command(&runtime, Cli::parse().command),
+    };
+    // Do not wait for webhook calls that are still in progress.
+    runtime.shutdown_background();
+    exit_code
+}
+
+fn run_command(runtime: &Runtime, command: Command) -> ExitCode {
+    match command {
+        Command::Envtest { folder } => {
+            write_envtest_assets(&folder).map_or_else(print_error_and_fail, |folder| {
+                println!("{}", folder.display());
+                ExitCode::SUCCESS
+            })
+        }
         Command::Playground(flags) => runtime
             .block_on(run_playground(flags))
             .map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS),
-        Command::Serve(flags) => run_serve(&runtime, flags),
-        Command::Etcd(member) => run_etcd(&runtime, member),
+        Command::Serve(flags) => run_serve(runtime, flags),
+        Command::Etcd(member) => run_etcd(runtime, member),
     }
 }
 
@@ -119,8 +153,9 @@ fn run_serve(runtime: &Runtime, flags: ServeArgs) -> ExitCode {
         seed: flags.seed,
         verbose: flags.verbose,
     };
-    let hosts = flags.hosts.as_deref();
-    let result = runtime.block_on(serve_with_hosts_file(&options, hosts, &mut io::stdout()));
+    let mut features = ServeFeatures::default();
+    (features.hosts_file, features.tls) = (flags.hosts, flags.tls);
+    let result = runtime.block_on(serve_with_features(&options, &features, &mut io::stdout()));
     result.map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS)
 }
 

@@ -1,5 +1,9 @@
 //! `simulator serve` as its users see it.
 
+#[path = "serve/any_image.rs"]
+mod any_image;
+#[path = "serve/envtest.rs"]
+mod envtest;
 #[path = "serve/playground.rs"]
 mod playground;
 

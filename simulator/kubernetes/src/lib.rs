@@ -20,8 +20,8 @@ pub mod schema;
 pub mod selector;
 
 pub use cluster::{
-    ApiRequest, Behavior, Cluster, ClusterError, Fault, Requests, RestartCheck, RestartError,
-    RestartFailure, Verb,
+    ApiRequest, ApiService, Behavior, Cluster, ClusterError, Fault, LoopbackServer, Requests,
+    RestartCheck, RestartError, RestartFailure, Verb,
 };
 #[cfg(feature = "determinism")]
 pub use simulator_net::determinism;

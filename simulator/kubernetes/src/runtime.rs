@@ -119,6 +119,18 @@ pub trait ContainerRuntime: Send {
     /// When the image or its command cannot be run.
     fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed>;
 
+    /// Like [`ContainerRuntime::start`], for an init container. A container that runs no program exits with code 0.
+    ///
+    /// # Errors
+    /// When the image or its command cannot be run.
+    fn start_init_container(
+        &mut self,
+        pod_uid: &str,
+        container: &Container,
+    ) -> Result<ContainerId, StartFailed> {
+        self.start(pod_uid, container)
+    }
+
     /// Replaces the content of a mounted [`Volume::Files`] (the kubelet's periodic refresh).
     fn refresh_files(
         &mut self,
@@ -150,5 +162,10 @@ pub trait ContainerRuntime: Send {
     /// if the simulator does not support their probes or hooks. Those have no program to act on anyway.
     fn runs_programs(&self) -> bool {
         true
+    }
+
+    /// Like [`ContainerRuntime::runs_programs`], for the containers of one image.
+    fn runs_program_of(&self, _image: &str) -> bool {
+        self.runs_programs()
     }
 }

@@ -1,6 +1,7 @@
 //! Maps container images to simulated programs.
 //!
-//! Only etcd images of the configured versions can be pulled. Any other image fails with `ErrImagePull`.
+//! Only etcd images of the configured versions can be pulled. Any other image fails with `ErrImagePull`, unless
+//! the runtime has a substitute or a stub for it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -62,6 +63,17 @@ impl Images for EtcdImages {
         let running = etcd::launch(net, resolver, host, self.clock, self.trace.clone(), launch);
         Ok(Box::new(EtcdProcess(running)))
     }
+}
+
+/// Whether `image` names etcd, even with a wrong tag or with one typing error in its name.
+pub(crate) fn is_meant_as_etcd(image: &str) -> bool {
+    let name = image.rsplit('/').next().unwrap_or_default();
+    let name = name.split([':', '@']).next().unwrap_or_default();
+    let has_tag_in_name =
+        name.trim_end_matches(|it: char| it.is_ascii_digit() || "-_.v".contains(it)) == "etcd";
+    has_tag_in_name
+        || image.contains("/etcd-development/")
+        || strsim::osa_distance(name, "etcd") <= 1
 }
 
 const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";

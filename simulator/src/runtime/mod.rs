@@ -25,6 +25,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+pub(crate) use image::is_meant_as_etcd;
 pub use image::{EtcdImages, Images};
 pub use one_shot::{OneShotProcess, OneShotProcessResult};
 pub use program::{ContainerLaunchSpec, ContainerStartRequest, Process};
@@ -66,6 +67,8 @@ struct SimContainerRuntimeState {
     images: Box<dyn Images>,
     /// The substitutes for images that are not simulated, keyed by image repository.
     stand_ins: BTreeMap<String, UnsimulatedImageBehavior>,
+    /// Whether a container of an image is a stub, which runs no program and passes its probes.
+    is_stub_image: fn(&str) -> bool,
     registry_down: bool,
     pods: BTreeMap<String, PodSandbox>,
     containers: BTreeMap<ContainerId, ContainerState>,
@@ -95,6 +98,7 @@ struct ContainerState {
     /// Whether the container is an idle sidecar, which runs no program. Stopping it leaves the pod's tasks and
     /// connections intact.
     is_sidecar: bool,
+    is_stub: bool,
 }
 
 impl ContainerState {
@@ -116,6 +120,7 @@ impl SimRuntime {
         let inner = SimContainerRuntimeState {
             images: Box::new(images),
             stand_ins: BTreeMap::from([(mesh, UnsimulatedImageBehavior::Idles)]),
+            is_stub_image: |_| false,
             registry_down: false,
             pods: BTreeMap::new(),
             containers: BTreeMap::new(),
@@ -139,6 +144,12 @@ impl SimRuntime {
     /// Runs `substitute` in place of `image`, whatever the tag. Use this for images that the simulator lacks.
     pub fn register_image_substitute(&self, image: &str, substitute: UnsimulatedImageBehavior) {
         self.inner.lock().stand_ins.insert(image_repository(image).to_owned(), substitute);
+    }
+
+    /// Runs a stub in each container whose image `is_stub_image` accepts. A stub passes its probes, and exits only if
+    /// it is an init container.
+    pub(crate) fn set_stub_images(&self, is_stub_image: fn(&str) -> bool) {
+        self.inner.lock().is_stub_image = is_stub_image;
     }
 
     /// Returns the simulated host that represents the pod on the network, or `None` if the pod has no sandbox.
@@ -276,6 +287,9 @@ impl SimRuntime {
         probe: &HttpProbe,
     ) -> Option<u16> {
         let running = runtime_state.containers.get(&container).filter(|it| !it.ended)?;
+        if running.is_stub {
+            return Some(http::StatusCode::OK.as_u16());
+        }
         let certain = self.net.is_whole() && !probe.is_tcp_only();
         certain.then(|| running.process.status_at_once(probe))?
     }
@@ -334,6 +348,22 @@ impl ContainerRuntime for SimRuntime {
         let (id, host) = self.inner.lock().start_container_in_pod(pod_uid, container)?;
         self.watch_for_exit(id, host);
         Ok(id)
+    }
+
+    fn start_init_container(
+        &mut self,
+        pod_uid: &str,
+        container: &Container,
+    ) -> Result<ContainerId, StartFailed> {
+        let id = self.start(pod_uid, container)?;
+        if !self.runs_program_of(&container.image) {
+            self.signal(id, Signal::Terminate);
+        }
+        Ok(id)
+    }
+
+    fn runs_program_of(&self, image: &str) -> bool {
+        !(self.inner.lock().is_stub_image)(image)
     }
 
     fn refresh_files(

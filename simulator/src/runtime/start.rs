@@ -44,9 +44,10 @@ impl SimContainerRuntimeState {
         let is_busy = containers.any(|it| it.pod_uid == pod_uid && it.is_running_main_container());
         let has_data = container.mounts.values().any(|it| matches!(it, Volume::Persistent { .. }));
         let stand_in = self.stand_ins.get_mut(image_repository(image));
-        let is_sidecar = matches!(stand_in, Some(UnsimulatedImageBehavior::Idles));
+        let is_stub = (self.is_stub_image)(image);
+        let is_sidecar = is_stub || matches!(stand_in, Some(UnsimulatedImageBehavior::Idles));
         let process: Box<dyn Process> = match stand_in {
-            Some(UnsimulatedImageBehavior::Idles) => Box::new(IdleSidecar::default()),
+            _ if is_sidecar => Box::new(IdleSidecar::default()),
             _ if is_busy => {
                 let why = "not modelled: several containers running at the same time in one pod";
                 return Err(failed(why));
@@ -58,11 +59,12 @@ impl SimContainerRuntimeState {
                 ));
             }
             Some(UnsimulatedImageBehavior::Prepares(images)) => images.start(start)?,
-            None => self.images.start(start)?,
+            _ => self.images.start(start)?,
         };
         self.last_id += 1;
         let (id, pod_uid) = (ContainerId(self.last_id), pod_uid.to_owned());
-        self.containers.insert(id, ContainerState { pod_uid, process, ended: false, is_sidecar });
+        self.containers
+            .insert(id, ContainerState { pod_uid, process, ended: false, is_sidecar, is_stub });
         Ok((id, pod.host))
     }
 

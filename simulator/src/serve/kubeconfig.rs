@@ -8,6 +8,10 @@ use std::{
     time::Duration,
 };
 
+use base64::{Engine, engine::general_purpose::STANDARD};
+
+use super::tls::GeneratedCertificates;
+
 /// The first line of every generated file, which marks it as safe to overwrite.
 pub(super) const GENERATED_FILE_HEADER: &str = "# Written by `simulator serve`.";
 
@@ -35,16 +39,20 @@ pub(super) fn can_overwrite(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Writes a kubeconfig for the API server at `address`.
+/// Writes a kubeconfig for the API server at `address`, which serves TLS if there are `certificates`.
 ///
 /// # Errors
 /// If the file cannot be written, or exists and was not written by this program.
-pub fn write_kubeconfig(path: &Path, address: SocketAddr) -> Result<(), KubeconfigError> {
+pub(super) fn write_kubeconfig(
+    path: &Path,
+    address: SocketAddr,
+    certificates: Option<&GeneratedCertificates>,
+) -> Result<(), KubeconfigError> {
     let failed = |source| KubeconfigError::Write { path: path.to_owned(), source };
     if !can_overwrite(path).map_err(failed)? {
         return Err(KubeconfigError::SomebodyElses(path.to_owned()));
     }
-    fs::write(path, render_kubeconfig(address)).map_err(failed)
+    fs::write(path, render_kubeconfig(address, certificates)).map_err(failed)
 }
 
 pub fn remove_generated_kubeconfig(path: &Path) {
@@ -69,7 +77,7 @@ impl TemporaryKubeconfig {
         let mut draft = path.as_os_str().to_owned();
         draft.push(format!(".{}.tmp", address.port()));
         let mut file = fs::File::create_new(&draft).map_err(failed)?;
-        let written = file.write_all(render_kubeconfig(address).as_bytes());
+        let written = file.write_all(render_kubeconfig(address, None).as_bytes());
         if let Err(error) = written.and_then(|()| fs::rename(&draft, path)) {
             let _ = fs::remove_file(&draft);
             return Err(failed(error));
@@ -95,7 +103,18 @@ impl Drop for TemporaryKubeconfig {
     }
 }
 
-fn render_kubeconfig(address: SocketAddr) -> String {
+fn render_kubeconfig(address: SocketAddr, certificates: Option<&GeneratedCertificates>) -> String {
+    let (server, user) = match certificates {
+        None => (format!("http://{address}"), String::new()),
+        Some(GeneratedCertificates { ca, administrator, .. }) => {
+            let [ca, certificate, key] = [ca, &administrator.certificate, &administrator.key]
+                .map(|pem| STANDARD.encode(pem));
+            (
+                format!("https://{address}\n    certificate-authority-data: {ca}"),
+                format!("client-certificate-data: {certificate}, client-key-data: {key}"),
+            )
+        }
+    };
     format!(
         "{GENERATED_FILE_HEADER}
 apiVersion: v1
@@ -104,7 +123,7 @@ current-context: simulator
 clusters:
 - name: simulator
   cluster:
-    server: http://{address}
+    server: {server}
 contexts:
 - name: simulator
   context:
@@ -113,7 +132,7 @@ contexts:
     namespace: default
 users:
 - name: simulator
-  user: {{}}
+  user: {{{user}}}
 "
     )
 }
@@ -128,7 +147,8 @@ mod tests {
 
     #[test]
     fn kube_reads_what_was_written() {
-        let config = kube::config::Kubeconfig::from_yaml(&render_kubeconfig(address())).unwrap();
+        let config =
+            kube::config::Kubeconfig::from_yaml(&render_kubeconfig(address(), None)).unwrap();
         assert_eq!(config.current_context.as_deref(), Some("simulator"));
         let cluster = config.clusters[0].cluster.clone().unwrap();
         assert_eq!(cluster.server.as_deref(), Some("http://127.0.0.1:6443"));
@@ -138,10 +158,10 @@ mod tests {
     fn only_a_generated_file_is_overwritten() {
         let path =
             std::env::temp_dir().join(format!("simulator-kubeconfig-{}", std::process::id()));
-        write_kubeconfig(&path, address()).unwrap();
-        write_kubeconfig(&path, address()).unwrap();
+        write_kubeconfig(&path, address(), None).unwrap();
+        write_kubeconfig(&path, address(), None).unwrap();
         fs::write(&path, "apiVersion: v1").unwrap();
-        let error = write_kubeconfig(&path, address()).unwrap_err();
+        let error = write_kubeconfig(&path, address(), None).unwrap_err();
         fs::remove_file(&path).unwrap();
         assert!(error.to_string().contains("--kubeconfig"), "{error}");
     }

@@ -2,12 +2,15 @@
 //! - `simulator serve` runs a simulated Kubernetes cluster.
 //! - `simulator playground` ([`playground()`]) runs such a cluster with the operator.
 //! - `simulator etcd` ([`run_member`]) runs one simulated etcd member.
+//! - `simulator envtest` ([`write_envtest_assets`]) provides the programs that Go's envtest starts.
 
+mod envtest;
 mod etcd;
 mod hosts;
 mod kubeconfig;
 mod member;
 mod playground;
+mod tls;
 
 use std::{
     io::{self, Write},
@@ -20,21 +23,24 @@ use std::{
 use jiff::Timestamp;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::{etcd::StandaloneEtcdClusters, hosts::HostsFile};
 pub use self::{
+    envtest::{EnvtestError, EnvtestProgram, write_envtest_assets},
     etcd::{ParseClusterSpecError, StandaloneEtcdSpec},
     hosts::HostsFileError,
     kubeconfig::KubeconfigError,
     member::{MemberStartError, run_member},
     playground::{PlaygroundOptions, run_playground_until_stopped},
 };
+use self::{etcd::StandaloneEtcdClusters, hosts::HostsFile, tls::GeneratedCertificates};
 pub use crate::compat::serve::*;
 use crate::{
     clock::Clock,
     determinism::Seed,
+    kubernetes::api::ApiServer,
     net::{LoopbackNet, RealListener, Resolve},
+    runtime::is_meant_as_etcd,
     trace::Trace,
-    world::{Platform, SimWorld, WorldOptions},
+    world::{OPERATOR_IMAGE, Platform, SimWorld, WorldOptions},
 };
 
 const MAX_TRACE_LINES: usize = 10_000;
@@ -51,6 +57,16 @@ pub struct ServeOptions {
     pub seed: u64,
     /// Whether to print the trace.
     pub verbose: bool,
+}
+
+/// The optional features of `simulator serve`.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ServeFeatures {
+    /// The hosts file to maintain, so that outside programs can resolve pods and Services.
+    pub hosts_file: Option<PathBuf>,
+    /// Whether to serve TLS, with new certificates that the kubeconfig contains.
+    pub tls: bool,
 }
 
 /// An error that stops `simulator serve` or `simulator playground`.
@@ -93,6 +109,19 @@ pub async fn serve_with_hosts_file(
     hosts_file: Option<&Path>,
     out: &mut (dyn Write + Send),
 ) -> Result<(), ServeError> {
+    let features = ServeFeatures { hosts_file: hosts_file.map(Path::to_owned), tls: false };
+    serve_with_features(options, &features, out).await
+}
+
+/// Like [`serve`], with optional features.
+///
+/// # Errors
+/// If the cluster cannot start, or its control plane crashes.
+pub async fn serve_with_features(
+    options: &ServeOptions,
+    features: &ServeFeatures,
+    out: &mut (dyn Write + Send),
+) -> Result<(), ServeError> {
     let listen_failed = |source| ServeError::Listen { address: options.listen, source };
     // Install the handlers first, so that a signal during startup is not lost.
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signals)?;
@@ -101,12 +130,12 @@ pub async fn serve_with_hosts_file(
     let address = listener.address().map_err(listen_failed)?;
 
     let (sim, mut clusters) = start_world(options).await.map_err(ServeError::World)?;
-    sim.world.serve_api_on_listener(Box::new(listener));
-    let mut hosts = hosts_file.map(HostsFile::create).transpose()?;
-    kubeconfig::write_kubeconfig(&options.kubeconfig, address)?;
+    let certificates = serve_api(&sim, listener, features.tls).map_err(ServeError::World)?;
+    let mut hosts = features.hosts_file.as_deref().map(HostsFile::create).transpose()?;
+    kubeconfig::write_kubeconfig(&options.kubeconfig, address, certificates.as_ref())?;
+    let url = format!("{}://{address}", if features.tls { "https" } else { "http" });
     // Keep serving even if the output is closed.
-    let _ = print_banner(out, address, options, &clusters);
-
+    let _ = print_banner(out, &url, options, &clusters);
     let mut next_line = 0;
     loop {
         tokio::select! {
@@ -133,6 +162,31 @@ pub async fn serve_with_hosts_file(
     Ok(())
 }
 
+/// Starts to serve the world's API on `listener`. Returns the new certificates if it does so over TLS.
+fn serve_api(
+    sim: &SimWorld,
+    listener: RealListener,
+    uses_tls: bool,
+) -> io::Result<Option<GeneratedCertificates>> {
+    let world = &sim.world;
+    if !uses_tls {
+        world.serve_api_on_listener(Box::new(listener));
+        return Ok(None);
+    }
+    let certificates =
+        GeneratedCertificates::new(listener.address()?.ip()).map_err(io::Error::other)?;
+    let acceptor = tls::tls_acceptor(&certificates.server, &certificates.ca)?;
+    let serving = tls::serve_api_over_tls(
+        world.api_server_state(),
+        Box::new(listener),
+        acceptor,
+        *world.clock(),
+        world.trace().clone(),
+    );
+    world.net().spawn(world.api_server_host(), Box::pin(serving));
+    Ok(Some(certificates))
+}
+
 async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, StandaloneEtcdClusters)> {
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
@@ -141,6 +195,8 @@ async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, Standalone
     let platform = Platform { net, clock, trace };
     let world = WorldOptions { nodes: options.nodes, ..WorldOptions::new(Seed(options.seed)) };
     let sim = SimWorld::start_on_platform(platform.clone(), world, Vec::new()).await?;
+    sim.pods.set_stub_images(|image| image != OPERATOR_IMAGE && !is_meant_as_etcd(image));
+    sim.world.with_api_server_state(ApiServer::allow_webhook_connections);
     let resolver: Arc<dyn Resolve> = Arc::new(sim.world.resolver().clone());
     let seed = Seed(options.seed).derive("etcd clusters");
     let clusters = StandaloneEtcdClusters::start(&platform, &resolver, seed, &options.etcd)?;
@@ -149,15 +205,16 @@ async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, Standalone
 
 fn print_banner(
     out: &mut dyn Write,
-    address: SocketAddr,
+    url: &str,
     options: &ServeOptions,
     clusters: &StandaloneEtcdClusters,
 ) -> io::Result<()> {
     let (path, nodes) = (options.kubeconfig.display(), options.nodes);
     writeln!(
         out,
-        "A simulated Kubernetes cluster with {nodes} nodes listens on http://{address}.
+        "A simulated Kubernetes cluster with {nodes} nodes listens on {url}.
 Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
+Any other image starts and passes its probes, but runs no program.
 To connect and start the operator, run in another terminal:
 
   export KUBECONFIG={path}

@@ -90,6 +90,10 @@ impl World {
         self.spawn_api_server_on_host(self.inner.api_host, listener, Arc::clone(&self.inner.api));
     }
 
+    pub(crate) fn api_server_state(&self) -> Arc<Mutex<ApiServer>> {
+        Arc::clone(&self.inner.api)
+    }
+
     pub(super) fn spawn_api_server_on_host(
         &self,
         host: HostId,

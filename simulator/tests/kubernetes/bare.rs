@@ -20,7 +20,7 @@ const CONTROLLERS: &str = "namespace-controller,serviceaccount-controller,statef
     garbage-collector-controller,disruption-controller,persistentvolume-binder-controller,\
     persistentvolumeclaim-protection-controller,endpointslice-controller,resourcequota-controller,\
     deployment-controller,replicaset-controller,job-controller,ttl-after-finished-controller,\
-    clusterrole-aggregation-controller";
+    clusterrole-aggregation-controller,daemonset-controller";
 
 pub(crate) struct Bare {
     processes: Mutex<Vec<Child>>,

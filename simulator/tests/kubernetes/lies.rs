@@ -45,6 +45,20 @@ const LIARS: &[Liar] = &[
         ..HONEST
     },
     Liar {
+        bug: "validation: the claim templates of a StatefulSet are not looked at",
+        case: "embedded",
+        asks: |ask| {
+            edit(&mut ask.body, |body| drop(remove_at(body, "/spec", "volumeClaimTemplates")))
+        },
+        ..HONEST
+    },
+    Liar {
+        bug: "daemon sets: maxSurge is ignored",
+        case: "daemon-sets",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "/spec", "updateStrategy"))),
+        ..HONEST
+    },
+    Liar {
         bug: "apply: every conflict is forced",
         case: "apply",
         asks: |ask| {

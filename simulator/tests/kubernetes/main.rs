@@ -26,10 +26,12 @@ mod random;
 mod real;
 #[allow(deprecated)]
 mod simulated;
+mod tables;
 #[path = "../two_arms/mod.rs"]
 mod two_arms;
 mod types;
 mod view;
+mod webhook;
 
 use two_arms::recording::{Case, cases, held, hold_real, recorded, recorded_versions, settle};
 

@@ -27,6 +27,9 @@ static UNREADABLE: Pattern = pattern!(
 );
 static GENERATED: Pattern = pattern!(r"\b(gen|kube-api-access)-[a-z0-9]{5}\b");
 
+/// The start of the warning that only the simulator gives, for a kind that it only stores.
+const ONLY_STORED: &str = "not modelled: the simulator stores";
+
 pub(crate) struct Plain {
     namespace: String,
     uids: Vec<String>,
@@ -40,7 +43,7 @@ impl Plain {
 
     pub(crate) fn answer(&mut self, told: &Told) -> String {
         let mut text = told.code.to_string();
-        for warning in &told.warnings {
+        for warning in told.warnings.iter().filter(|it| !it.starts_with(ONLY_STORED)) {
             text.push_str(&format!(" [{warning}]"));
         }
         // A watch is several values, one a line; a single one may be spread over lines.

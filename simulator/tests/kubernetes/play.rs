@@ -13,13 +13,18 @@
 //! `WAIT N` lets N seconds pass. `AS NAME line` impersonates a ServiceAccount of the script's namespace, or the user
 //! NAME if it has a colon. `ONLY FIELDS line` compares only those fields of the response (see `view`).
 //! `EACH N path line` lists `path`, and plays the line for its first N objects with `<name>` filled in.
-//! `<namespace>` is the script's namespace.
+//! `KEYS line` compares the order of the response's JSON keys. `<namespace>` is the script's namespace, and
+//! `<webhook>` and `<webhook-ca>` are the URL and the CA of the server in `webhook`.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::{plain::Plain, view::select_fields};
+use crate::{
+    plain::Plain,
+    view::{key_order, select_fields},
+    webhook,
+};
 
 /// A request without its transport.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,6 +64,9 @@ const MOST_ATTEMPTS: usize = 1000;
 pub(crate) fn play(arm: &mut dyn Arm, namespace: &str, script: &[String]) -> Vec<String> {
     let mut play = Play { arm, namespace, seen: BTreeMap::new(), plain: Plain::new(namespace) };
     play.seen.insert("namespace".to_owned(), namespace.to_owned());
+    if webhook::is_used_by(script) {
+        play.seen.extend(webhook::placeholders());
+    }
     play.prepare();
     script.iter().map(|line| play.line(line)).collect()
 }
@@ -107,6 +115,9 @@ impl Play<'_> {
         }
         if let (Some(count), rest) = split_prefix("EACH ", line) {
             return self.play_for_each(count.parse().expect("a number of objects"), rest);
+        }
+        if let Some(line) = line.strip_prefix("KEYS ") {
+            return key_order(&self.arm.ask(&read(&self.fill(line), self.namespace)).body);
         }
         let (until, line) = split_prefix("UNTIL ", line);
         let (user, line) = split_prefix("AS ", line);
@@ -202,8 +213,10 @@ fn split_prefix<'a>(keyword: &str, line: &'a str) -> (Option<&'a str>, &'a str) 
 /// The folder of paths that a resource's objects are in.
 fn root(resource: &str) -> &'static str {
     match resource {
-        "statefulsets" | "controllerrevisions" | "deployments" | "replicasets" => "/apis/apps/v1",
-        "jobs" => "/apis/batch/v1",
+        "statefulsets" | "controllerrevisions" | "deployments" | "replicasets" | "daemonsets" => {
+            "/apis/apps/v1"
+        }
+        "jobs" | "cronjobs" => "/apis/batch/v1",
         "roles" | "rolebindings" => "/apis/rbac.authorization.k8s.io/v1",
         "poddisruptionbudgets" => "/apis/policy/v1",
         "leases" => "/apis/coordination.k8s.io/v1",

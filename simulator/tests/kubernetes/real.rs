@@ -89,6 +89,13 @@ impl Server {
         Some(server)
     }
 
+    /// Connects to a server that needs no credentials.
+    pub(crate) fn at(url: &str) -> Self {
+        let mut config = Config::new(url.parse().expect("a valid address"));
+        config.default_retry = false;
+        Self::connect(None, |_| config)
+    }
+
     fn connect(own: Option<Arc<Bare>>, config: impl FnOnce(&Runtime) -> Config) -> Self {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");

@@ -25,6 +25,9 @@ const REST: SignedDuration = SignedDuration::from_secs(3);
 
 /// Plays a script against a new API server.
 pub(crate) fn play(script: &[String]) -> Vec<String> {
+    if crate::webhook::is_used_by(script) {
+        return crate::webhook::simulated_server().play(script);
+    }
     play::play(&mut Simulated::new(script), NAMESPACE, script)
 }
 

@@ -1,50 +1,40 @@
-//! Checks that the recorded OpenAPI schemas of the built-in kinds match a real API server. Set `RECORD=1` to record
-//! them again.
+//! Records the OpenAPI schemas of the built-in kinds from a real API server.
 
-use std::{collections::BTreeMap, env, fs, path::PathBuf};
+use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use simulator::kubernetes::api::resource::BUILT_INS;
 
-use crate::real::Server;
+use crate::{
+    real::Server,
+    tables::{check_or_record, stable_api_paths},
+};
 
 const GVK_EXTENSION: &str = "x-kubernetes-group-version-kind";
 const REF_PREFIX: &str = "#/components/schemas/";
-/// Kinds that appear only in subresource requests and have no collection.
-const SUBRESOURCE_KINDS: [(&str, &str); 3] =
-    [("", "Binding"), ("autoscaling", "Scale"), ("policy", "Eviction")];
 
 type Schemas = BTreeMap<String, Value>;
 
 #[test]
 fn the_types_of_built_in_kinds_are_those_of_a_real_server() {
-    let Some(server) = Server::asked_for(false) else {
-        println!("skipped: {}", crate::HOW);
-        return;
-    };
-    let file = "kubernetes/src/schema/types/kubernetes-1.34.json";
-    let file = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(file);
-    let described = serialize_schemas(fetch_schemas(&server));
-    if env::var_os("RECORD").is_some() {
-        fs::write(&file, &described).expect("written");
-    }
-    let known = fs::read_to_string(&file).expect("the recorded schemas are readable");
-    let differs = described.lines().zip(known.lines()).find(|(real, known)| real != known);
-    assert_eq!(differs, None);
+    check_or_record("schema/types/kubernetes-1.34.json", |server| {
+        serialize_schemas(fetch_schemas(server))
+    });
 }
 
-/// Fetches the schemas of the simulated kinds and of all types that they reference, by name.
+/// Fetches the schemas of the stable kinds and of all types that they reference, by name.
 fn fetch_schemas(server: &Server) -> Schemas {
-    let roots = BUILT_INS.iter().map(|r| r.api_path());
     let mut all = Schemas::new();
-    for root in roots.chain(["/apis/autoscaling/v1".to_owned()]) {
+    for root in stable_api_paths(server) {
         let document = server.document(&format!("/openapi/v3{root}"));
-        let schemas = document["components"]["schemas"].as_object().cloned();
-        all.extend(schemas.into_iter().flatten());
+        for (name, schema) in document["components"]["schemas"].as_object().into_iter().flatten() {
+            all.entry(name.clone()).or_insert_with(|| schema.clone());
+        }
     }
     let mut needed = Schemas::new();
     for (name, schema) in &all {
-        if single_gvk(schema).is_some_and(|kind| is_simulated_kind(&kind)) {
+        let is_object = schema["properties"]["metadata"].is_object();
+        let is_list = schema["properties"]["items"].is_object();
+        if single_gvk(schema).is_some() && is_object && !is_list {
             include_with_references(name, &all, &mut needed);
         }
     }
@@ -56,13 +46,6 @@ fn single_gvk(schema: &Value) -> Option<Value> {
         [kind] => Some(kind.clone()),
         _ => None,
     }
-}
-
-fn is_simulated_kind(kind: &Value) -> bool {
-    let built_in = BUILT_INS.iter().map(|r| (r.group.as_ref(), r.kind.as_ref()));
-    let mut known = built_in.chain(SUBRESOURCE_KINDS);
-    kind["version"] == "v1"
-        && known.any(|(group, name)| kind["group"] == group && kind["kind"] == name)
 }
 
 fn include_with_references(name: &str, all: &Schemas, needed: &mut Schemas) {

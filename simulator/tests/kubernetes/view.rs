@@ -33,6 +33,13 @@ pub(crate) fn select_fields(body: &str, fields: &str) -> String {
     selected.to_string()
 }
 
+/// Returns the keys of the JSON text `body` in the order in which they appear, without those of `fieldsV1`.
+pub(crate) fn key_order(body: &str) -> String {
+    static KEY: Pattern = pattern!(r#""(\w+)":"#);
+    let keys: Vec<String> = KEY.captures_iter(body).map(|it| it[1].to_owned()).collect();
+    keys.join(" ")
+}
+
 fn follow(value: &Value, path: &str) -> Value {
     match (value, path.split_once('.')) {
         (Value::Array(items), _) => items.iter().map(|item| follow(item, path)).collect(),

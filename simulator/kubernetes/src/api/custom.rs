@@ -65,8 +65,22 @@ impl CustomResourceKind {
             && self.definition["status"]["acceptedNames"] == definition["status"]["acceptedNames"]
     }
 
-    pub(crate) fn prune_and_default(&self, resource: &Resource, stored: Arc<Value>) -> Arc<Value> {
-        let Some(version) = self.served_version_for(resource) else { return stored };
+    /// Returns the CRD's `spec.conversion.webhook`, if a webhook converts between the kind's versions.
+    pub(crate) fn conversion_webhook(&self) -> Option<&Value> {
+        let conversion = &self.definition["spec"]["conversion"];
+        (conversion["strategy"] == "Webhook").then(|| &conversion["webhook"])
+    }
+
+    /// Returns the version that `object` is in, unless that version is not served.
+    pub(crate) fn version_of(&self, object: &Value) -> Option<&ServedCrdVersion> {
+        self.versions.iter().find(|it| object["apiVersion"] == it.resource.api_version())
+    }
+
+    /// Applies the current schema of a stored object's version, as kube-apiserver does when it reads the object.
+    pub(crate) fn prune_and_default(&self, stored: Arc<Value>) -> Arc<Value> {
+        let Some(version) = self.version_of(&stored).filter(|_| self.changed) else {
+            return stored;
+        };
         let mut shaped = (*stored).clone();
         version.schema.prune(&mut shaped);
         version.schema.apply_defaults(&mut shaped);

@@ -15,6 +15,8 @@ pub struct ApiError {
     pub reason: &'static str,
     pub message: String,
     details: Option<Box<Value>>,
+    /// The `reason` that a webhook chose, which replaces `reason` in the `Status`.
+    pub(super) webhook_reason: Option<Box<str>>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -151,6 +153,11 @@ impl ApiError {
         Self::new(400, "BadRequest", message)
     }
 
+    pub(super) fn internal(cause: impl Display) -> Self {
+        Self::new(500, "InternalError", format!("Internal error occurred: {cause}"))
+            .with_details(json!({"causes": [{"message": cause.to_string()}]}))
+    }
+
     pub(super) fn with_warnings(self, warnings: Vec<String>) -> Self {
         Self { warnings, ..self }
     }
@@ -211,7 +218,14 @@ impl ApiError {
 
     #[must_use]
     pub fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Self {
-        Self { code, reason, message: message.into(), details: None, warnings: Vec::new() }
+        Self {
+            code,
+            reason,
+            message: message.into(),
+            details: None,
+            webhook_reason: None,
+            warnings: Vec::new(),
+        }
     }
 
     #[must_use]
@@ -239,7 +253,7 @@ impl ApiError {
 
     /// Whether this is the plain-text 404 error, which is sent without a `Status` object.
     pub(super) fn is_plain_text_not_found(&self) -> bool {
-        self.code == 404 && self.reason.is_empty()
+        self.code == 404 && self.reason.is_empty() && self.webhook_reason.is_none()
     }
 
     #[must_use]
@@ -258,8 +272,9 @@ impl ApiError {
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
             "message": self.message, "code": self.code,
         });
-        if !self.reason.is_empty() {
-            status["reason"] = self.reason.into();
+        let reason = self.webhook_reason.as_deref().unwrap_or(self.reason);
+        if !reason.is_empty() {
+            status["reason"] = reason.into();
         }
         if let Some(details) = &self.details {
             status["details"] = (**details).clone();

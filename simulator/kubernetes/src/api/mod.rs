@@ -4,17 +4,19 @@
 //! gets the same code, reason and message; unsupported features fail with "not modelled".
 //!
 //! Reading order: [`resource`] and `kinds` (the resource types), `storage` (objects, history and lifecycle), `verbs`
-//! (request handling), `wire` (HTTP and encodings).
+//! (request handling), `wire` (HTTP and encodings), `webhooks` (calls to other servers).
 
 mod admission;
 pub mod condition;
 mod crds;
 mod custom;
 mod error;
+mod initial_objects;
 mod jsonpath;
 mod kinds;
 mod metadata;
 mod names;
+mod options;
 pub(crate) mod quantity;
 mod rbac;
 mod registry;
@@ -23,6 +25,7 @@ mod server;
 mod storage;
 mod types;
 mod verbs;
+pub(crate) mod webhooks;
 mod wire;
 
 pub use crate::compat::api::*;
@@ -34,14 +37,18 @@ pub use admission::{
 };
 pub(crate) use error::ApiResult;
 pub use error::{ApiError, StatusCause};
-pub(crate) use kinds::decode_base64;
+pub(crate) use kinds::{NOT_READY_TAINT, decode_base64};
+pub use options::{AdmissionPlugin, ApiServerOptions, InvalidServiceIpRange, ServiceIpRange};
+pub use rbac::ClientIdentity;
 pub use resource::Resource;
 pub use server::{ApiServer, LogRequest, LogSource};
+pub(crate) use storage::missing_behavior::{API_SERVER_COMPONENT, NOT_MODELLED_REASON};
 pub use storage::{
     changes::ObjectChange,
     delete::{DeleteOptions, Propagation},
     store::CreateDeleteCounts,
 };
+pub(crate) use verbs::rest::MAX_BODY_BYTES;
 pub use verbs::{
     rest::ApiResponse,
     watch::{Watch, WatchPollResult},
@@ -49,5 +56,5 @@ pub use verbs::{
 pub use wire::{
     protobuf::protobuf_to_json,
     response::{Reply, Request},
-    serve::serve,
+    serve::{serve, serve_with_handshake},
 };

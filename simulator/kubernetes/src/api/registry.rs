@@ -13,7 +13,6 @@ use super::{
     Resource,
     custom::{CustomResourceKind, ServedCrdVersion},
     resource::BUILT_INS,
-    storage::conversion,
 };
 use crate::object::Meta;
 
@@ -37,10 +36,13 @@ impl ResourceTypeRegistry {
         BUILT_IN_RESOURCES.iter().chain(custom.map(|version| &version.resource))
     }
 
-    /// Returns each resource once, in its storage version. Skips aliases, such as the Events of `events.k8s.io`.
+    /// Returns each resource once, in its storage version. Skips aliases, such as the Events of `events.k8s.io`,
+    /// and resources whose objects never change.
     pub(super) fn resources_in_storage_version(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().filter_map(|kind| kind.storage_version());
-        let own = |known: &&Arc<Resource>| known.rules.view.is_none();
+        let own = |known: &&Arc<Resource>| {
+            known.rules.view.is_none() && known.rules.verbs.contains(&"watch")
+        };
         BUILT_IN_RESOURCES.iter().filter(own).chain(custom.map(|version| &version.resource))
     }
 
@@ -55,6 +57,10 @@ impl ResourceTypeRegistry {
     /// Returns the CRD version that defines `resource`, or `None` for a built-in resource.
     pub(super) fn find_crd_version(&self, resource: &Resource) -> Option<&ServedCrdVersion> {
         self.custom.get(resource.id.as_ref())?.served_version_for(resource)
+    }
+
+    pub(super) fn has_conversion_webhooks(&self) -> bool {
+        self.custom.values().any(|kind| kind.conversion_webhook().is_some())
     }
 
     pub(super) fn custom_kind(&self, name: &str) -> Option<&CustomResourceKind> {
@@ -77,15 +83,6 @@ impl ResourceTypeRegistry {
     pub(super) fn matches_current_crd(&self, resource: &Arc<Resource>) -> bool {
         let kind = self.custom.get(resource.id.as_ref());
         kind.is_some_and(|kind| kind.versions.iter().any(|it| Arc::ptr_eq(&it.resource, resource)))
-    }
-
-    /// Converts a stored object to the version and current schema of `resource`.
-    pub(super) fn to_served_version(&self, resource: &Resource, stored: &Arc<Value>) -> Arc<Value> {
-        let shown = conversion::to_served_version(resource, stored);
-        match self.custom.get(resource.id.as_ref()) {
-            Some(kind) if kind.changed => kind.prune_and_default(resource, shown),
-            _ => shown,
-        }
     }
 
     pub(super) fn unregister_crd(&mut self, name: &str) {

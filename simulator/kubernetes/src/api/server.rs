@@ -6,18 +6,17 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::Timestamp;
 use rand::{SeedableRng, rngs::SmallRng};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::watch;
 
 use super::{
-    ApiError, ApiResult, Resource,
+    AdmissionPlugin, ApiError, ApiResult, ApiServerOptions, Resource,
     admission::{add_ons::AdmissionAddOns, outage::WriteOutageCause, policies::AdmissionPolicy},
     crds::queue::CrdQueue,
-    kinds::system_priority_classes,
     rbac::RbacState,
     registry::ResourceTypeRegistry,
-    resource::{NAMESPACES, PRIORITY_CLASSES, SERVICES},
     storage::store::{CreateDeleteCounts, Store},
+    webhooks::Webhooks,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +33,7 @@ pub type LogSource = Box<dyn Fn(&LogRequest) -> Result<Vec<String>, ApiError> + 
 
 /// A simulated Kubernetes API server, implemented as a synchronous state machine.
 pub struct ApiServer {
+    pub(super) options: ApiServerOptions,
     pub(super) store: Store,
     pub(super) registry: ResourceTypeRegistry,
     pub(super) rng: SmallRng,
@@ -43,6 +43,7 @@ pub struct ApiServer {
     pub(super) policies: Vec<AdmissionPolicy>,
     pub(super) outages: Vec<WriteOutageCause>,
     pub(super) rbac: RbacState,
+    pub(super) webhooks: Webhooks,
     calls: BTreeMap<(String, String), u64>,
 }
 
@@ -57,7 +58,14 @@ impl ApiServer {
     /// creation time of those objects. `seed` determines the random UIDs and generated names.
     #[must_use]
     pub fn new_at_time(seed: u64, now: Timestamp) -> Self {
+        Self::with_options(seed, now, ApiServerOptions::default())
+    }
+
+    /// Like [`ApiServer::new_at_time`], with other settings than the defaults.
+    #[must_use]
+    pub fn with_options(seed: u64, now: Timestamp, options: ApiServerOptions) -> Self {
         let mut server = Self {
+            options,
             store: Store::new(),
             registry: ResourceTypeRegistry::default(),
             rng: SmallRng::seed_from_u64(seed),
@@ -67,33 +75,22 @@ impl ApiServer {
             policies: Vec::new(),
             outages: Vec::new(),
             rbac: RbacState::default(),
+            webhooks: Webhooks::default(),
             calls: BTreeMap::new(),
         };
-        let namespaces = ["default", "kube-node-lease", "kube-public", "kube-system"];
-        let namespaces = namespaces.map(|name| (&NAMESPACES, json!({"metadata": {"name": name}})));
-        let own_service = json!({
-            "metadata": {
-                "namespace": "default", "name": "kubernetes",
-                "labels": {"component": "apiserver", "provider": "kubernetes"},
-            },
-            "spec": {
-                "clusterIP": "10.96.0.1",
-                "ports": [{"name": "https", "port": 443, "targetPort": 6443}],
-            },
-        });
-        let classes = system_priority_classes().map(|class| (&PRIORITY_CLASSES, class));
-        let first = namespaces.into_iter().chain([(&SERVICES, own_service)]);
-        for (r, object) in first.chain(classes) {
-            let created = server.create(now, "kube-apiserver", r, object);
-            created.expect("creating the initial objects of a new cluster should succeed");
-        }
+        server.create_initial_objects(now);
         server
+    }
+
+    pub(super) fn is_enabled(&self, plugin: AdmissionPlugin) -> bool {
+        !self.options.disabled_admission_plugins.contains(&plugin)
     }
 
     /// Returns a copy of the current state that does not see later changes.
     #[must_use]
     pub fn snapshot(&self) -> Self {
         Self {
+            options: self.options.clone(),
             store: self.store.snapshot(),
             registry: self.registry.clone(),
             rng: self.rng.clone(),
@@ -103,6 +100,7 @@ impl ApiServer {
             policies: self.policies.clone(),
             outages: Vec::new(),
             rbac: self.rbac.clone(),
+            webhooks: Webhooks::default(),
             calls: BTreeMap::new(),
         }
     }
@@ -117,7 +115,7 @@ impl ApiServer {
     #[must_use]
     pub fn get(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
         let stored = self.store.get(&resource.id, namespace, name)?;
-        Some(self.registry.to_served_version(resource, stored))
+        Some(self.convert_without_webhook(resource, stored))
     }
 
     /// Returns an object in its storage version, or a `NotFound` error.
@@ -135,7 +133,7 @@ impl ApiServer {
     #[must_use]
     pub fn list(&self, resource: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
         let objects = self.store.list(&resource.id, namespace);
-        objects.map(|stored| self.registry.to_served_version(resource, stored)).collect()
+        objects.map(|stored| self.convert_without_webhook(resource, stored)).collect()
     }
 
     /// Returns each resource once, in its storage version: built-in ones first, then custom ones.
@@ -168,7 +166,9 @@ impl ApiServer {
     }
 
     pub(super) fn count_request(&mut self, agent: &str, action: String) {
-        *self.calls.entry((agent.to_owned(), action)).or_default() += 1;
+        if !self.webhooks.is_repeating_request() {
+            *self.calls.entry((agent.to_owned(), action)).or_default() += 1;
+        }
     }
 
     /// Compacts the history up to and including `revision`. Watches and lists from a compacted revision fail with `410

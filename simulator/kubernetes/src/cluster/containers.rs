@@ -6,18 +6,12 @@ use std::{
     sync::Arc,
 };
 
-use parking_lot::Mutex;
 use simulator_net::clock::Clock;
 use tokio::sync::Notify;
 
 use super::Cluster;
-use crate::{
-    api::{ApiServer, resource::PODS},
-    object::Meta,
-    runtime::{
-        Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Signal,
-        StartFailed,
-    },
+use crate::runtime::{
+    Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Signal, StartFailed,
 };
 
 const POD_IP_BASE: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
@@ -40,19 +34,17 @@ pub enum Behavior {
 impl Cluster {
     /// Sets the behavior of all running and future containers whose `image` is exactly this text.
     pub fn set_image_behavior(&self, image: &str, behavior: Behavior) {
-        let api = self.server.api.lock();
         let mut runtime = self.containers.lock();
         runtime.by_image.insert(image.to_owned(), behavior);
-        runtime.process_pending_exits(&api);
+        runtime.process_pending_exits();
     }
 
     /// Sets the behavior of all running and future containers of the pod with this name, whatever their images. To
     /// crash a pod once, set [`Behavior::Exit`] and then [`Behavior::Healthy`].
     pub fn set_pod_behavior(&self, namespace: &str, name: &str, behavior: Behavior) {
-        let api = self.server.api.lock();
         let mut runtime = self.containers.lock();
         runtime.by_pod.insert((namespace.to_owned(), name.to_owned()), behavior);
-        runtime.process_pending_exits(&api);
+        runtime.process_pending_exits();
     }
 }
 
@@ -61,16 +53,14 @@ type NamespacedPodName = (String, String);
 
 struct RunningContainer {
     pod: NamespacedPodName,
-    name: String,
     image: String,
+    is_init: bool,
 }
 
 pub(super) struct StubContainerRuntime {
     clock: Clock,
     /// Wakes the kubelets when the runtime has new container events.
     wake: Arc<Notify>,
-    /// Tells [`end_short_lived_containers_forever`] that a container has started.
-    started: Arc<Notify>,
     by_image: BTreeMap<String, Behavior>,
     by_pod: BTreeMap<NamespacedPodName, Behavior>,
     /// The pods that have a sandbox, by UID.
@@ -81,29 +71,11 @@ pub(super) struct StubContainerRuntime {
     container_count: u64,
 }
 
-/// Runs a background loop that ends short-lived containers as soon as they start. These are init containers, and
-/// containers set to [`Behavior::Exit`].
-///
-/// Recognizing an init container requires reading its pod from the API server. The runtime's `start` method runs while
-/// the API server is locked, so this work needs a separate task.
-pub(super) async fn end_short_lived_containers_forever(
-    api: Arc<Mutex<ApiServer>>,
-    runtime: Arc<Mutex<StubContainerRuntime>>,
-) {
-    let started = Arc::clone(&runtime.lock().started);
-    loop {
-        started.notified().await;
-        let api = api.lock();
-        runtime.lock().process_pending_exits(&api);
-    }
-}
-
 impl StubContainerRuntime {
     pub(super) fn new(clock: Clock, wake: Arc<Notify>) -> Self {
         Self {
             clock,
             wake,
-            started: Arc::default(),
             by_image: BTreeMap::new(),
             by_pod: BTreeMap::new(),
             sandboxes: BTreeMap::new(),
@@ -114,18 +86,39 @@ impl StubContainerRuntime {
         }
     }
 
+    fn start_container(
+        &mut self,
+        pod_uid: &str,
+        container: &Container,
+        is_init: bool,
+    ) -> Result<ContainerId, StartFailed> {
+        let failed = |reason: &str, message| StartFailed { reason: reason.to_owned(), message };
+        let Some(pod) = self.sandboxes.get(pod_uid).cloned() else {
+            let message = "cannot create the container: its pod sandbox does not exist".to_owned();
+            return Err(failed("CreateContainerError", message));
+        };
+        let container = RunningContainer { pod, image: container.image.clone(), is_init };
+        if self.behavior_of_container(&container) == Behavior::PullError {
+            let message = format!("failed to resolve reference {:?}: not found", container.image);
+            return Err(failed("ErrImagePull", message));
+        }
+        self.container_count += 1;
+        let id = ContainerId(self.container_count);
+        self.running.insert(id, container);
+        self.process_pending_exits();
+        Ok(id)
+    }
+
     fn behavior_of_container(&self, container: &RunningContainer) -> Behavior {
         let chosen = self.by_pod.get(&container.pod).or(self.by_image.get(&container.image));
         chosen.copied().unwrap_or_default()
     }
 
-    fn process_pending_exits(&mut self, api: &ApiServer) {
+    fn process_pending_exits(&mut self) {
         let exit_code = |container: &RunningContainer| match self.behavior_of_container(container) {
             Behavior::Exit(code) => Some(code),
             Behavior::Hang => None,
-            Behavior::Healthy | Behavior::PullError => {
-                is_init_container(api, container).then_some(0)
-            }
+            Behavior::Healthy | Behavior::PullError => container.is_init.then_some(0),
         };
         let running = self.running.iter();
         let ended: Vec<_> = running.filter_map(|(id, it)| Some((*id, exit_code(it)?))).collect();
@@ -147,13 +140,6 @@ impl StubContainerRuntime {
     }
 }
 
-fn is_init_container(api: &ApiServer, container: &RunningContainer) -> bool {
-    let (namespace, name) = &container.pod;
-    api.get(&PODS, namespace, name).is_some_and(|pod| {
-        pod.items("/spec/initContainers").iter().any(|it| it.text("/name") == container.name)
-    })
-}
-
 impl ContainerRuntime for StubContainerRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
         let pod = (sandbox.namespace.clone(), sandbox.name.clone());
@@ -167,22 +153,15 @@ impl ContainerRuntime for StubContainerRuntime {
     }
 
     fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
-        let failed = |reason: &str, message| StartFailed { reason: reason.to_owned(), message };
-        let Some(pod) = self.sandboxes.get(pod_uid).cloned() else {
-            let message = "cannot create the container: its pod sandbox does not exist".to_owned();
-            return Err(failed("CreateContainerError", message));
-        };
-        let (name, image) = (container.name.clone(), container.image.clone());
-        let container = RunningContainer { pod, name, image };
-        if self.behavior_of_container(&container) == Behavior::PullError {
-            let message = format!("failed to resolve reference {:?}: not found", container.image);
-            return Err(failed("ErrImagePull", message));
-        }
-        self.container_count += 1;
-        let id = ContainerId(self.container_count);
-        self.running.insert(id, container);
-        self.started.notify_one();
-        Ok(id)
+        self.start_container(pod_uid, container, false)
+    }
+
+    fn start_init_container(
+        &mut self,
+        pod_uid: &str,
+        container: &Container,
+    ) -> Result<ContainerId, StartFailed> {
+        self.start_container(pod_uid, container, true)
     }
 
     fn refresh_files(&mut self, _: ContainerId, _: &str, _: &BTreeMap<String, Vec<u8>>) {}

@@ -23,8 +23,8 @@ pub enum ClusterError {
     /// The cluster does not serve an object's kind.
     #[error(
         "the cluster has no kind {kind:?} in apiVersion {api_version:?}. For a custom resource, \
-         apply its CRD first. Otherwise, check the spelling. The simulator supports only some \
-         built-in kinds and versions"
+         apply its CRD first. Otherwise, check the spelling. The simulator has only the \
+         stable versions of Kubernetes 1.34"
     )]
     UnknownKind { api_version: String, kind: String },
     /// The API server rejected an object.

@@ -5,16 +5,19 @@
 mod containers;
 mod error;
 mod faults;
+#[cfg(feature = "kube")]
+mod kube_client;
+mod loopback;
 mod manifests;
 mod request;
 mod restart;
 mod service;
 mod wait;
+mod webhooks;
 
 use std::{sync::Arc, time::Duration};
 
 use jiff::{SignedDuration, Timestamp};
-use kube::Client;
 use parking_lot::Mutex;
 use simulator_net::{clock::Clock, trace::Trace};
 use tokio::{
@@ -26,8 +29,10 @@ pub use self::{
     containers::Behavior,
     error::ClusterError,
     faults::{Fault, Requests},
+    loopback::LoopbackServer,
     request::{ApiRequest, Verb},
     restart::{RestartCheck, RestartError, RestartFailure},
+    service::ApiService,
 };
 use self::{
     containers::StubContainerRuntime,
@@ -97,6 +102,7 @@ impl Cluster {
         let (mut api, plane) = bootstrap(seed, clock.now(), &mut containers);
         let (plane, containers) = (Arc::new(Mutex::new(plane)), Arc::new(Mutex::new(containers)));
         api.set_log_source(container_log_callback(Arc::clone(&plane), containers.clone()));
+        api.allow_webhook_connections();
         let api = Arc::new(Mutex::new(api));
         let trace = Trace::new(clock, ACTIVITY_LINES_IN_FAILURE_MESSAGE);
         let server = Arc::new(FaultInjectingApiServer::new(Arc::clone(&api), clock, trace.clone()));
@@ -105,31 +111,30 @@ impl Cluster {
         let signals = ControlPlaneTaskSignals { wake, standstill: watch::channel(false).1 };
         let runtime = containers.clone();
         tasks.spawn(run_control_plane(Arc::clone(&api), plane, runtime, signals, clock, trace));
-        tasks.spawn(containers::end_short_lived_containers_forever(
-            Arc::clone(&api),
-            Arc::clone(&containers),
-        ));
-        tasks.spawn(async move { ApiServer::run_crd_controllers(&api, clock).await });
+
+        tasks.spawn(async move { ApiServer::run_background_work(&api, clock).await });
         Self { server, containers, wait_timeout: DEFAULT_WAIT_TIMEOUT, _tasks: tasks }
     }
 
-    /// Returns a client for the test's own requests. It has full permissions, and injected faults do not affect it.
+    /// Returns the API server as a tower service, for the test's own requests. It has full permissions, and injected
+    /// faults do not affect it.
     #[must_use]
-    pub fn client(&self) -> Client {
-        self.server.client(ApiCaller::Test)
+    pub fn service(&self) -> ApiService {
+        self.server.service(ApiCaller::Test)
     }
 
-    /// Returns a client for the controller under test. It has full permissions, and injected faults affect it.
+    /// Returns the service for the controller under test. It has full permissions, and injected faults affect it.
     #[must_use]
-    pub fn controller_client(&self) -> Client {
-        self.server.client(ApiCaller::for_controller(None))
+    pub fn controller_service(&self) -> ApiService {
+        self.server.service(ApiCaller::for_controller(None))
     }
 
-    /// Like [`Cluster::controller_client`], but with only the permissions that RBAC grants to a ServiceAccount. The
-    /// client's default namespace is that of the account. Requests fail with 401 while the account does not exist.
+    /// Like [`Cluster::controller_service`], but with only the permissions that RBAC grants to a ServiceAccount.
+    /// Requests fail with 401 while the account does not exist.
     #[must_use]
-    pub fn service_account_client(&self, namespace: &str, name: &str) -> Client {
-        self.server.client(ApiCaller::for_controller(Some((namespace.to_owned(), name.to_owned()))))
+    pub fn service_account_service(&self, namespace: &str, name: &str) -> ApiService {
+        self.server
+            .service(ApiCaller::for_controller(Some((namespace.to_owned(), name.to_owned()))))
     }
 
     /// Returns one error message for each distinct request that RBAC denied. Each message names the account, verb and

@@ -1,17 +1,23 @@
-//! The tower service between a `kube::Client` and the API server. It applies the faults.
+//! The tower service between a Kubernetes client and the API server. It applies the faults.
 //!
 //! Invariants: no fault affects the test's own requests. A request of a killed controller never reaches the API server.
 
 use std::{
-    collections::BTreeSet, convert::Infallible, future::pending, io, sync::Arc, time::Duration,
+    collections::BTreeSet,
+    convert::Infallible,
+    future::pending,
+    io,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
 };
 
 use bytes::Bytes;
-use futures::{StreamExt, stream::BoxStream};
+use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
 use http::{HeaderValue, Response, header};
-use http_body_util::{BodyExt, StreamBody, combinators::UnsyncBoxBody};
-use hyper::body::Frame;
-use kube::{Client, client::Body};
+use http_body_util::{BodyExt, LengthLimitError, Limited, StreamBody, combinators::UnsyncBoxBody};
+use hyper::body::{Body, Frame};
+use jiff::Timestamp;
 use parking_lot::Mutex;
 use simulator_net::{clock::Clock, trace::Trace};
 use tokio::{sync::watch, time::sleep};
@@ -23,7 +29,8 @@ use super::{
     restart::ControllerProcess,
 };
 use crate::api::{
-    ApiError, ApiResponse, ApiServer, Reply, Request, Watch, resource::SERVICE_ACCOUNTS,
+    ApiError, ApiResponse, ApiServer, MAX_BODY_BYTES, Reply, Request, Watch,
+    resource::SERVICE_ACCOUNTS,
 };
 
 /// The latency of every request. Tokio's paused clock advances only when all tasks are waiting. Without this delay, a
@@ -76,6 +83,51 @@ impl ApiCaller {
     }
 }
 
+/// The API server of a [`Cluster`](super::Cluster), as a [`tower::Service`] over `http` types. Any version of `kube`
+/// since 0.89 turns it into a client: `kube::Client::new(service, "default")`.
+#[derive(Clone)]
+pub struct ApiService {
+    server: Arc<FaultInjectingApiServer>,
+    caller: Arc<ApiCaller>,
+}
+
+impl ApiService {
+    /// Returns the namespace of the service's ServiceAccount, or `default`.
+    #[must_use]
+    pub fn default_namespace(&self) -> &str {
+        self.caller.service_account().map_or("default", |(namespace, _)| namespace)
+    }
+}
+
+impl<B> tower::Service<http::Request<B>> for ApiService
+where
+    B: Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
+{
+    type Response = HttpResponse;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<HttpResponse, BoxError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<B>) -> Self::Future {
+        let Self { server, caller } = self.clone();
+        let (head, body) = request.into_parts();
+        let body = Limited::new(body, MAX_BODY_BYTES).collect();
+        Box::pin(async move {
+            let body = match body.await {
+                Ok(body) => body.to_bytes(),
+                Err(error) if error.is::<LengthLimitError>() => {
+                    return Ok(reply_to_http_response(ApiError::too_large(MAX_BODY_BYTES).into()));
+                }
+                Err(error) => return Err(error),
+            };
+            server.run_unless_stopped(server.respond(caller, Request::from_parts(head, body))).await
+        })
+    }
+}
+
 /// The in-process server behind a `Cluster`'s clients. It applies injected faults and calls the API server.
 pub(super) struct FaultInjectingApiServer {
     pub(super) api: Arc<Mutex<ApiServer>>,
@@ -96,15 +148,8 @@ impl FaultInjectingApiServer {
         self.is_stopped.send_replace(true);
     }
 
-    pub(super) fn client(self: &Arc<Self>, caller: ApiCaller) -> Client {
-        let namespace =
-            caller.service_account().map_or("default", |(namespace, _)| namespace).to_owned();
-        let (server, caller) = (Arc::clone(self), Arc::new(caller));
-        let service = tower::service_fn(move |request| {
-            let (server, caller) = (Arc::clone(&server), Arc::clone(&caller));
-            async move { server.run_unless_stopped(server.respond(caller, request)).await }
-        });
-        Client::new(service, namespace)
+    pub(super) fn service(self: &Arc<Self>, caller: ApiCaller) -> ApiService {
+        ApiService { server: Arc::clone(self), caller: Arc::new(caller) }
     }
 
     async fn run_unless_stopped(
@@ -133,10 +178,8 @@ impl FaultInjectingApiServer {
     async fn respond(
         self: &Arc<Self>,
         caller: Arc<ApiCaller>,
-        request: http::Request<Body>,
+        mut request: Request,
     ) -> Result<HttpResponse, BoxError> {
-        let (head, body) = request.into_parts();
-        let mut request = Request::from_parts(head, body.collect_bytes().await?);
         caller.add_identity_headers(&mut request)?;
         sleep(REQUEST_DELAY).await;
         if caller.controller_process().is_some_and(ControllerProcess::is_killed) {
@@ -164,7 +207,8 @@ impl FaultInjectingApiServer {
             return in_flight.await?;
         }
         ApiServer::wait_while_delayed(&self.api, self.clock, &request).await;
-        let response = self.api.lock().handle(self.clock.now(), &request);
+        let attempt = |api: &mut ApiServer, now| api.attempt_request(now, &request);
+        let response = ApiServer::run_with_webhooks(&self.api, self.clock.now(), attempt).await;
         Ok(match response {
             ApiResponse::Reply(reply) => reply_to_http_response(reply),
             ApiResponse::Watch(watch) => self.watch_response(self.watch_event_stream(watch)),
@@ -194,7 +238,12 @@ impl FaultInjectingApiServer {
         }
         ApiServer::wait_while_delayed(&self.api, self.clock, request).await;
         // An error would make the tasks of a killed controller run their error handling, which a dead process cannot.
-        let Some(response) = self.handle_unless_controller_killed(caller, call, request) else {
+        let attempt = |api: &mut ApiServer, now| {
+            self.attempt_unless_controller_killed(api, now, caller, (call, request))
+        };
+        let Some(response) =
+            ApiServer::run_with_webhooks(&self.api, self.clock.now(), attempt).await
+        else {
             return pending().await;
         };
         if response.code() < 300 && self.faults.trigger_lost_reply_fault(call) {
@@ -215,23 +264,24 @@ impl FaultInjectingApiServer {
         })
     }
 
-    /// Passes a controller's request to the API server. Returns `None` if a `RestartCheck` has killed the controller.
-    fn handle_unless_controller_killed(
+    /// Passes a controller's request to the API server. Returns `None` if a `RestartCheck` has killed the controller,
+    /// or if the attempt has to be repeated.
+    fn attempt_unless_controller_killed(
         &self,
+        api: &mut ApiServer,
+        now: Timestamp,
         caller: &ApiCaller,
-        call: &ApiRequest,
-        request: &Request,
+        (call, request): (&ApiRequest, &Request),
     ) -> Option<ApiResponse> {
         let is_killed = || caller.controller_process().is_some_and(ControllerProcess::is_killed);
         // One lock covers the check, the write and the kill, so that no second write gets in between.
-        let mut api = self.api.lock();
         if is_killed() {
             return None;
         }
-        let now = self.clock.now();
         api.reconcile_due_crds(now);
         let revision = api.revision();
-        let response = api.handle(now, request);
+        let response = api.attempt_request(now, request);
+        api.check_not_waiting_for_webhook().ok()?;
         self.trace.record("controller", format_args!("{call} → {}", response.code()));
         if let Some(process) = caller.controller_process() {
             process.record_request(call, &response, &api.changes_since(revision));

@@ -18,7 +18,7 @@ use std::{
     sync::Arc,
 };
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
 pub use self::nodes::WorkerNodeOptions;
@@ -27,6 +27,7 @@ use super::{
     controllers::{
         accounts::ServiceAccountController,
         cert_manager::{CertManager, SignCertificateFn},
+        daemon_set::DaemonSetController,
         deployment::DeploymentController,
         disruption::DisruptionController,
         endpoints::EndpointsController,
@@ -62,6 +63,8 @@ pub use topology::{ClusterTopology, VolumeTopology, volume_node_affinity};
 /// The maximum number of rounds in one call of `step`. A round runs every controller and kubelet once. If work remains
 /// after this many rounds, the controllers must be undoing each other's work, so `step` panics.
 const MAX_ROUNDS_PER_STEP: usize = 1_000;
+/// How often a reconcile is repeated while one of its writes waits for a webhook.
+const WEBHOOK_POLL_INTERVAL: SignedDuration = SignedDuration::from_millis(20);
 
 #[derive(Clone, Debug)]
 pub struct ControlPlaneOptions {
@@ -293,6 +296,10 @@ impl ControlPlane {
                 let mut cluster =
                     ControllerClient::new(api, recorder, notes, now, entry.manager, name);
                 let outcome = entry.controller.reconcile(&mut cluster, &key);
+                if cluster.is_waiting_for_webhook() {
+                    entry.queue.add(key, now + WEBHOOK_POLL_INTERVAL);
+                    continue;
+                }
                 if let Err(error) = &outcome {
                     cluster
                         .trace(format_args!("failed to reconcile {key} and will retry: {error}"));
@@ -347,6 +354,7 @@ fn build_control_loops(
         entry(Box::new(OrphanedJobPodController), timings.controller),
         entry(Box::new(JobTtlController), timings.controller),
         entry(Box::new(RoleAggregationController), timings.controller),
+        entry(Box::<DaemonSetController>::default(), timings.controller),
         entry(Box::new(CertManager(options.sign)), timings.signing),
     ];
     let instance = "default-scheduler-simulated";

@@ -107,16 +107,17 @@ pub(super) fn register_node(
     machine: &NodeMachine,
     workers: WorkerNodeOptions,
 ) {
-    let created = api.create(now, "kubelet", &NODES, node_object(machine, workers));
-    if let Ok(created) = &created {
-        let mut ready = (**created).clone();
-        ready["status"] = node_status(&machine.name, &machine.ip, now);
-        let allocatable = machine.template["status"]["allocatable"].as_object();
-        for (resource, amount) in allocatable.into_iter().flatten() {
-            ready["status"]["capacity"][resource] = amount.clone();
-            ready["status"]["allocatable"][resource] = amount.clone();
-        }
-        ignore_already_exists(api.update(now, "kubelet", &NODES, "status", ready));
+    let mut node = node_object(machine, workers);
+    node["status"] = node_status(&machine.name, &machine.ip, now);
+    let allocatable = machine.template["status"]["allocatable"].as_object();
+    for (resource, amount) in allocatable.into_iter().flatten() {
+        node["status"]["capacity"][resource] = amount.clone();
+        node["status"]["allocatable"][resource] = amount.clone();
+    }
+    let created = api.create(now, "kubelet", &NODES, node.clone());
+    if created.is_ok() {
+        // Removes the `not-ready` taint that admission has added.
+        ignore_already_exists(api.update(now, "kube-controller-manager", &NODES, "", node));
         ignore_already_exists(api.create(now, "kubelet", &LEASES, node_lease(&machine.name, now)));
     }
     ignore_already_exists(created);

@@ -13,7 +13,7 @@ use super::{
     object::{Meta, ObjectKey, controller_reference},
 };
 pub(crate) use crate::api::ApiResult;
-use crate::api::{ApiServer, DeleteOptions, Propagation, Resource, resource::PODS};
+use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource, resource::PODS};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControlPlaneTraceEntry {
@@ -33,6 +33,7 @@ pub struct ControllerClient<'a> {
     now: Timestamp,
     manager: &'static str,
     who: String,
+    is_waiting_for_webhook: bool,
 }
 
 impl<'a> ControllerClient<'a> {
@@ -46,7 +47,15 @@ impl<'a> ControllerClient<'a> {
         manager: &'static str,
         component_name: impl Into<String>,
     ) -> Self {
-        Self { api, recorder, notes: trace_entries, now, manager, who: component_name.into() }
+        Self {
+            api,
+            recorder,
+            notes: trace_entries,
+            now,
+            manager,
+            who: component_name.into(),
+            is_waiting_for_webhook: false,
+        }
     }
 
     /// Returns the time of this reconcile.
@@ -76,9 +85,8 @@ impl<'a> ControllerClient<'a> {
 
     pub fn create(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
         let about = format!("create {} {}", resource.singular, ObjectKey::from_object(&object));
-        let api = self.api.check_no_write_outage(self.manager);
-        let result = api.and_then(|api| api.create(self.now, self.manager, resource, object));
-        self.trace_result(&about, result)
+        let manager = self.manager;
+        self.write(&about, object, |api, now, object| api.create(now, manager, resource, object))
     }
 
     /// Replaces an object, except for its status.
@@ -100,10 +108,10 @@ impl<'a> ControllerClient<'a> {
         let part = if subresource.is_empty() { "" } else { "/" };
         let key = ObjectKey::from_object(&object);
         let about = format!("update {}{part}{subresource} {key}", resource.singular);
-        let api = self.api.check_no_write_outage(self.manager);
-        let result =
-            api.and_then(|api| api.update(self.now, self.manager, resource, subresource, object));
-        self.trace_result(&about, result)
+        let manager = self.manager;
+        self.write(&about, object, |api, now, object| {
+            api.update(now, manager, resource, subresource, object)
+        })
     }
 
     /// Deletes an object with a UID precondition and background propagation.
@@ -144,10 +152,10 @@ impl<'a> ControllerClient<'a> {
         options: &DeleteOptions,
     ) -> ApiResult<Arc<Value>> {
         let about = format!("delete {} {}", resource.singular, ObjectKey::new(namespace, name));
-        let api = self.api.check_no_write_outage(self.manager);
-        let result = api
-            .and_then(|api| api.delete(self.now, self.manager, resource, namespace, name, options));
-        self.trace_result(&about, result)
+        let manager = self.manager;
+        self.write(&about, Value::Null, |api, now, _| {
+            api.delete(now, manager, resource, namespace, name, options)
+        })
     }
 
     /// Makes `owner` the controller of `object` by adding an owner reference. `object` must have no controller yet.
@@ -181,11 +189,15 @@ impl<'a> ControllerClient<'a> {
     }
 
     pub fn record_event(&mut self, involved_object: &Value, reason: &str, message: &str) {
-        self.recorder.record(self.api, self.now, involved_object, ("Normal", reason), message);
+        if !self.is_waiting_for_webhook {
+            self.recorder.record(self.api, self.now, involved_object, ("Normal", reason), message);
+        }
     }
 
     pub fn record_warning(&mut self, involved_object: &Value, reason: &str, message: &str) {
-        self.recorder.record(self.api, self.now, involved_object, ("Warning", reason), message);
+        if !self.is_waiting_for_webhook {
+            self.recorder.record(self.api, self.now, involved_object, ("Warning", reason), message);
+        }
     }
 
     pub fn record_container_event(
@@ -204,7 +216,29 @@ impl<'a> ControllerClient<'a> {
             .push(ControlPlaneTraceEntry { who: self.who.clone(), what: message.to_string() });
     }
 
-    fn trace_result<T>(&mut self, description: &str, result: ApiResult<T>) -> ApiResult<T> {
+    /// Whether a write waits for a webhook. The rest of the reconcile then has no effect, and must be repeated.
+    pub(crate) fn is_waiting_for_webhook(&self) -> bool {
+        self.is_waiting_for_webhook
+    }
+
+    /// Passes `object` to `write`, and traces the result.
+    fn write<T>(
+        &mut self,
+        description: &str,
+        object: Value,
+        write: impl FnOnce(&mut ApiServer, Timestamp, Value) -> ApiResult<T>,
+    ) -> ApiResult<T> {
+        let result = match self.api.check_no_write_outage(self.manager) {
+            _ if self.is_waiting_for_webhook => None,
+            Err(error) => Some(Err(error)),
+            // The kubelets do not repeat their writes, so they cannot wait for a webhook.
+            Ok(api) if self.manager == "kubelet" => Some(write(api, self.now, object)),
+            Ok(api) => api.write_for_controller(self.now, &self.who, description, object, write),
+        };
+        let Some(result) = result else {
+            self.is_waiting_for_webhook = true;
+            return Err(ApiError::new(503, "ServiceUnavailable", "waiting for a webhook"));
+        };
         match &result {
             Ok(_) => self.trace(description),
             Err(error) => self.trace(format_args!("{description}: {error}")),

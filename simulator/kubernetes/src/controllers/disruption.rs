@@ -103,7 +103,7 @@ fn expected_and_desired_healthy_pods(
 }
 
 /// Resolves an integer or a percentage of `total`, rounding up.
-fn resolve_int_or_percent(value: &Value, total: i64) -> i64 {
+pub(super) fn resolve_int_or_percent(value: &Value, total: i64) -> i64 {
     let percent = || value.as_str()?.strip_suffix('%')?.parse::<i64>().ok();
     value.as_i64().or_else(|| percent().map(|percent| (percent * total + 99) / 100)).unwrap_or(0)
 }

@@ -9,6 +9,7 @@
 pub mod accounts;
 pub mod cert_manager;
 pub mod client;
+pub(crate) mod daemon_set;
 pub(crate) mod deployment;
 pub mod disruption;
 pub mod endpoints;
@@ -21,6 +22,7 @@ pub mod pods;
 pub mod queue;
 pub mod quotas;
 pub(crate) mod replica_set;
+mod revisions;
 pub(crate) mod role_aggregation;
 pub mod scheduler;
 pub mod statefulset;
@@ -32,4 +34,4 @@ mod workload;
 pub use super::{object, selector};
 pub use crate::compat::controllers::*;
 
-pub(crate) const NOT_MODELLED_REASON: &str = "NotModelled";
+pub(crate) use crate::api::NOT_MODELLED_REASON;

@@ -20,8 +20,8 @@ use super::{
     timings::Timings,
 };
 use crate::api::{
-    ApiServer, ObjectChange,
-    resource::{NODES, PODS},
+    ApiServer, NOT_READY_TAINT, ObjectChange,
+    resource::{LEASES, NODES, PODS},
 };
 pub use crate::compat::controllers_node_lifecycle::*;
 
@@ -88,7 +88,10 @@ impl Controller for NodeLifecycleController {
             return self.delete_orphaned_pods(cluster, &key.name);
         };
         self.gone.remove(&key.name);
+        // A Node that a user created has no kubelet, and so no Lease.
+        let has_kubelet = cluster.get(&LEASES, "kube-node-lease", &key.name).is_some();
         let silent = self.silent.lock().get(&key.name).copied();
+        let silent = silent.or_else(|| last_reported_heartbeat(&node).filter(|_| !has_kubelet));
         let deadline = silent.map(|since| self.unreachable_deadline(since));
         let mut again = Requeue::No;
         match deadline {
@@ -129,6 +132,12 @@ impl NodeLifecycleController {
         left.iter().try_for_each(|pod| cluster.force_delete_pod(pod))?;
         Ok(Requeue::No)
     }
+}
+
+fn last_reported_heartbeat(node: &Value) -> Option<Timestamp> {
+    let reported =
+        node.condition("Ready").and_then(|it| timestamp_from_json(&it["lastHeartbeatTime"]));
+    reported.max(node.created_at())
 }
 
 fn pods_on_node(cluster: &ControllerClient, node: &str) -> Vec<Arc<Value>> {
@@ -181,17 +190,20 @@ fn mark_node_ready(cluster: &mut ControllerClient, node: &Value) -> ApiResult {
     Ok(())
 }
 
-/// Adds or removes the `unreachable` and `unschedulable` taints to match the node's state.
+/// Adds or removes the `not-ready`, `unreachable` and `unschedulable` taints to match the node's state.
 fn sync_taints(cluster: &mut ControllerClient, name: &str) -> ApiResult {
     let Some(node) = cluster.get(&NODES, "", name) else { return Ok(()) };
     let unreachable = node.condition("Ready").is_some_and(|entry| entry["status"] == "Unknown");
+    // The taint from admission stays until the Node has a `Ready` condition.
+    let not_ready =
+        node.condition("Ready").map(|it| (NOT_READY_TAINT, "NoSchedule", it["status"] == "False"));
     let managed = [
         (UNREACHABLE_TAINT, "NoSchedule", unreachable),
         (UNREACHABLE_TAINT, "NoExecute", unreachable),
         (UNSCHEDULABLE_TAINT, "NoSchedule", node["spec"]["unschedulable"] == true),
     ];
     let mut taints = node.items("/spec/taints").to_vec();
-    for (key, effect, applies) in managed {
+    for (key, effect, applies) in managed.into_iter().chain(not_ready) {
         let matches = |taint: &Value| taint["key"] == key && taint["effect"] == effect;
         if !applies {
             taints.retain(|taint| !matches(taint));

@@ -1,4 +1,4 @@
-//! Simplifies pod specs for a stub container runtime, whose containers execute nothing.
+//! Simplifies the specs of stub containers, which execute nothing.
 //!
 //! The simulated kubelet normally rejects pods that use features it lacks: host networking and some probes, hooks and
 //! volume types. A stub container does not need these features, so this module replaces or removes them.
@@ -8,39 +8,56 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::probe::ProbeKind;
-use crate::runtime::ContainerRuntime;
+use crate::{object::Meta, runtime::ContainerRuntime};
 
 const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
 
-/// Volume types that the kubelet replaces with an empty directory if the container runtime is a stub that runs nothing.
+/// Volume types that the kubelet replaces with an empty directory if only stub containers mount them.
 const VOLUME_TYPES_STUBBED_AS_EMPTY_DIR: [&str; 3] = ["emptyDir", "hostPath", "csi"];
 
-/// Returns `pod` unchanged, unless `runtime` is a stub that executes no programs. For a stub, returns a copy in which
-/// the features that the simulated kubelet lacks are replaced or removed.
+/// Returns `pod` with the features that the simulated kubelet lacks replaced or removed, as far as only containers
+/// that execute no program use them.
 pub(super) fn simplify_for_stub_runtime(
     pod: &Arc<Value>,
     runtime: &dyn ContainerRuntime,
 ) -> Arc<Value> {
-    if runtime.runs_programs() {
+    let is_stub = |container: &Value| {
+        !runtime.runs_program_of(container["image"].as_str().unwrap_or_default())
+    };
+    let containers =
+        || pod.items("/spec/initContainers").iter().chain(pod.items("/spec/containers"));
+    if !containers().any(is_stub) {
         return Arc::clone(pod);
     }
-    let mut pod = (**pod).clone();
-    pod["spec"]["hostNetwork"] = false.into();
-    for container in items_of_pod_spec_field_mut(&mut pod, "initContainers") {
+    let programs = || containers().filter(|it| !is_stub(it));
+    let mut simple = (**pod).clone();
+    if programs().next().is_none() {
+        simple["spec"]["hostNetwork"] = false.into();
+    }
+    for container in
+        items_of_pod_spec_field_mut(&mut simple, "initContainers").filter(|it| is_stub(it))
+    {
         // A native sidecar runs as an ordinary init container, which has no probes.
         container["restartPolicy"] = Value::Null;
         for kind in PROBE_KINDS {
             container[kind.spec_field()] = Value::Null;
         }
     }
-    items_of_pod_spec_field_mut(&mut pod, "containers").for_each(drop_hooks_and_simplify_probes);
-    for volume in items_of_pod_spec_field_mut(&mut pod, "volumes") {
-        if VOLUME_TYPES_STUBBED_AS_EMPTY_DIR.iter().any(|source| volume[source].is_object()) {
+    items_of_pod_spec_field_mut(&mut simple, "containers")
+        .filter(|it| is_stub(it))
+        .for_each(drop_hooks_and_simplify_probes);
+    for volume in items_of_pod_spec_field_mut(&mut simple, "volumes") {
+        let is_needed = programs()
+            .flat_map(|it| it.items("/volumeMounts"))
+            .any(|it| it["name"] == volume["name"]);
+        if !is_needed
+            && VOLUME_TYPES_STUBBED_AS_EMPTY_DIR.iter().any(|source| volume[source].is_object())
+        {
             // Unlike an `emptyDir`, a projected volume supports `subPath`.
             *volume = json!({"name": volume["name"], "projected": {}});
         }
     }
-    Arc::new(pod)
+    Arc::new(simple)
 }
 
 fn items_of_pod_spec_field_mut<'a>(

@@ -154,7 +154,12 @@ impl PodWorker {
                 return self.mark_container_start_blocked(index, reason, why, context);
             }
         };
-        match context.runtime.start(self.pod.uid(), &container) {
+        let started = if index < self.inits {
+            context.runtime.start_init_container(self.pod.uid(), &container)
+        } else {
+            context.runtime.start(self.pod.uid(), &container)
+        };
+        match started {
             Ok(id) => {
                 let image = &container.image;
                 let name = &container.name;

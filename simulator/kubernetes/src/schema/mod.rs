@@ -17,6 +17,7 @@ pub use ownership::{
     keep_timestamps_if_unchanged, owns_field, track_update,
 };
 pub use patch::{PatchError, json_patch, merge_patch, strategic_merge_patch};
+pub(crate) use structural::CelCondition;
 pub use structural::{ErrorKind, FieldError, SchemaError, StructuralSchema};
 pub use types::{Scalar, TypeSchema};
 pub(crate) use types::{builtin_openapi_schemas, referenced_schema_name};

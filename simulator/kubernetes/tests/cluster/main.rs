@@ -6,8 +6,11 @@ mod fixtures;
 mod guide;
 #[path = "../guide.rs"]
 mod guide_example;
+mod kinds;
 mod lifecycle;
 mod manifests;
 mod pods;
 mod rbac;
 mod restarts;
+mod service;
+mod webhooks;

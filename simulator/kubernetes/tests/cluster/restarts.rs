@@ -10,10 +10,8 @@ use std::{
 };
 
 use futures::StreamExt;
-use k8s_openapi::api::{
-    core::v1::{ConfigMap, Pod, Service},
-    networking::v1::Ingress,
-};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{ListParams, Patch, PatchParams},
@@ -269,7 +267,10 @@ fn a_controller_that_keeps_getting_a_conflict_has_not_settled() {
 fn a_kind_or_feature_that_the_cluster_lacks_fails() {
     let unserved_kind = check(async |_, client| {
         set_data(&client, "child", json!({"value": "1"})).await?;
-        Api::<Ingress>::default_namespaced(client).get_opt("a").await.map(drop)
+        let beta = GroupVersionKind::gvk("networking.k8s.io", "v1beta1", "Ingress");
+        let ingresses =
+            Api::<DynamicObject>::default_namespaced_with(client, &ApiResource::from_gvk(&beta));
+        ingresses.get_opt("a").await.map(drop)
     });
     let blocked_pod = check(reconcile_correctly).then(async |cluster: &Cluster| {
         let spec =

@@ -37,7 +37,9 @@ impl ApiServer {
     ///
     /// Linkerd also puts its proxy first. So does Istio, if it is configured to start the proxy before the application.
     pub(crate) fn inject_sidecar(&self, pod: &mut Value) {
-        if !self.add_ons.mesh || opts_out_of_sidecar_injection(pod) {
+        let has_sidecar =
+            || pod.items("/spec/containers").iter().any(|it| it["name"] == MESH_CONTAINER);
+        if !self.add_ons.mesh || opts_out_of_sidecar_injection(pod) || has_sidecar() {
             return;
         }
         let proxy = json!({

@@ -54,7 +54,13 @@ impl ApiServer {
             charged.extend(with_added_usage(quota, &increase).map_err(reject)?);
         }
         let manager = "kube-apiserver";
-        let server = WriteContext { manager, tracked: false, patches: false, ..writer.clone() };
+        let server = WriteContext {
+            manager,
+            tracked: false,
+            patches: false,
+            is_internal: true,
+            ..writer.clone()
+        };
         for quota in charged {
             self.update_object(&server, &RESOURCE_QUOTAS, "status", quota)?;
         }

@@ -48,7 +48,7 @@ impl ApiServer {
 
     pub fn reconcile_due_crds(&mut self, now: Timestamp) {
         while let Some((name, task)) = self.crd_queue.pop_due(now) {
-            let writer = WriteContext::new(task.due, "kube-apiserver");
+            let writer = WriteContext::internal(task.due, "kube-apiserver");
             self.reconcile_crd(&writer, &name, task);
         }
     }

@@ -1,19 +1,15 @@
 //! The PersistentVolumeClaim (PVC) kind: defaults, the default StorageClass, validation and expansion.
-//!
-//! Invariants: every new PVC gets the `kubernetes.io/pvc-protection` finalizer.
-
-use std::borrow::Cow::Borrowed;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, age, array_items, ensure_object, non_empty_str_or, set_if_empty, storage_class,
-    volume, warnings,
+    KindDefinition, age, array_items, discovered, ensure_object, non_empty_str_or, set_if_empty,
+    storage_class, volume, warnings,
 };
 use crate::{
     api::{
-        ApiError, ApiResult, ApiServer, Resource, StatusCause,
+        AdmissionPlugin, ApiError, ApiResult, ApiServer, Resource, StatusCause,
         admission::{
             limits,
             usage::{ResourceAmounts, parse_resource_list},
@@ -25,15 +21,10 @@ use crate::{
 };
 
 pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "persistentvolumeclaims",
-    names: ["persistentvolumeclaims", "persistentvolumeclaim", "PersistentVolumeClaim"],
-    short_names: &[Borrowed("pvc")],
-    status: true,
     returns_deleted: true,
     default: |claim| set_if_empty(ensure_object(&mut claim["spec"]), "volumeMode", "Filesystem"),
     admit: admit_pvc,
     prepare_create: |claim| claim["status"] = json!({"phase": "Pending"}),
-    validate,
     validate_update,
     admit_update: admit_pvc_expansion,
     warn: |claim| warnings::claim_warnings(&claim["spec"], "spec"),
@@ -52,7 +43,7 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&Ki
         ("VolumeMode", 1),
     ],
     cells: table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_PERSISTENTVOLUMECLAIMS
 });
 
 const ACCESS_MODES: [&str; 4] =
@@ -78,27 +69,29 @@ fn admit_pvc(api: &mut ApiServer, claim: &mut Value) -> ApiResult<()> {
     {
         spec.insert("storageClassName".to_owned(), class.into());
     }
-    add_finalizer(claim, "kubernetes.io/pvc-protection");
+    if api.is_enabled(AdmissionPlugin::StorageObjectInUseProtection) {
+        add_finalizer(claim, "kubernetes.io/pvc-protection");
+    }
     Ok(())
 }
 
-fn validate(claim: &Value) -> Vec<StatusCause> {
-    let spec = &claim["spec"];
+/// Validates the spec of a PVC or of a template for PVCs.
+pub(super) fn validate_spec(spec: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
     if array_items(&spec["accessModes"]).next().is_none() {
         let why = "at least 1 access mode is required";
-        causes.push(StatusCause::required("spec.accessModes", why));
+        causes.push(StatusCause::required("accessModes", why));
     }
     for mode in array_items(&spec["accessModes"]).filter_map(Value::as_str) {
         if !ACCESS_MODES.contains(&mode) {
-            causes.push(StatusCause::unsupported("spec.accessModes", mode, &ACCESS_MODES));
+            causes.push(StatusCause::unsupported("accessModes", mode, &ACCESS_MODES));
         }
     }
     match spec["resources"]["requests"]["storage"].as_str() {
-        None => causes.push(StatusCause::required("spec.resources[storage]", "")),
+        None => causes.push(StatusCause::required("resources[storage]", "")),
         Some(size) if quantity::parse_quantity_as_nanos(size).is_none_or(|size| size <= 0) => {
             let why = "must be greater than zero";
-            causes.push(StatusCause::invalid_string_value("spec.resources[storage]", size, why));
+            causes.push(StatusCause::invalid_string_value("resources[storage]", size, why));
         }
         Some(_) => {}
     }

@@ -1,19 +1,14 @@
 //! The ConfigMap kind and its validation.
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::Value;
 
-use super::{KindDefinition, age, data};
+use super::{KindDefinition, age, data, discovered};
 use crate::{
     api::{Resource, StatusCause, admission::usage},
     object::Meta,
 };
 
 pub static CONFIG_MAPS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "configmaps",
-    names: ["configmaps", "configmap", "ConfigMap"],
-    short_names: &[Borrowed("cm")],
     validate,
     validate_update: data::check_immutable_data_unchanged,
     uses: |_| usage::quota_usage_of_one_object("configmaps"),
@@ -22,7 +17,7 @@ pub static CONFIG_MAPS: Resource = Resource::from_built_in_kind(&KindDefinition 
         let count = data::entry_count(&map["data"]) + data::entry_count(&map["binaryData"]);
         vec![map.name().into(), count.into(), age::age_cell(now, map)]
     },
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_CONFIGMAPS
 });
 
 fn validate(map: &Value) -> Vec<StatusCause> {

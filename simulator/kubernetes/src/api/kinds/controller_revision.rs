@@ -3,16 +3,13 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{KindDefinition, age, workload};
+use super::{KindDefinition, age, discovered, workload};
 use crate::{api::Resource, object::Meta};
 
 pub static CONTROLLER_REVISIONS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "controllerrevisions.apps",
-    api: ("apps", "v1"),
-    names: ["controllerrevisions", "controllerrevision", "ControllerRevision"],
     columns: &[("Name", 0), ("Controller", 0), ("Revision", 0), ("Age", 0)],
     cells: table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::APPS_V1_CONTROLLERREVISIONS
 });
 
 fn table_cells(now: Timestamp, revision: &Value) -> Vec<Value> {

@@ -1,13 +1,12 @@
-//! The CustomResourceDefinition (CRD) kind: defaults and validation. Conversion webhooks are not modelled.
+//! The CustomResourceDefinition (CRD) kind: defaults and validation.
 //!
 //! Invariants: an accepted CRD has exactly one storage version and valid structural schemas.
-
-use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, array_items, check_value_is_one_of, ensure_object, role, set_if_empty,
+    KindDefinition, array_items, below_field, check_value_is_one_of, discovered, ensure_object,
+    role, set_if_empty, webhook_configuration,
 };
 use crate::{
     api::{Resource, StatusCause, crds, names},
@@ -16,13 +15,6 @@ use crate::{
 };
 
 pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "customresourcedefinitions.apiextensions.k8s.io",
-    api: ("apiextensions.k8s.io", "v1"),
-    names: ["customresourcedefinitions", "customresourcedefinition", "CustomResourceDefinition"],
-    short_names: &[Borrowed("crd"), Borrowed("crds")],
-    categories: &[Borrowed("api-extensions")],
-    namespaced: false,
-    status: true,
     generation: true,
     unconditional_update: false,
     default: set_defaults,
@@ -35,7 +27,7 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(
     mark: Some(crds::mark_terminating),
     columns: &[("Name", 0), ("Created At", 0)],
     cells: role::table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::APIEXTENSIONS_V1_CUSTOMRESOURCEDEFINITIONS
 });
 
 pub(crate) const CRD_CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
@@ -47,7 +39,10 @@ fn set_defaults(definition: &mut Value) {
         set_if_empty(names, "singular", kind.to_lowercase());
         set_if_empty(names, "listKind", format!("{kind}List"));
     }
-    spec.entry("conversion").or_insert_with(|| json!({"strategy": "None"}));
+    let conversion = spec.entry("conversion").or_insert_with(|| json!({"strategy": "None"}));
+    if let Some(Value::Object(webhook)) = conversion.get_mut("webhook") {
+        webhook_configuration::set_client_config_defaults(webhook);
+    }
 }
 
 fn validate(definition: &Value) -> Vec<StatusCause> {
@@ -76,12 +71,37 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
         let why = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead";
         causes.push(StatusCause::invalid("spec.preserveUnknownFields", true, why));
     }
-    if spec["conversion"]["strategy"] != "None" {
-        let message = "not modelled: the simulator supports only the CRD conversion strategy None";
-        let at = "spec.conversion.strategy";
-        causes.push(StatusCause::new("FieldValueNotSupported", at, message));
-    }
+    causes.extend(below_field("spec.conversion", validate_conversion(&spec["conversion"])));
     check_versions(spec, &mut causes);
+    causes
+}
+
+fn validate_conversion(conversion: &Value) -> Vec<StatusCause> {
+    let (webhook, mut causes) = (&conversion["webhook"], Vec::new());
+    check_value_is_one_of(&conversion["strategy"], "strategy", &["None", "Webhook"], &mut causes);
+    // The errors name the fields of kube-apiserver's internal type.
+    let at = "webhookClientConfig";
+    match (conversion["strategy"] == "Webhook", webhook["clientConfig"].is_object()) {
+        (true, true) => causes.extend(
+            webhook_configuration::validate_client_config(webhook)
+                .into_iter()
+                .map(|it| StatusCause { field: it.field.replacen("clientConfig", at, 1), ..it }),
+        ),
+        (true, false) => {
+            causes.push(StatusCause::required(at, "required when strategy is set to Webhook"))
+        }
+        (false, true) => causes.push(StatusCause::forbidden(
+            at,
+            "should not be set when strategy is not set to Webhook",
+        )),
+        (false, false) => {}
+    }
+    if conversion["strategy"] == "Webhook" {
+        causes.extend(webhook_configuration::validate_review_versions(
+            webhook,
+            "conversionReviewVersions",
+        ));
+    }
     causes
 }
 

@@ -1,32 +1,19 @@
 //! Validation and base64 helpers shared by ConfigMaps and Secrets: keys, size limit and immutability.
 
-use k8s_openapi::ByteString;
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Map, Value};
 
 use crate::api::StatusCause;
 
 const MAX_CONFIG_MAP_OR_SECRET_BYTES: usize = 1024 * 1024;
 const INVALID_DATA_KEY_MESSAGE: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
-const BASE64_ALPHABET: &[u8; 64] =
-    b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 pub(crate) fn encode_base64(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let group = chunk.iter().fold(0_u32, |group, byte| group << 8 | u32::from(*byte))
-            << (8 * (3 - chunk.len()));
-        for place in 0..4 {
-            let symbol = (group >> (18 - 6 * place)) & 0x3f;
-            let padding = place > chunk.len();
-            text.push(if padding { '=' } else { char::from(BASE64_ALPHABET[symbol as usize]) });
-        }
-    }
-    text
+    STANDARD.encode(bytes)
 }
 
 pub(crate) fn decode_base64(value: &Value) -> Option<Vec<u8>> {
-    let ByteString(bytes) = serde_json::from_value(value.clone()).ok()?;
-    Some(bytes)
+    STANDARD.decode(value.as_str()?).ok()
 }
 
 pub(super) fn check_data_keys(object: &Value, field_name: &str, causes: &mut Vec<StatusCause>) {

@@ -1,13 +1,11 @@
 //! The Deployment kind: defaults, validation and table columns.
 
-use std::borrow::Cow::Borrowed;
-
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
-    KindDefinition, age, check_not_negative, ensure_object, format_labels, pod, set_if_empty,
-    warnings, workload,
+    KindDefinition, age, below_field, check_not_negative, discovered, ensure_object, format_labels,
+    pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause},
@@ -15,12 +13,9 @@ use crate::{
 };
 
 pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "deployments.apps",
-    names: ["deployments", "deployment", "Deployment"],
-    short_names: &[Borrowed("deploy")],
     annotations_raise_generation: true,
     default: set_defaults,
-    prepare_create: |deployment| deployment["status"] = json!({}),
+
     validate,
     validate_update: workload::check_selector_unchanged,
     validate_status: workload::validate_replica_counts,
@@ -36,7 +31,8 @@ pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&KindDefinition 
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..workload::BASE_WORKLOAD_KIND
+    generation: true,
+    ..discovered::APPS_V1_DEPLOYMENTS
 });
 
 fn set_defaults(deployment: &mut Value) {
@@ -72,7 +68,20 @@ fn validate(deployment: &Value) -> Vec<StatusCause> {
 fn check_strategy(strategy: &Value, causes: &mut Vec<StatusCause>) {
     let (kind, rolling) = (&strategy["type"], &strategy["rollingUpdate"]);
     match kind.as_str().unwrap_or_default() {
-        "RollingUpdate" => check_rolling_update(rolling, causes),
+        "RollingUpdate" => {
+            let why = "may not be 0 when `maxSurge` is 0";
+            let is_stuck = workload::is_zero_amount(&rolling["maxUnavailable"])
+                && workload::is_zero_amount(&rolling["maxSurge"]);
+            let at = "spec.strategy.rollingUpdate";
+            causes.extend(below_field(at, workload::validate_rolling_update(rolling)));
+            if is_stuck {
+                causes.push(StatusCause::invalid(
+                    format!("{at}.maxUnavailable"),
+                    &rolling["maxUnavailable"],
+                    why,
+                ));
+            }
+        }
         "Recreate" if rolling.is_null() => {}
         "Recreate" => {
             let why = "may not be specified when strategy `type` is 'Recreate'";
@@ -84,32 +93,6 @@ fn check_strategy(strategy: &Value, causes: &mut Vec<StatusCause>) {
             );
             causes.push(StatusCause::new("FieldValueNotSupported", "spec.strategy", message));
         }
-    }
-}
-
-fn check_rolling_update(rolling: &Value, causes: &mut Vec<StatusCause>) {
-    let at = |field: &str| format!("spec.strategy.rollingUpdate.{field}");
-    let percent = |value: &Value| {
-        let digits = value.as_str()?.strip_suffix('%')?;
-        digits.parse::<i64>().ok().filter(|_| digits.bytes().all(|it| it.is_ascii_digit()))
-    };
-    for field in ["maxUnavailable", "maxSurge"] {
-        let value = &rolling[field];
-        check_not_negative(value, &at(field), causes);
-        if value.is_string() && percent(value).is_none() {
-            let why = "a valid percent string must be a numeric string followed by an ending '%' \
-                       (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";
-            causes.push(StatusCause::invalid(at(field), value, why));
-        }
-    }
-    let is_zero = |value: &Value| value.as_i64().or(percent(value)).unwrap_or(0) == 0;
-    let unavailable = &rolling["maxUnavailable"];
-    let invalid = |why| StatusCause::invalid(at("maxUnavailable"), unavailable, why);
-    if is_zero(unavailable) && is_zero(&rolling["maxSurge"]) {
-        causes.push(invalid("may not be 0 when `maxSurge` is 0"));
-    }
-    if percent(unavailable).is_some_and(|percent| percent > 100) {
-        causes.push(invalid("must not be greater than 100%"));
     }
 }
 

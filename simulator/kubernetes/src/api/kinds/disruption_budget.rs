@@ -1,22 +1,15 @@
 //! The PodDisruptionBudget kind. `minAvailable` and `maxUnavailable` are mutually exclusive.
 
-use std::borrow::Cow::Borrowed;
-
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{KindDefinition, age, workload};
+use super::{KindDefinition, age, discovered, workload};
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
 };
 
 pub static POD_DISRUPTION_BUDGETS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "poddisruptionbudgets.policy",
-    api: ("policy", "v1"),
-    names: ["poddisruptionbudgets", "poddisruptionbudget", "PodDisruptionBudget"],
-    short_names: &[Borrowed("pdb")],
-    status: true,
     generation: true,
     unconditional_update: false,
     prepare_create: |budget| {
@@ -33,7 +26,7 @@ pub static POD_DISRUPTION_BUDGETS: Resource = Resource::from_built_in_kind(&Kind
         ("Age", 0),
     ],
     cells: table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::POLICY_V1_PODDISRUPTIONBUDGETS
 });
 
 const INVALID_PERCENT_MESSAGE: &str = "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";

@@ -4,15 +4,12 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    KindDefinition, age, array_items, array_objects_mut, ensure_object, non_empty_str_or,
-    set_if_empty,
+    KindDefinition, age, array_items, array_objects_mut, discovered, ensure_object,
+    non_empty_str_or, set_if_empty,
 };
 use crate::{api::Resource, object::Meta};
 
 pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "endpointslices.discovery.k8s.io",
-    api: ("discovery.k8s.io", "v1"),
-    names: ["endpointslices", "endpointslice", "EndpointSlice"],
     generation: true,
     default: |slice| {
         for port in array_objects_mut(ensure_object(slice), "ports") {
@@ -22,7 +19,7 @@ pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&KindDefinit
     },
     columns: &[("Name", 0), ("AddressType", 0), ("Ports", 0), ("Endpoints", 0), ("Age", 0)],
     cells: table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::DISCOVERY_V1_ENDPOINTSLICES
 });
 
 fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {

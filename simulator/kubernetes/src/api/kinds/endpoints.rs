@@ -1,19 +1,14 @@
 //! The Endpoints kind, the deprecated predecessor of EndpointSlice.
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::Value;
 
 use super::{
-    KindDefinition, age, array_items, array_objects_mut, endpoint_slice, ensure_object,
+    KindDefinition, age, array_items, array_objects_mut, discovered, endpoint_slice, ensure_object,
     non_empty_str_or, set_if_empty,
 };
 use crate::{api::Resource, object::Meta};
 
 pub static ENDPOINTS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "endpoints",
-    names: ["endpoints", "endpoints", "Endpoints"],
-    short_names: &[Borrowed("ep")],
     created_by_update: true,
     deprecation: Some(
         "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
@@ -25,7 +20,7 @@ pub static ENDPOINTS: Resource = Resource::from_built_in_kind(&KindDefinition {
         let shown = format_addresses(endpoints);
         vec![endpoints.name().into(), shown.into(), age::age_cell(now, endpoints)]
     },
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_ENDPOINTS
 });
 
 fn set_defaults(endpoints: &mut Value) {

@@ -2,12 +2,12 @@
 //!
 //! Invariants: events are stored in the core form, in the namespace of their involved object.
 
-use std::borrow::Cow::Borrowed;
-
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{KindDefinition, age, ensure_object, kind::ApiGroupConversion, non_empty_str_or};
+use super::{
+    KindDefinition, age, discovered, ensure_object, kind::ApiGroupConversion, non_empty_str_or,
+};
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
@@ -35,12 +35,11 @@ pub static EVENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
         "source",
         "type",
     ],
-    ..BASE_EVENT_KIND
+    ..event_kind(discovered::CORE_V1_EVENTS)
 });
 
 /// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
 pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&KindDefinition {
-    api: ("events.k8s.io", "v1"),
     view: Some(ApiGroupConversion {
         outward: convert_to_events_v1,
         inward: |event| {
@@ -67,29 +66,29 @@ pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&KindDefinition {
         "reportingController",
         "type",
     ],
-    ..BASE_EVENT_KIND
+    ..event_kind(discovered::EVENTS_V1_EVENTS)
 });
 
-const BASE_EVENT_KIND: KindDefinition = KindDefinition {
-    id: "events",
-    names: ["events", "event", "Event"],
-    short_names: &[Borrowed("ev")],
-    created_by_update: true,
-    columns: &[
-        ("Last Seen", 0),
-        ("Type", 0),
-        ("Reason", 0),
-        ("Object", 0),
-        ("Subobject", 1),
-        ("Source", 1),
-        ("Message", 0),
-        ("First Seen", 1),
-        ("Count", 1),
-        ("Name", 1),
-    ],
-    cells: table_cells,
-    ..KindDefinition::DEFAULTS
-};
+const fn event_kind(discovered: KindDefinition) -> KindDefinition {
+    KindDefinition {
+        id: "events",
+        created_by_update: true,
+        columns: &[
+            ("Last Seen", 0),
+            ("Type", 0),
+            ("Reason", 0),
+            ("Object", 0),
+            ("Subobject", 1),
+            ("Source", 1),
+            ("Message", 0),
+            ("First Seen", 1),
+            ("Count", 1),
+            ("Name", 1),
+        ],
+        cells: table_cells,
+        ..discovered
+    }
+}
 
 const CORE_TO_EVENTS_API_FIELD_NAMES: [(&str, &str); 7] = [
     ("involvedObject", "regarding"),

@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, age, check_not_negative, check_value_is_one_of, ensure_object, format_labels,
-    pod, set_if_empty, warnings, workload,
+    KindDefinition, age, check_not_negative, check_value_is_one_of, discovered, ensure_object,
+    format_labels, pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause},
@@ -14,10 +14,7 @@ use crate::{
 };
 
 pub static JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "jobs.batch",
-    api: ("batch", "v1"),
-    names: ["jobs", "job", "Job"],
-    scale: false,
+    orphans_by_default: true,
     orphan_warning: Some(
         "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background \
          to remove them or set propagationPolicy=Orphan to suppress this warning",
@@ -38,7 +35,8 @@ pub static JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..workload::BASE_WORKLOAD_KIND
+    generation: true,
+    ..discovered::BATCH_V1_JOBS
 });
 
 const CONTROLLER_UID_LABEL: &str = "batch.kubernetes.io/controller-uid";
@@ -76,7 +74,6 @@ fn generated_labels(job: &Value) -> [(&'static str, String); 4] {
 }
 
 fn prepare_create(job: &mut Value) {
-    job["status"] = json!({});
     if job["spec"]["manualSelector"] == true {
         return;
     }
@@ -99,6 +96,14 @@ fn validate(job: &Value) -> Vec<StatusCause> {
     if spec["manualSelector"] != true && spec["selector"].is_object() {
         check_generated_selector(job, &mut causes);
     }
+    causes.extend(validate_spec_without_selector(spec));
+    workload::check_selector(spec, None, &mut causes);
+    causes
+}
+
+/// Validates the part of a Job's spec that a CronJob's template has too.
+pub(super) fn validate_spec_without_selector(spec: &Value) -> Vec<StatusCause> {
+    let mut causes = Vec::new();
     let numbers = [
         "parallelism",
         "completions",
@@ -109,16 +114,15 @@ fn validate(job: &Value) -> Vec<StatusCause> {
     for field in numbers {
         check_not_negative(&spec[field], &format!("spec.{field}"), &mut causes);
     }
-    let modes = ["NonIndexed", "Indexed"];
-    check_value_is_one_of(&spec["completionMode"], "spec.completionMode", &modes, &mut causes);
-    let (at, policies) = ("spec.podReplacementPolicy", ["Failed", "TerminatingOrFailed"]);
-    check_value_is_one_of(&spec["podReplacementPolicy"], at, &policies, &mut causes);
-    workload::check_template_metadata_and_spec(spec, &mut causes);
+    if spec["completionMode"].is_string() {
+        let modes = ["NonIndexed", "Indexed"];
+        check_value_is_one_of(&spec["completionMode"], "spec.completionMode", &modes, &mut causes);
+    }
+    causes.extend(workload::validate_template(&spec["template"], "spec.template"));
     if spec["template"]["spec"]["restartPolicy"] == "Always" {
         let why = r#"valid values: "OnFailure", "Never""#;
         causes.push(StatusCause::required("spec.template.spec.restartPolicy", why));
     }
-    workload::check_selector(spec, None, &mut causes);
     causes
 }
 

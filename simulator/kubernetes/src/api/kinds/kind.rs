@@ -10,13 +10,13 @@ use serde_json::Value;
 
 use crate::{
     api::{
-        ApiError, ApiServer, StatusCause, admission::usage::ResourceAmounts, names,
+        ApiError, ApiServer, StatusCause, admission::usage::ResourceAmounts, names, rbac::User,
         wire::table::age,
     },
     object::Meta,
 };
 
-/// The properties and hooks of one resource kind. Each kind overrides some fields of [`KindDefinition::DEFAULTS`].
+/// The properties and hooks of one resource kind. A built-in kind adds its hooks to its constant in `discovered`.
 #[derive(Debug)]
 pub(crate) struct KindDefinition {
     /// The storage key: `plural.group`, or just the plural in the core group.
@@ -27,6 +27,7 @@ pub(crate) struct KindDefinition {
     pub short_names: &'static [Cow<'static, str>],
     pub categories: &'static [Cow<'static, str>],
     pub namespaced: bool,
+    pub verbs: &'static [&'static str],
     pub status: bool,
     pub scale: bool,
     pub generation: bool,
@@ -37,15 +38,17 @@ pub(crate) struct KindDefinition {
 
     /// Subresources other than `status` and `scale`.
     pub subresources: &'static [SubresourceDefinition],
-    /// Subresources that a real server has but the simulator does not model.
-    pub unmodelled: &'static [&'static str],
+    /// What Kubernetes does with an object of this kind and the simulator does not, to complete the sentence "The
+    /// simulator stores this object, but does not".
+    pub missing_behavior: Option<&'static str>,
+    /// Whether a client may set `status` when it creates an object.
+    pub keeps_initial_status: bool,
     /// Whether updating a missing object creates it.
     pub created_by_update: bool,
-    /// Whether a cluster-scoped kind supports `deletecollection`. Namespaced kinds always do.
-    pub delete_collection: bool,
     pub undeletable: &'static [&'static str],
-    /// The warning that a delete request without a `propagationPolicy` will orphan the object's dependents. `None` for
-    /// kinds that delete their dependents by default.
+    /// Whether a delete request without a `propagationPolicy` orphans the object's dependents.
+    pub orphans_by_default: bool,
+    /// The warning for such a request.
     pub orphan_warning: Option<&'static str>,
     pub deprecation: Option<&'static str>,
     /// The prefix of this kind's keys in a real API server's etcd. Empty if the prefix is just the plural name.
@@ -57,8 +60,11 @@ pub(crate) struct KindDefinition {
     /// Validates an object name. Returns the error message if it is invalid.
     pub check_name: fn(&str) -> Option<String>,
     pub default: fn(&mut Value),
-    /// Mutating admission hook for a new object; may reject it. Its changes are not recorded in `managedFields`.
+    /// Mutating admission hook for a new object; may reject it. Its changes are not recorded in `managedFields`. It runs
+    /// again after a webhook has changed the object.
     pub admit: fn(&mut ApiServer, &mut Value) -> Result<(), ApiError>,
+    /// Records in a new object which user created it. `None` stands for the administrator.
+    pub record_creator: fn(&mut Value, Option<&User>),
     /// Sets the server-controlled fields of a new object (`PrepareForCreate`).
     pub prepare_create: fn(&mut Value),
     /// Copies the fields that an update must preserve (`PrepareForUpdate` in Kubernetes). Called as
@@ -122,6 +128,7 @@ impl KindDefinition {
         short_names: &[],
         categories: &[],
         namespaced: true,
+        verbs: &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"],
         status: false,
         scale: false,
         generation: false,
@@ -129,9 +136,10 @@ impl KindDefinition {
         unconditional_update: true,
         returns_deleted: false,
         subresources: &[],
-        unmodelled: &[],
+        missing_behavior: None,
+        keeps_initial_status: false,
         created_by_update: false,
-        delete_collection: true,
+        orphans_by_default: false,
         undeletable: &[],
         orphan_warning: None,
         deprecation: None,
@@ -140,6 +148,7 @@ impl KindDefinition {
         check_name: names::find_dns_subdomain_problem,
         default: |_| {},
         admit: |_, _| Ok(()),
+        record_creator: |_, _| {},
         prepare_create: |_| {},
         prepare_update: |_, _| {},
         complete: |_| {},

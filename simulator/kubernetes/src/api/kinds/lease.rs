@@ -2,16 +2,13 @@
 
 use serde_json::Value;
 
-use super::{KindDefinition, age, non_empty_str_or};
+use super::{KindDefinition, age, discovered, non_empty_str_or};
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
 };
 
 pub static LEASES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "leases.coordination.k8s.io",
-    api: ("coordination.k8s.io", "v1"),
-    names: ["leases", "lease", "Lease"],
     unconditional_update: false,
     created_by_update: true,
     validate,
@@ -20,7 +17,7 @@ pub static LEASES: Resource = Resource::from_built_in_kind(&KindDefinition {
         let holder = non_empty_str_or(&lease["spec"]["holderIdentity"], "");
         vec![lease.name().into(), holder.into(), age::age_cell(now, lease)]
     },
-    ..KindDefinition::DEFAULTS
+    ..discovered::COORDINATION_V1_LEASES
 });
 
 fn validate(lease: &Value) -> Vec<StatusCause> {

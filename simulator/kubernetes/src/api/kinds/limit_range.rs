@@ -1,19 +1,14 @@
 //! The LimitRange kind. The `admission` module enforces LimitRanges on pods and PVCs.
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::Value;
 
-use super::{KindDefinition, ensure_object};
+use super::{KindDefinition, discovered, ensure_object};
 use crate::api::Resource;
 
 pub static LIMIT_RANGES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "limitranges",
-    names: ["limitranges", "limitrange", "LimitRange"],
-    short_names: &[Borrowed("limits")],
     created_by_update: true,
     default: set_defaults,
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_LIMITRANGES
 });
 
 /// Sets the defaults in a LimitRange's entries of type `Container`. First, a missing `default` is copied from `max`.

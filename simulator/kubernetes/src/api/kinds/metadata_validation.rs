@@ -38,6 +38,31 @@ pub(super) fn check_labels(labels: &Value, field_path: &str, causes: &mut Vec<St
     }
 }
 
+pub(super) fn validate_label_selector(selector: &Value) -> Vec<StatusCause> {
+    let mut causes = Vec::new();
+    check_labels(&selector["matchLabels"], "matchLabels", &mut causes);
+    for (index, expression) in array_items(&selector["matchExpressions"]).enumerate() {
+        let at = |field: &str| format!("matchExpressions[{index}].{field}");
+        causes.extend(match (expression.text("/operator"), expression.items("/values")) {
+            ("In" | "NotIn", []) => {
+                let why = "must be specified when `operator` is 'In' or 'NotIn'";
+                Some(StatusCause::required(at("values"), why))
+            }
+            ("Exists" | "DoesNotExist", [_, ..]) => {
+                let why = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'";
+                Some(StatusCause::forbidden(at("values"), why))
+            }
+            ("In" | "NotIn" | "Exists" | "DoesNotExist", _) => None,
+            (other, _) => {
+                let why = "not a valid selector operator";
+                Some(StatusCause::invalid_string_value(at("operator"), other, why))
+            }
+        });
+        check_qualified_name(expression.text("/key"), &at("key"), &mut causes);
+    }
+    causes
+}
+
 pub(super) fn check_annotations(
     annotations: &Value,
     field_path: &str,

@@ -1,15 +1,22 @@
 //! The built-in resource kinds, one per file, and the write steps that are common to all of them.
 
+mod autoscaler;
 mod claim;
 mod config_map;
 mod controller_revision;
 mod crd;
+mod cron_job;
+mod daemon_set;
 mod data;
 mod deployment;
+#[rustfmt::skip]
+mod discovered;
 mod disruption_budget;
 mod endpoint_slice;
 mod endpoints;
 mod event;
+mod field_types;
+mod ingress;
 mod job;
 mod kind;
 mod lease;
@@ -21,16 +28,21 @@ mod node;
 mod pod;
 mod priority_class;
 mod replica_set;
+mod replication_controller;
 mod resource_quota;
 mod role;
 mod role_binding;
 mod secret;
 mod service;
 mod service_account;
+mod signing_request;
 mod stateful_set;
 mod storage_class;
+mod stored_only;
+mod unstored;
 mod volume;
 mod warnings;
+mod webhook_configuration;
 mod workload;
 
 use serde_json::{Map, Value};
@@ -38,6 +50,7 @@ use serde_json::{Map, Value};
 use super::{
     ApiError, ApiResult, Resource, StatusCause,
     metadata::{ensure_object, set_or_remove},
+    types::decode::empty_status,
     wire::table::{age, comma_separated_or_fallback, format_labels, non_empty_str_or},
 };
 
@@ -45,17 +58,18 @@ pub(super) use crd::CRD_CLEANUP_FINALIZER;
 pub(crate) use data::decode_base64;
 pub(super) use data::encode_base64;
 pub(super) use kind::{KindDefinition, SubresourceDefinition, TableColumn};
+pub(crate) use node::NOT_READY_TAINT;
 pub(super) use priority_class::system_priority_classes;
 
 type JsonFields = Map<String, Value>;
 
 macro_rules! built_ins {
-    ($($module:ident::$name:ident),* $(,)?) => {
-        /// Re-exports every built-in resource, such as `PODS`, and lists them all in `BUILT_INS`.
+    ($($visibility:vis $module:ident::$name:ident),* $(,)?) => {
+        /// Re-exports built-in resources, such as `PODS`, and lists them all in `BUILT_INS`.
         pub mod list {
             use super::Resource;
 
-            $(pub use super::$module::$name;)*
+            $($visibility use super::$module::$name;)*
 
             pub static BUILT_INS: &[&Resource] = &[$(&$name),*];
         }
@@ -63,42 +77,79 @@ macro_rules! built_ins {
 }
 
 built_ins! {
-    config_map::CONFIG_MAPS,
-    endpoints::ENDPOINTS,
-    event::EVENTS,
-    limit_range::LIMIT_RANGES,
-    namespace::NAMESPACES,
-    node::NODES,
-    claim::PERSISTENT_VOLUME_CLAIMS,
-    volume::PERSISTENT_VOLUMES,
-    pod::PODS,
-    resource_quota::RESOURCE_QUOTAS,
-    secret::SECRETS,
-    service_account::SERVICE_ACCOUNTS,
-    service::SERVICES,
-    controller_revision::CONTROLLER_REVISIONS,
-    deployment::DEPLOYMENTS,
-    replica_set::REPLICA_SETS,
-    stateful_set::STATEFUL_SETS,
-    job::JOBS,
-    lease::LEASES,
-    endpoint_slice::ENDPOINT_SLICES,
-    event::EVENTS_V1,
-    network_policy::NETWORK_POLICIES,
-    disruption_budget::POD_DISRUPTION_BUDGETS,
-    priority_class::PRIORITY_CLASSES,
-    storage_class::STORAGE_CLASSES,
-    role::ROLES,
-    role_binding::ROLE_BINDINGS,
-    role::CLUSTER_ROLES,
-    role_binding::CLUSTER_ROLE_BINDINGS,
-    crd::CUSTOM_RESOURCE_DEFINITIONS,
+    pub config_map::CONFIG_MAPS,
+    pub endpoints::ENDPOINTS,
+    pub event::EVENTS,
+    pub limit_range::LIMIT_RANGES,
+    pub namespace::NAMESPACES,
+    pub node::NODES,
+    pub claim::PERSISTENT_VOLUME_CLAIMS,
+    pub volume::PERSISTENT_VOLUMES,
+    pub pod::PODS,
+    pub resource_quota::RESOURCE_QUOTAS,
+    pub secret::SECRETS,
+    pub service_account::SERVICE_ACCOUNTS,
+    pub service::SERVICES,
+    pub controller_revision::CONTROLLER_REVISIONS,
+    pub deployment::DEPLOYMENTS,
+    pub replica_set::REPLICA_SETS,
+    pub stateful_set::STATEFUL_SETS,
+    pub job::JOBS,
+    pub lease::LEASES,
+    pub endpoint_slice::ENDPOINT_SLICES,
+    pub event::EVENTS_V1,
+    pub network_policy::NETWORK_POLICIES,
+    pub disruption_budget::POD_DISRUPTION_BUDGETS,
+    pub priority_class::PRIORITY_CLASSES,
+    pub storage_class::STORAGE_CLASSES,
+    pub role::ROLES,
+    pub role_binding::ROLE_BINDINGS,
+    pub role::CLUSTER_ROLES,
+    pub role_binding::CLUSTER_ROLE_BINDINGS,
+    pub crd::CUSTOM_RESOURCE_DEFINITIONS,
+    pub(crate) daemon_set::DAEMON_SETS,
+    pub(crate) webhook_configuration::MUTATING_WEBHOOK_CONFIGURATIONS,
+    pub(crate) webhook_configuration::VALIDATING_WEBHOOK_CONFIGURATIONS,
+    autoscaler::HORIZONTAL_POD_AUTOSCALERS,
+    autoscaler::HORIZONTAL_POD_AUTOSCALERS_V1,
+    cron_job::CRON_JOBS,
+    ingress::INGRESSES,
+    ingress::INGRESS_CLASSES,
+    replication_controller::REPLICATION_CONTROLLERS,
+    replication_controller::POD_TEMPLATES,
+    signing_request::CERTIFICATE_SIGNING_REQUESTS,
+    stored_only::API_SERVICES,
+    stored_only::COMPONENT_STATUSES,
+    stored_only::CSI_DRIVERS,
+    stored_only::CSI_NODES,
+    stored_only::CSI_STORAGE_CAPACITIES,
+    stored_only::DEVICE_CLASSES,
+    stored_only::FLOW_SCHEMAS,
+    stored_only::IP_ADDRESSES,
+    stored_only::PRIORITY_LEVEL_CONFIGURATIONS,
+    stored_only::RESOURCE_CLAIMS,
+    stored_only::RESOURCE_CLAIM_TEMPLATES,
+    stored_only::RESOURCE_SLICES,
+    stored_only::RUNTIME_CLASSES,
+    stored_only::SERVICE_CIDRS,
+    stored_only::VALIDATING_ADMISSION_POLICIES,
+    stored_only::VALIDATING_ADMISSION_POLICY_BINDINGS,
+    stored_only::VOLUME_ATTACHMENTS,
+    stored_only::VOLUME_ATTRIBUTES_CLASSES,
+    pub(crate) unstored::BINDINGS,
+    unstored::LOCAL_SUBJECT_ACCESS_REVIEWS,
+    unstored::SELF_SUBJECT_ACCESS_REVIEWS,
+    unstored::SELF_SUBJECT_REVIEWS,
+    unstored::SELF_SUBJECT_RULES_REVIEWS,
+    unstored::SUBJECT_ACCESS_REVIEWS,
+    unstored::TOKEN_REVIEWS,
 }
 
 /// Resets a new object's status and sets the fields that only the server may set.
 pub(super) fn prepare_for_create(resource: &Resource, object: &mut Value) {
-    if resource.status {
-        ensure_object(object).remove("status");
+    if resource.status && !resource.rules.keeps_initial_status {
+        let status = empty_status(&resource.api_version(), &resource.kind);
+        set_or_remove(ensure_object(object), "status", status);
     }
     (resource.rules.prepare_create)(object);
 }
@@ -130,6 +181,7 @@ pub(super) fn prepare_for_update(
                 keep(fields, &name);
             }
         }
+        "approval" => signing_request::prepare_approval(object, live),
         "finalize" => keep(fields, "status"),
         "binding" => {}
         _ => return Err(ApiError::unknown_api_path()),
@@ -138,7 +190,36 @@ pub(super) fn prepare_for_update(
 }
 
 pub(super) fn validate_object(resource: &Resource, object: &Value) -> Vec<StatusCause> {
-    [metadata_validation::validate(resource, object), (resource.rules.validate)(object)].concat()
+    let mut causes = metadata_validation::validate(resource, object);
+    causes.extend((resource.rules.validate)(object));
+    field_types::validate(resource, object, &mut causes);
+    causes
+}
+
+/// Moves the errors of an embedded object below its field, such as `spec.jobTemplate`.
+fn below_field(field_path: &str, causes: Vec<StatusCause>) -> impl Iterator<Item = StatusCause> {
+    causes.into_iter().map(move |it| {
+        let dot = if it.field.is_empty() || it.field.starts_with('[') { "" } else { "." };
+        StatusCause { field: format!("{field_path}{dot}{}", it.field), ..it }
+    })
+}
+
+/// Reports each field at the dotted `paths` that is missing or empty.
+fn check_required(object: &Value, paths: &[&str]) -> Vec<StatusCause> {
+    let is_missing = |path: &&&str| {
+        let value = path.split('.').fold(object, |value, field| &value[field]);
+        value.is_null() || *value == "" || value.as_array().is_some_and(Vec::is_empty)
+    };
+    paths.iter().filter(is_missing).map(|path| StatusCause::required(*path, "")).collect()
+}
+
+/// Reports each field at the dotted `paths` that differs from the stored object `live`.
+fn check_unchanged(object: &Value, live: &Value, paths: &[&str]) -> Vec<StatusCause> {
+    let changed = paths.iter().filter_map(|path| {
+        let [new, old] = [object, live].map(|it| path.split('.').fold(it, |it, field| &it[field]));
+        (new != old).then(|| StatusCause::invalid(*path, new, "field is immutable"))
+    });
+    changed.collect()
 }
 
 /// Whether the update changes fields that increment `metadata.generation`.
@@ -158,6 +239,12 @@ pub(super) fn increments_generation(resource: &Resource, object: &Value, live: &
 /// Sets a field to `value` if it is absent, null or an empty string.
 fn set_if_empty(fields: &mut JsonFields, name: &str, value: impl Into<Value>) {
     if fields.get(name).is_none_or(|given| given.is_null() || *given == "") {
+        fields.insert(name.to_owned(), value.into());
+    }
+}
+
+fn set_if_zero(fields: &mut JsonFields, name: &str, value: i64) {
+    if fields.get(name).is_none_or(|given| *given == 0) {
         fields.insert(name.to_owned(), value.into());
     }
 }

@@ -1,23 +1,14 @@
 //! The Namespace kind. A terminating namespace remains until its objects are deleted.
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::{Value, json};
 
-use super::{KindDefinition, age, array_items, ensure_object, non_empty_str_or};
+use super::{KindDefinition, age, array_items, discovered, ensure_object, non_empty_str_or};
 use crate::{
     api::{Resource, metadata, names},
     object::Meta,
 };
 
 pub static NAMESPACES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "namespaces",
-    names: ["namespaces", "namespace", "Namespace"],
-    short_names: &[Borrowed("ns")],
-    namespaced: false,
-    status: true,
-    subresources: &[("finalize", ["", "", ""], &["update"])],
-    delete_collection: false,
     undeletable: &["default", "kube-system", "kube-public"],
     check_name: names::check_dns_label,
     default: |namespace| {
@@ -40,5 +31,5 @@ pub static NAMESPACES: Resource = Resource::from_built_in_kind(&KindDefinition {
         let phase = non_empty_str_or(&namespace["status"]["phase"], "");
         vec![namespace.name().into(), phase.into(), age::age_cell(now, namespace)]
     },
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_NAMESPACES
 });

@@ -1,17 +1,11 @@
 //! The NetworkPolicy kind and its defaults. The simulated firewall enforces the policies.
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::{Value, json};
 
-use super::{KindDefinition, age, format_labels, set_if_empty};
+use super::{KindDefinition, age, discovered, format_labels, set_if_empty};
 use crate::{api::Resource, object::Meta};
 
 pub static NETWORK_POLICIES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "networkpolicies.networking.k8s.io",
-    api: ("networking.k8s.io", "v1"),
-    names: ["networkpolicies", "networkpolicy", "NetworkPolicy"],
-    short_names: &[Borrowed("netpol")],
     generation: true,
     default: set_defaults,
     columns: &[("Name", 0), ("Pod-Selector", 0), ("Age", 0)],
@@ -19,7 +13,7 @@ pub static NETWORK_POLICIES: Resource = Resource::from_built_in_kind(&KindDefini
         let selector = format_labels(&policy["spec"]["podSelector"]["matchLabels"]);
         vec![policy.name().into(), selector.into(), age::age_cell(now, policy)]
     },
-    ..KindDefinition::DEFAULTS
+    ..discovered::NETWORKING_V1_NETWORKPOLICIES
 });
 
 fn set_defaults(policy: &mut Value) {

@@ -1,20 +1,26 @@
-//! The Node kind and its table columns.
-
-use std::borrow::Cow::Borrowed;
+//! The Node kind: defaults, the initial taint and table columns.
 
 use jiff::Timestamp;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{KindDefinition, age, array_items, comma_separated_or_fallback, non_empty_str_or};
-use crate::{api::Resource, object::Meta};
+use super::{
+    KindDefinition, age, array_items, comma_separated_or_fallback, discovered, ensure_object,
+    non_empty_str_or,
+};
+use crate::{
+    api::{AdmissionPlugin, ApiResult, ApiServer, Resource},
+    object::Meta,
+};
 
 pub static NODES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "nodes",
-    names: ["nodes", "node", "Node"],
-    short_names: &[Borrowed("no")],
-    namespaced: false,
-    status: true,
-    unmodelled: &["proxy"],
+    keeps_initial_status: true,
+    default: |node| {
+        let status = ensure_object(&mut node["status"]);
+        if let Some(capacity) = status.get("capacity").cloned() {
+            status.entry("allocatable").or_insert(capacity);
+        }
+    },
+    admit: taint_as_not_ready,
     selectable: &["spec.unschedulable"],
     columns: &[
         ("Name", 0),
@@ -29,10 +35,24 @@ pub static NODES: Resource = Resource::from_built_in_kind(&KindDefinition {
         ("Container-Runtime", 1),
     ],
     cells: table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_NODES
 });
 
 const ROLE_LABEL_PREFIX: &str = "node-role.kubernetes.io/";
+
+/// The taint that keeps pods off a node until its kubelet reports that it is ready.
+pub(crate) const NOT_READY_TAINT: &str = "node.kubernetes.io/not-ready";
+
+fn taint_as_not_ready(api: &mut ApiServer, node: &mut Value) -> ApiResult {
+    let mut taints = node.items("/spec/taints").to_vec();
+    let is_tainted =
+        taints.iter().any(|it| it["key"] == NOT_READY_TAINT && it["effect"] == "NoSchedule");
+    if api.is_enabled(AdmissionPlugin::TaintNodesByCondition) && !is_tainted {
+        taints.push(json!({"key": NOT_READY_TAINT, "effect": "NoSchedule"}));
+        node["spec"]["taints"] = taints.into();
+    }
+    Ok(())
+}
 
 fn table_cells(now: Timestamp, node: &Value) -> Vec<Value> {
     let status = &node["status"];

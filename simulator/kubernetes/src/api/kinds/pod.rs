@@ -1,20 +1,16 @@
 //! The Pod kind: admission, pod IPs, grace period, QoS class and quota usage.
-//!
-//! Invariants: a pod is admitted only if its ServiceAccount exists.
 
 mod columns;
 pub(super) mod defaults;
 mod token;
 pub(super) mod validation;
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::{Map, Value, json};
 
-use super::{KindDefinition, array_items, ensure_object, set_if_empty, warnings};
+use super::{KindDefinition, array_items, discovered, ensure_object, set_if_empty, warnings};
 use crate::{
     api::{
-        ApiError, ApiResult, ApiServer, Resource, StatusCause,
+        AdmissionPlugin, ApiError, ApiResult, ApiServer, Resource, StatusCause,
         admission::{
             limits, priority,
             usage::{self, ResourceAmounts, all_containers, effective_pod_resources},
@@ -26,19 +22,8 @@ use crate::{
 };
 
 pub static PODS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "pods",
-    names: ["pods", "pod", "Pod"],
-    short_names: &[Borrowed("po")],
-    categories: &[Borrowed("all")],
-    status: true,
     generation: true,
     returns_deleted: true,
-    subresources: &[
-        ("binding", ["", "v1", "Binding"], &["create"]),
-        ("eviction", ["policy", "v1", "Eviction"], &["create"]),
-        ("log", ["", "v1", "Pod"], &["get"]),
-    ],
-    unmodelled: &["exec", "attach", "portforward", "proxy", "ephemeralcontainers", "resize"],
     default: |pod| {
         defaults::set_pod_defaults(pod);
         sync_pod_ips(pod);
@@ -67,7 +52,7 @@ pub static PODS: Resource = Resource::from_built_in_kind(&KindDefinition {
     ],
     columns: columns::COLUMNS,
     cells: columns::table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_PODS
 });
 
 /// The taints of a not-ready or unreachable node. Pods get a default toleration of five minutes for each.
@@ -78,8 +63,19 @@ const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 /// Runs mutating admission on a new pod: LimitRange defaults, ServiceAccount, priority, default tolerations and sidecar
 /// injection.
 fn admit_pod(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
-    let (namespace, name) = (pod.namespace().to_owned(), pod.name().to_owned());
     limits::apply_limit_defaults(api, pod);
+    if api.is_enabled(AdmissionPlugin::ServiceAccount) {
+        admit_service_account(api, pod)?;
+    }
+    priority::resolve_pod_priority(api, &PODS, pod)?;
+    add_default_tolerations(ensure_object(&mut pod["spec"]));
+    api.inject_sidecar(pod);
+    Ok(())
+}
+
+/// Rejects a pod whose ServiceAccount does not exist, and mounts the account's token.
+fn admit_service_account(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
+    let (namespace, name) = (pod.namespace().to_owned(), pod.name().to_owned());
     let spec = ensure_object(&mut pod["spec"]);
     set_if_empty(spec, "serviceAccountName", "default");
     let account = spec["serviceAccountName"].clone();
@@ -96,9 +92,6 @@ fn admit_pod(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
     if own.or_else(of_account).unwrap_or(true) {
         token::mount_token_volume(spec, &mut api.rng);
     }
-    priority::resolve_pod_priority(api, &PODS, pod)?;
-    add_default_tolerations(ensure_object(&mut pod["spec"]));
-    api.inject_sidecar(pod);
     Ok(())
 }
 

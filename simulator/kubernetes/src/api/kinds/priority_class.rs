@@ -1,22 +1,15 @@
 //! The PriorityClass resource. The `admission` module sets a pod's priority from its class.
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::{Value, json};
 
-use super::{KindDefinition, ensure_object, set_if_empty};
+use super::{KindDefinition, discovered, ensure_object, set_if_empty};
 use crate::api::{Resource, StatusCause};
 
 pub static PRIORITY_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "priorityclasses.scheduling.k8s.io",
-    api: ("scheduling.k8s.io", "v1"),
-    names: ["priorityclasses", "priorityclass", "PriorityClass"],
-    short_names: &[Borrowed("pc")],
-    namespaced: false,
     generation: true,
     default: |class| set_if_empty(ensure_object(class), "preemptionPolicy", "PreemptLowerPriority"),
     validate_update,
-    ..KindDefinition::DEFAULTS
+    ..discovered::SCHEDULING_V1_PRIORITYCLASSES
 });
 
 /// Rejects a change of `value`, because existing pods have copied it as their priority.

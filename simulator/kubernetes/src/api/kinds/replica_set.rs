@@ -1,25 +1,21 @@
 //! The ReplicaSet resource: defaults, validation and table columns.
 
-use std::borrow::Cow::Borrowed;
-
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
-    KindDefinition, age, ensure_object, format_labels, pod, set_if_empty, warnings, workload,
+    KindDefinition, age, discovered, ensure_object, format_labels, pod, set_if_empty, warnings,
+    workload,
 };
 use crate::{api::Resource, object::Meta};
 
 pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "replicasets.apps",
-    names: ["replicasets", "replicaset", "ReplicaSet"],
-    short_names: &[Borrowed("rs")],
     default: |set| {
         let spec = ensure_object(&mut set["spec"]);
         set_if_empty(spec, "replicas", 1);
         pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
     },
-    prepare_create: |set| set["status"] = json!({"replicas": 0}),
+
     validate: workload::validate_workload_spec,
     validate_update: workload::check_selector_unchanged,
     validate_status: workload::validate_replica_counts,
@@ -36,7 +32,8 @@ pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&KindDefinition
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..workload::BASE_WORKLOAD_KIND
+    generation: true,
+    ..discovered::APPS_V1_REPLICASETS
 });
 
 fn table_cells(now: Timestamp, set: &Value) -> Vec<Value> {

@@ -1,22 +1,16 @@
 //! The ResourceQuota resource. The `admission` module counts usage and enforces the quotas.
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::{Value, json};
 
-use super::KindDefinition;
+use super::{KindDefinition, discovered};
 use crate::api::{Resource, StatusCause, admission::usage};
 
 pub static RESOURCE_QUOTAS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "resourcequotas",
-    names: ["resourcequotas", "resourcequota", "ResourceQuota"],
-    short_names: &[Borrowed("quota")],
-    status: true,
     returns_deleted: true,
     prepare_create: |quota| quota["status"] = json!({}),
     validate,
     uses: |_| usage::quota_usage_of_one_object("resourcequotas"),
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_RESOURCEQUOTAS
 });
 
 /// Rejects quotas with `scopes` or `scopeSelector`, which the simulator does not model.

@@ -3,34 +3,27 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{KindDefinition, array_items};
+use super::{KindDefinition, array_items, discovered};
 use crate::{
     api::{Resource, StatusCause, names},
     object::Meta,
 };
 
-pub static ROLES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "roles.rbac.authorization.k8s.io",
-    names: ["roles", "role", "Role"],
-    ..ROLE_KIND_DEFAULTS
-});
+pub static ROLES: Resource = Resource::from_built_in_kind(&role_kind(discovered::RBAC_V1_ROLES));
 
-pub static CLUSTER_ROLES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "clusterroles.rbac.authorization.k8s.io",
-    names: ["clusterroles", "clusterrole", "ClusterRole"],
-    namespaced: false,
-    ..ROLE_KIND_DEFAULTS
-});
+pub static CLUSTER_ROLES: Resource =
+    Resource::from_built_in_kind(&role_kind(discovered::RBAC_V1_CLUSTERROLES));
 
-const ROLE_KIND_DEFAULTS: KindDefinition = KindDefinition {
-    api: ("rbac.authorization.k8s.io", "v1"),
-    created_by_update: true,
-    check_name: names::why_invalid_path_segment,
-    validate,
-    columns: &[("Name", 0), ("Created At", 0)],
-    cells: table_cells,
-    ..KindDefinition::DEFAULTS
-};
+const fn role_kind(discovered: KindDefinition) -> KindDefinition {
+    KindDefinition {
+        created_by_update: true,
+        check_name: names::why_invalid_path_segment,
+        validate,
+        columns: &[("Name", 0), ("Created At", 0)],
+        cells: table_cells,
+        ..discovered
+    }
+}
 
 fn validate(role: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();

@@ -4,47 +4,41 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    KindDefinition, age, array_items, array_objects_mut, check_value_is_one_of, ensure_object,
-    object_field_mut, set_if_empty,
+    KindDefinition, age, array_items, array_objects_mut, check_value_is_one_of, discovered,
+    ensure_object, object_field_mut, set_if_empty,
 };
 use crate::{
     api::{Resource, StatusCause, names},
     object::Meta,
 };
 
-pub static ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "rolebindings.rbac.authorization.k8s.io",
-    names: ["rolebindings", "rolebinding", "RoleBinding"],
-    ..BASE_ROLE_BINDING_KIND
-});
+pub static ROLE_BINDINGS: Resource =
+    Resource::from_built_in_kind(&role_binding_kind(discovered::RBAC_V1_ROLEBINDINGS));
 
-pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "clusterrolebindings.rbac.authorization.k8s.io",
-    names: ["clusterrolebindings", "clusterrolebinding", "ClusterRoleBinding"],
-    namespaced: false,
-    ..BASE_ROLE_BINDING_KIND
-});
+pub static CLUSTER_ROLE_BINDINGS: Resource =
+    Resource::from_built_in_kind(&role_binding_kind(discovered::RBAC_V1_CLUSTERROLEBINDINGS));
 
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 
-const BASE_ROLE_BINDING_KIND: KindDefinition = KindDefinition {
-    api: (RBAC_GROUP, "v1"),
-    created_by_update: true,
-    check_name: names::why_invalid_path_segment,
-    default: set_defaults,
-    validate,
-    validate_update,
-    columns: &[
-        ("Name", 0),
-        ("Role", 0),
-        ("Age", 0),
-        ("Users", 1),
-        ("Groups", 1),
-        ("ServiceAccounts", 1),
-    ],
-    cells: table_cells,
-    ..KindDefinition::DEFAULTS
-};
+const fn role_binding_kind(discovered: KindDefinition) -> KindDefinition {
+    KindDefinition {
+        created_by_update: true,
+        check_name: names::why_invalid_path_segment,
+        default: set_defaults,
+        validate,
+        validate_update,
+        columns: &[
+            ("Name", 0),
+            ("Role", 0),
+            ("Age", 0),
+            ("Users", 1),
+            ("Groups", 1),
+            ("ServiceAccounts", 1),
+        ],
+        cells: table_cells,
+        ..discovered
+    }
+}
 
 fn set_defaults(binding: &mut Value) {
     let binding = ensure_object(binding);

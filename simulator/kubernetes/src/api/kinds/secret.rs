@@ -4,15 +4,13 @@
 
 use serde_json::{Map, Value};
 
-use super::{KindDefinition, age, data, ensure_object, non_empty_str_or, set_if_empty};
+use super::{KindDefinition, age, data, discovered, ensure_object, non_empty_str_or, set_if_empty};
 use crate::{
     api::{Resource, StatusCause, admission::usage},
     object::Meta,
 };
 
 pub static SECRETS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "secrets",
-    names: ["secrets", "secret", "Secret"],
     default: set_defaults,
     validate,
     validate_update,
@@ -24,7 +22,7 @@ pub static SECRETS: Resource = Resource::from_built_in_kind(&KindDefinition {
             (non_empty_str_or(&secret["type"], ""), data::entry_count(&secret["data"]));
         vec![secret.name().into(), kind.into(), count.into(), age::age_cell(now, secret)]
     },
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_SECRETS
 });
 
 const SERVICE_ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";

@@ -2,7 +2,7 @@
 //!
 //! Invariants: a cluster IP or node port that is in use is never allocated to another Service.
 
-use std::{borrow::Cow::Borrowed, collections::BTreeSet};
+use std::{collections::BTreeSet, ops::Range};
 
 use jiff::Timestamp;
 use rand::{Rng, rngs::SmallRng};
@@ -10,29 +10,24 @@ use serde_json::{Value, json};
 
 use super::{
     KindDefinition, age, array_items, array_objects_mut, check_value_is_one_of,
-    comma_separated_or_fallback, ensure_object, format_labels, non_empty_str_or, set_if_empty,
+    comma_separated_or_fallback, discovered, ensure_object, format_labels, non_empty_str_or,
+    set_if_empty,
 };
 use crate::{
     api::{
-        ApiServer, Resource, StatusCause, admission::usage::ResourceAmounts, names,
+        ApiServer, Resource, ServiceIpRange, StatusCause, admission::usage::ResourceAmounts, names,
         quantity::ParsedQuantity,
     },
     object::Meta,
 };
 
 pub static SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "services",
-    names: ["services", "service", "Service"],
-    short_names: &[Borrowed("svc")],
-    categories: &[Borrowed("all")],
-    status: true,
     returns_deleted: true,
     created_by_update: true,
-    unmodelled: &["proxy"],
     etcd_prefix: "services/specs",
     check_name: names::check_dns_1035_label,
     default: set_defaults,
-    prepare_create: |service| service["status"] = json!({"loadBalancer": {}}),
+
     prepare_update: keep_allocated_addresses,
     validate,
     validate_update,
@@ -49,11 +44,11 @@ pub static SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_SERVICES
 });
 
 const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
-const NODE_PORTS: std::ops::Range<i64> = 30000..32768;
+const NODE_PORTS: Range<i64> = 30000..32768;
 
 fn set_defaults(service: &mut Value) {
     let spec = ensure_object(&mut service["spec"]);
@@ -147,8 +142,11 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     let requested = spec.get("clusterIP").and_then(Value::as_str).unwrap_or_default().to_owned();
     let given = match requested.as_str() {
         "None" => requested,
-        "" => pick_free_ip(&mut api.rng, &taken),
-        requested => match find_cluster_ip_problem(requested, &taken) {
+        "" => match pick_free_ip(&mut api.rng, api.options.service_range, &taken) {
+            Some(ip) => ip,
+            None => return vec![range_is_full_error("spec.clusterIPs", "serviceIP")],
+        },
+        requested => match find_cluster_ip_problem(requested, api.options.service_range, &taken) {
             Some(cause) => return vec![cause],
             None => requested.to_owned(),
         },
@@ -169,7 +167,10 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
         let mut taken: BTreeSet<i64> = ports.filter_map(|port| port["nodePort"].as_i64()).collect();
         for port in array_objects_mut(spec, "ports") {
             if port.get("nodePort").is_none_or(|number| *number == 0) {
-                let number = pick_free_node_port(&mut api.rng, &taken);
+                let is_free = |port: &i64| !taken.contains(port);
+                let Some(number) = pick_free(&mut api.rng, NODE_PORTS, is_free) else {
+                    return vec![range_is_full_error("spec.ports", "nodePort")];
+                };
                 taken.insert(number);
                 port.insert("nodePort".to_owned(), number.into());
             }
@@ -178,18 +179,37 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     Vec::new()
 }
 
-fn pick_free_ip(rng: &mut SmallRng, taken: &BTreeSet<&str>) -> String {
-    loop {
-        // 10.96.0.0/16. The lowest addresses are reserved for Services that request a specific IP.
-        let host: u16 = rng.random_range(256..u16::MAX);
-        let address = format!("10.96.{}.{}", host >> 8, host & 0xff);
-        if !taken.contains(address.as_str()) {
-            return address;
-        }
-    }
+fn pick_free_ip(
+    rng: &mut SmallRng,
+    range: ServiceIpRange,
+    taken: &BTreeSet<&str>,
+) -> Option<String> {
+    // The lowest addresses are for Services that request a specific IP, until the others run out.
+    let (last, reserved) = (range.size() - 1, (range.size() / 16).clamp(16, 256));
+    let is_free = |offset: &i64| !taken.contains(range.address(*offset).to_string().as_str());
+    let offset = pick_free(rng, reserved..last, is_free).or_else(|| (2..last).find(is_free))?;
+    Some(range.address(offset).to_string())
 }
 
-fn find_cluster_ip_problem(requested: &str, taken: &BTreeSet<&str>) -> Option<StatusCause> {
+/// Returns a random free number in `range`, or `None` if there is none.
+fn pick_free(rng: &mut SmallRng, range: Range<i64>, is_free: impl Fn(&i64) -> bool) -> Option<i64> {
+    let first = (!range.is_empty()).then(|| rng.random_range(range.clone()))?;
+    (first..range.end).chain(range.start..first).find(is_free)
+}
+
+fn range_is_full_error(field: &str, what: &str) -> StatusCause {
+    StatusCause::new(
+        "InternalError",
+        field,
+        format!("Internal error: failed to allocate a {what}: range is full"),
+    )
+}
+
+fn find_cluster_ip_problem(
+    requested: &str,
+    range: ServiceIpRange,
+    taken: &BTreeSet<&str>,
+) -> Option<StatusCause> {
     let reject = |why: &str| {
         let why = format!("failed to allocate IP {requested}: {why}");
         Some(StatusCause::invalid("spec.clusterIPs", json!([requested]), why))
@@ -198,22 +218,13 @@ fn find_cluster_ip_problem(requested: &str, taken: &BTreeSet<&str>) -> Option<St
         let why = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
         return Some(StatusCause::invalid_string_value("spec.clusterIPs[0]", requested, why));
     };
-    if ip.octets()[..2] != [10, 96] {
+    if !range.contains(ip) {
         return reject("the provided network does not match the current range");
     }
     if taken.contains(requested) {
         return reject("provided IP is already allocated");
     }
     None
-}
-
-fn pick_free_node_port(rng: &mut SmallRng, taken: &BTreeSet<i64>) -> i64 {
-    loop {
-        let port = rng.random_range(NODE_PORTS);
-        if !taken.contains(&port) {
-            return port;
-        }
-    }
 }
 
 fn validate(service: &Value) -> Vec<StatusCause> {

@@ -1,12 +1,10 @@
 //! The StatefulSet resource: defaults, validation and table columns.
 
-use std::borrow::Cow::Borrowed;
-
 use serde_json::{Value, json};
 
 use super::{
     KindDefinition, age, array_items, array_objects_mut, check_not_negative, check_value_is_one_of,
-    ensure_object, object_field_mut, pod, set_if_empty, warnings, workload,
+    discovered, ensure_object, object_field_mut, pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause, names},
@@ -14,12 +12,9 @@ use crate::{
 };
 
 pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "statefulsets.apps",
-    names: ["statefulsets", "statefulset", "StatefulSet"],
-    short_names: &[Borrowed("sts")],
     check_name: names::check_dns_label,
     default: set_defaults,
-    prepare_create: |set| set["status"] = json!({"replicas": 0, "availableReplicas": 0}),
+
     validate,
     validate_status: |set| validate_status(&set["status"]),
     validate_update,
@@ -31,7 +26,8 @@ pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&KindDefinitio
         cells.extend(workload::table_cells_for_containers_and_images(set));
         cells
     },
-    ..workload::BASE_WORKLOAD_KIND
+    generation: true,
+    ..discovered::APPS_V1_STATEFULSETS
 });
 
 const MUTABLE_SPEC_FIELDS: [&str; 7] = [

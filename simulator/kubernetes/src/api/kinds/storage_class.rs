@@ -1,19 +1,12 @@
 //! The StorageClass resource: defaults and table columns.
 
-use std::borrow::Cow::Borrowed;
-
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{KindDefinition, age, ensure_object, non_empty_str_or, set_if_empty};
+use super::{KindDefinition, age, discovered, ensure_object, non_empty_str_or, set_if_empty};
 use crate::{api::Resource, object::Meta};
 
 pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "storageclasses.storage.k8s.io",
-    api: ("storage.k8s.io", "v1"),
-    names: ["storageclasses", "storageclass", "StorageClass"],
-    short_names: &[Borrowed("sc")],
-    namespaced: false,
     returns_deleted: true,
     default: |class| {
         let class = ensure_object(class);
@@ -29,7 +22,7 @@ pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinit
         ("Age", 0),
     ],
     cells: table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::STORAGE_V1_STORAGECLASSES
 });
 
 pub(super) fn is_default_storage_class(class: &Value) -> bool {

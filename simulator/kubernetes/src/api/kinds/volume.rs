@@ -1,35 +1,28 @@
 //! The PersistentVolume resource, and helpers shared with PVCs.
-//!
-//! Invariants: a new volume has the `kubernetes.io/pv-protection` finalizer.
-
-use std::borrow::Cow::Borrowed;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, age, array_items, comma_separated_or_fallback, ensure_object, non_empty_str_or,
-    set_if_empty,
+    KindDefinition, age, array_items, comma_separated_or_fallback, discovered, ensure_object,
+    non_empty_str_or, set_if_empty,
 };
 use crate::{
-    api::{Resource, jsonpath::json_to_plain_text},
+    api::{AdmissionPlugin, Resource, jsonpath::json_to_plain_text},
     object::{Meta, add_finalizer},
 };
 
 pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    id: "persistentvolumes",
-    names: ["persistentvolumes", "persistentvolume", "PersistentVolume"],
-    short_names: &[Borrowed("pv")],
-    namespaced: false,
-    status: true,
     returns_deleted: true,
     default: |volume| {
         let spec = ensure_object(&mut volume["spec"]);
         set_if_empty(spec, "volumeMode", "Filesystem");
         set_if_empty(spec, "persistentVolumeReclaimPolicy", "Retain");
     },
-    admit: |_, volume| {
-        add_finalizer(volume, "kubernetes.io/pv-protection");
+    admit: |api, volume| {
+        if api.is_enabled(AdmissionPlugin::StorageObjectInUseProtection) {
+            add_finalizer(volume, "kubernetes.io/pv-protection");
+        }
         Ok(())
     },
     prepare_create: |volume| volume["status"] = json!({"phase": "Pending"}),
@@ -47,7 +40,7 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefi
         ("VolumeMode", 1),
     ],
     cells: table_cells,
-    ..KindDefinition::DEFAULTS
+    ..discovered::CORE_V1_PERSISTENTVOLUMES
 });
 
 fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {

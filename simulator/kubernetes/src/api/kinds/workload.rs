@@ -1,26 +1,15 @@
-//! Validation and `kubectl get` table helpers shared by StatefulSets, Deployments, ReplicaSets and Jobs.
+//! Validation and `kubectl get` table helpers shared by the kinds that have a pod template.
 //!
 //! Invariants: a workload is valid only if its `spec.selector` matches the labels of its pod template.
-
-use std::borrow::Cow::Borrowed;
 
 use serde_json::{Map, Value, json};
 
 use super::{
-    KindDefinition, array_items, check_not_negative, comma_separated_or_fallback,
+    array_items, check_not_negative, comma_separated_or_fallback,
     metadata_validation::{check_annotations, check_labels},
     pod,
 };
 use crate::{api::StatusCause, selector::selects};
-
-pub(super) const BASE_WORKLOAD_KIND: KindDefinition = KindDefinition {
-    api: ("apps", "v1"),
-    categories: &[Borrowed("all")],
-    status: true,
-    scale: true,
-    generation: true,
-    ..KindDefinition::DEFAULTS
-};
 
 pub(super) fn validate_workload_spec(deployment: &Value) -> Vec<StatusCause> {
     let spec = &deployment["spec"];
@@ -61,16 +50,17 @@ pub(super) fn check_selector(
     }
 }
 
-pub(super) fn check_template_metadata_and_spec(spec: &Value, causes: &mut Vec<StatusCause>) {
-    let meta = &spec["template"]["metadata"];
-    check_labels(&meta["labels"], "spec.template.labels", causes);
-    check_annotations(&meta["annotations"], "spec.template.annotations", causes);
-    causes.extend(pod::validation::validate(&spec["template"]["spec"], "spec.template.spec"));
+pub(super) fn validate_template(template: &Value, field_path: &str) -> Vec<StatusCause> {
+    let (meta, mut causes) = (&template["metadata"], Vec::new());
+    check_labels(&meta["labels"], &format!("{field_path}.labels"), &mut causes);
+    check_annotations(&meta["annotations"], &format!("{field_path}.annotations"), &mut causes);
+    causes.extend(pod::validation::validate(&template["spec"], &format!("{field_path}.spec")));
+    causes
 }
 
 /// Validates a workload's pod template, and requires its `restartPolicy` to be `Always`.
 pub(super) fn check_pod_template(spec: &Value, causes: &mut Vec<StatusCause>) {
-    check_template_metadata_and_spec(spec, causes);
+    causes.extend(validate_template(&spec["template"], "spec.template"));
     let policy = spec["template"]["spec"]["restartPolicy"].as_str().unwrap_or_default();
     if ["OnFailure", "Never"].contains(&policy) {
         let at = "spec.template.spec.restartPolicy";
@@ -96,6 +86,38 @@ pub(super) fn validate_replica_counts(object: &Value) -> Vec<StatusCause> {
         }
     }
     causes
+}
+
+/// Validates `maxUnavailable` and `maxSurge`, each of which is a number or a percentage.
+pub(super) fn validate_rolling_update(rolling: &Value) -> Vec<StatusCause> {
+    let mut causes = Vec::new();
+    for field in ["maxUnavailable", "maxSurge"] {
+        let value = &rolling[field];
+        check_not_negative(value, field, &mut causes);
+        if value.is_string() && parse_percentage(value).is_none() {
+            let why = "a valid percent string must be a numeric string followed by an ending '%' \
+                       (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";
+            causes.push(StatusCause::invalid(field, value, why));
+        }
+    }
+    let unavailable = &rolling["maxUnavailable"];
+    if parse_percentage(unavailable).is_some_and(|percent| percent > 100) {
+        causes.push(StatusCause::invalid(
+            "maxUnavailable",
+            unavailable,
+            "must not be greater than 100%",
+        ));
+    }
+    causes
+}
+
+pub(super) fn is_zero_amount(number_or_percentage: &Value) -> bool {
+    number_or_percentage.as_i64().or(parse_percentage(number_or_percentage)).unwrap_or(0) == 0
+}
+
+fn parse_percentage(value: &Value) -> Option<i64> {
+    let digits = value.as_str()?.strip_suffix('%')?;
+    digits.parse().ok().filter(|_| digits.bytes().all(|it| it.is_ascii_digit()))
 }
 
 pub(super) fn check_selector_unchanged(object: &Value, live: &Value) -> Vec<StatusCause> {

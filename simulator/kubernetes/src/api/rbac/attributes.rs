@@ -3,10 +3,10 @@
 //! Invariants: only the HTTP method and the URL are used. An unauthorized request therefore gets 403, not 404, even if
 //! its resource does not exist.
 
-use http::Method;
+use http::{HeaderMap, Method};
 use serde_json::json;
 
-use super::User;
+use super::{User, user::SERVICE_ACCOUNT_PREFIX};
 use crate::api::{
     ApiError, Resource,
     wire::query::{Query, percent_decode},
@@ -75,6 +75,30 @@ impl RequestAttributes {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
         })
+    }
+
+    /// Returns the permissions that a client needs for the impersonation headers of its request.
+    pub(super) fn for_impersonation(headers: &HeaderMap) -> Vec<Self> {
+        let mut needed = Vec::new();
+        for (header, resource) in [("impersonate-user", "users"), ("impersonate-group", "groups")] {
+            for value in headers.get_all(header) {
+                let name = String::from_utf8_lossy(value.as_bytes());
+                let account =
+                    name.strip_prefix(SERVICE_ACCOUNT_PREFIX).and_then(|it| it.split_once(':'));
+                let (resource, namespace, name) = match account.filter(|_| resource == "users") {
+                    Some((namespace, name)) => ("serviceaccounts", namespace, name),
+                    None => (resource, "", &*name),
+                };
+                needed.push(Self::Resource(ResourceAttributes {
+                    verb: "impersonate".to_owned(),
+                    resource: resource.to_owned(),
+                    namespace: namespace.to_owned(),
+                    name: name.to_owned(),
+                    ..ResourceAttributes::default()
+                }));
+            }
+        }
+        needed
     }
 
     pub(super) fn namespace(&self) -> &str {

@@ -4,7 +4,6 @@
 //! changes no object or revision, and draws no random numbers.
 
 mod attributes;
-mod default_roles;
 mod escalation;
 mod policy;
 mod rules;
@@ -15,8 +14,10 @@ use std::{
     sync::Arc,
 };
 
+use http::header::AUTHORIZATION;
 use serde_json::Value;
 
+pub use self::user::ClientIdentity;
 pub(super) use self::{
     attributes::{RequestAttributes, ResourceAttributes},
     rules::string_items,
@@ -66,10 +67,28 @@ impl ApiServer {
     }
 
     /// Returns the user that a request acts as. `None` means the cluster administrator, who bypasses RBAC.
-    pub(super) fn authenticate(&self, request: &Request) -> ApiResult<Option<User>> {
-        let by_agent = || self.rbac.users_by_agent.get(client_name_from_user_agent(request));
+    pub(super) fn authenticate(&mut self, request: &Request) -> ApiResult<Option<User>> {
+        let client = match request.extensions().get() {
+            None | Some(ClientIdentity::Administrator) => None,
+            Some(ClientIdentity::User { name, groups }) => {
+                Some(User::authenticated(name, groups.clone()))
+            }
+            Some(ClientIdentity::Anonymous) if request.headers().contains_key(AUTHORIZATION) => {
+                let why = "Unauthorized (not modelled: tokens. Use a client certificate)";
+                return Err(ApiError::new(401, "Unauthorized", why));
+            }
+            Some(ClientIdentity::Anonymous) => {
+                Some(User::authenticated(user::ANONYMOUS_USER, Vec::new()))
+            }
+        };
         let impersonated = User::from_impersonation_headers(request.headers())?;
-        Ok(impersonated.or_else(|| Some(User::authenticated(by_agent()?, Vec::new()))))
+        if let Some(client) = &client {
+            for needed in RequestAttributes::for_impersonation(request.headers()) {
+                self.authorize(client, &needed)?;
+            }
+        }
+        let by_agent = || self.rbac.users_by_agent.get(client_name_from_user_agent(request));
+        Ok(impersonated.or(client).or_else(|| Some(User::authenticated(by_agent()?, Vec::new()))))
     }
 
     /// Fails with `403 Forbidden` unless `user` may make the request.

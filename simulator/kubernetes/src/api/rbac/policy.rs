@@ -1,13 +1,12 @@
 //! Finds the role bindings that apply to a user, and the rules that those bindings grant.
 //!
-//! Invariants: a role created through the API overrides any other role of the same name, whether that is a Kubernetes
-//! default or comes from [`ApiServer::add_hidden_rbac_object`].
+//! Invariants: a stored role overrides one of the same name from [`ApiServer::add_hidden_rbac_object`].
 
-use std::{collections::BTreeMap, fmt};
+use std::fmt;
 
 use serde_json::Value;
 
-use super::{User, default_roles::default_rbac_objects};
+use super::User;
 use crate::{
     api::{
         ApiServer, Resource,
@@ -56,43 +55,23 @@ impl ApiServer {
 
     pub(super) fn rules_of_bound_role<'a>(&'a self, binding: &'a Value) -> Option<Vec<&'a Value>> {
         let (r, namespace) = role_ref_resource_and_namespace(binding);
-        let name = &binding["roleRef"]["name"];
-        let role = self.list_roles_or_bindings(r, namespace).find(|role| name == role.name())?;
-        Some(self.rules_of_role(role, &[]))
+        let name = binding["roleRef"]["name"].as_str()?;
+        let stored = self.store.get(&r.id, namespace, name).map(|role| &**role);
+        let role =
+            stored.or_else(|| self.list_hidden(r, namespace).find(|it| it.name() == name))?;
+        Some(role["rules"].as_array().into_iter().flatten().collect())
     }
 
     /// Returns the distinct rules of the ClusterRoles that the `aggregationRule` of `role` selects.
     pub(crate) fn aggregated_rules<'a>(&'a self, role: &'a Value) -> Vec<&'a Value> {
-        self.collect_aggregated_rules(role, &[])
-    }
-
-    /// Returns the rules of `role`, including those that it aggregates from other ClusterRoles.
-    ///
-    /// `parents` lists the roles that this recursion is already expanding. They are skipped to avoid cycles.
-    fn rules_of_role<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
-        // A role without a UID, such as the default `admin`, is not stored. The aggregation controller never fills in
-        // its rules, so compute them here.
-        if role["aggregationRule"].is_object() && role.uid().is_empty() {
-            return self.collect_aggregated_rules(role, parents);
-        }
-        role["rules"].as_array().into_iter().flatten().collect()
-    }
-
-    /// Collects the rules of the ClusterRoles that the `aggregationRule` of `role` selects.
-    ///
-    /// `parents` lists the roles that this recursion is already expanding. They are skipped to avoid cycles.
-    fn collect_aggregated_rules<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
-        let parents = [parents, &[role.name()]].concat();
-        let mut candidates = BTreeMap::new();
-        for other in self.list_roles_or_bindings(&CLUSTER_ROLES, "") {
-            candidates.entry(other.name()).or_insert(other);
-        }
-        candidates.retain(|name, _| !parents.contains(name));
+        let mut candidates: Vec<&Value> = self.list_roles_or_bindings(&CLUSTER_ROLES, "").collect();
+        candidates.retain(|it| it.name() != role.name());
+        candidates.sort_by_key(|it| it.name());
         let mut rules = Vec::new();
         for selector in role.items("/aggregationRule/clusterRoleSelectors") {
             let selected =
-                candidates.values().filter(|it| selects(selector, &it["metadata"]["labels"]));
-            for rule in selected.flat_map(|other| self.rules_of_role(other, &parents)) {
+                candidates.iter().filter(|it| selects(selector, &it["metadata"]["labels"]));
+            for rule in selected.flat_map(|other| other.items("/rules")) {
                 if !rules.contains(&rule) {
                     rules.push(rule);
                 }
@@ -101,21 +80,23 @@ impl ApiServer {
         rules
     }
 
-    /// Lists the roles or bindings in `namespace`, in order of precedence.
-    ///
-    /// Objects created through the API come first, then those from [`Self::add_hidden_rbac_object`], then the
-    /// Kubernetes defaults.
+    /// Lists the roles or bindings in `namespace`. The few hidden ones come first, because they decide most requests.
     fn list_roles_or_bindings<'a>(
         &'a self,
         resource: &'a Resource,
         namespace: &'a str,
     ) -> impl Iterator<Item = &'a Value> {
         let stored = self.store.list(&resource.id, Some(namespace)).map(|object| &**object);
-        let unstored = self.rbac.unstored.iter().map(|object| &**object);
-        let others = unstored.chain(default_rbac_objects());
-        stored.chain(
-            others.filter(move |it| it["kind"] == *resource.kind && it.namespace() == namespace),
-        )
+        self.list_hidden(resource, namespace).chain(stored)
+    }
+
+    fn list_hidden<'a>(
+        &'a self,
+        resource: &'a Resource,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = &'a Value> {
+        let hidden = self.rbac.unstored.iter().map(|object| &**object);
+        hidden.filter(move |it| it["kind"] == *resource.kind && it.namespace() == namespace)
     }
 }
 

@@ -1,13 +1,26 @@
-//! The identity of a request. The API server checks no credentials: a client chooses its identity by impersonation.
+//! The identity of a request, which comes from its connection or from impersonation headers.
 
 use http::HeaderMap;
 
 use crate::api::{ApiError, ApiResult};
 
-const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
+pub(super) const ANONYMOUS_USER: &str = "system:anonymous";
+pub(super) const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 const AUTHENTICATED_GROUP: &str = "system:authenticated";
 const UNAUTHENTICATED_GROUP: &str = "system:unauthenticated";
 const PRIVILEGED_GROUP: &str = "system:masters";
+
+/// The client at the other end of a connection to the API server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientIdentity {
+    /// The server checks no credentials, so the client may do everything.
+    Administrator,
+    /// The client presented no credentials.
+    Anonymous,
+    /// The client presented a trusted certificate with this common name and these organizations.
+    User { name: String, groups: Vec<String> },
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct User {
@@ -24,13 +37,13 @@ impl User {
     ///
     /// For a ServiceAccount, an empty `groups` defaults to `system:serviceaccounts` and
     /// `system:serviceaccounts:NAMESPACE`.
-    pub(super) fn authenticated(name: &str, groups: Vec<String>) -> Self {
+    pub(crate) fn authenticated(name: &str, groups: Vec<String>) -> Self {
         let mut user = Self { name: name.to_owned(), groups };
         if let Some((namespace, _)) = user.service_account().filter(|_| user.groups.is_empty()) {
             let all = "system:serviceaccounts";
             user.groups = vec![all.to_owned(), format!("{all}:{namespace}")];
         }
-        let anonymous = name == "system:anonymous";
+        let anonymous = name == ANONYMOUS_USER;
         let implied = if anonymous { UNAUTHENTICATED_GROUP } else { AUTHENTICATED_GROUP };
         if !user.is_in_group(implied) && !user.is_in_group(UNAUTHENTICATED_GROUP) {
             user.groups.push(implied.to_owned());

@@ -6,8 +6,11 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::store::ChangeType;
-use crate::api::{ApiServer, Resource};
+use super::store::{ChangeType, INITIAL_RESOURCE_VERSION};
+use crate::{
+    api::{ApiServer, Resource},
+    object::Meta,
+};
 
 #[derive(Clone, Debug)]
 pub struct ObjectChange {
@@ -32,7 +35,8 @@ impl ObjectChange {
 
 impl ApiServer {
     /// Returns all object changes after `revision`. If those changes have been compacted away, falls back to a relist:
-    /// every existing object is returned as if it had just been created.
+    /// every existing object is returned as if it had just been created, except for defaults such as the RBAC roles,
+    /// which need no controller.
     #[must_use]
     pub fn changes_since(&self, revision: u64) -> Vec<ObjectChange> {
         if let Some(changes) = self.store.changes_since(revision) {
@@ -46,12 +50,15 @@ impl ApiServer {
         }
         let existing = self.registry.resources_in_storage_version().flat_map(|resource| {
             let id: Arc<str> = Arc::from(resource.id.as_ref());
-            self.store.list(&resource.id, None).map(move |object| ObjectChange {
-                resource: Arc::clone(&id),
-                object: Arc::clone(object),
-                previous: None,
-                deleted: false,
-            })
+            let objects = self.store.list(&resource.id, None);
+            objects.filter(|it| it.resource_version() != INITIAL_RESOURCE_VERSION).map(
+                move |object| ObjectChange {
+                    resource: Arc::clone(&id),
+                    object: Arc::clone(object),
+                    previous: None,
+                    deleted: false,
+                },
+            )
         });
         existing.collect()
     }

@@ -1,40 +1,122 @@
 //! Converts objects between their storage version and the group and version that a client requests.
 //!
-//! Invariants: converting to a served version and back returns the stored object. Conversion webhooks are not modelled:
-//! versions of a custom resource differ only in `apiVersion`.
+//! Invariants: the versions of a custom resource differ only in `apiVersion` and in the fields that their schemas
+//! prune, unless the CRD names a conversion webhook.
 
 use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::api::Resource;
+use crate::api::{ApiResult, ApiServer, Resource};
 
-pub(crate) fn to_served_version(resource: &Resource, stored: &Arc<Value>) -> Arc<Value> {
-    let version = resource.api_version();
-    if stored["apiVersion"] == *version {
-        return Arc::clone(stored);
+impl ApiServer {
+    /// Converts a stored object to the version and the current schema of `resource`.
+    pub(crate) fn to_served_version(
+        &self,
+        resource: &Resource,
+        stored: &Arc<Value>,
+    ) -> ApiResult<Arc<Value>> {
+        let stored = Arc::clone(stored);
+        let stored = match self.registry.custom_kind(&resource.id) {
+            Some(kind) => kind.prune_and_default(stored),
+            None => stored,
+        };
+        if stored["apiVersion"] == resource.api_version() {
+            return Ok(stored);
+        }
+        self.convert(resource, (*stored).clone(), &resource.api_version()).map(Arc::new)
     }
-    let mut shown = (**stored).clone();
-    if let Some(view) = &resource.rules.view {
-        (view.outward)(&mut shown);
-    }
-    shown["apiVersion"] = version.into();
-    Arc::new(shown)
-}
 
-pub(crate) fn to_storage_version(
-    resource: &Resource,
-    storage_version: &str,
-    mut object: Value,
-) -> Value {
-    if object["apiVersion"] == *storage_version {
-        return object;
+    /// Converts every object even after a failure, so that the request waits for all webhook calls at once.
+    pub(crate) fn all_to_served_version(
+        &self,
+        resource: &Resource,
+        stored: &[Arc<Value>],
+    ) -> ApiResult<Vec<Arc<Value>>> {
+        let results: Vec<_> =
+            stored.iter().map(|it| self.to_served_version(resource, it)).collect();
+        results.into_iter().collect()
     }
-    if let Some(view) = &resource.rules.view {
-        (view.inward)(&mut object);
+
+    /// Like [`Self::to_served_version`], for the in-process controllers, which read only the metadata of custom
+    /// resources. An object that needs a webhook stays in its stored version.
+    pub(crate) fn convert_without_webhook(
+        &self,
+        resource: &Resource,
+        stored: &Arc<Value>,
+    ) -> Arc<Value> {
+        if self.conversion_webhook(resource).is_some() {
+            return Arc::clone(stored);
+        }
+        self.to_served_version(resource, stored).unwrap_or_else(|_| Arc::clone(stored))
     }
-    object["apiVersion"] = storage_version.into();
-    object
+
+    /// Converts an object of `resource` to the form in which it is stored. This calls every webhook that the response
+    /// needs too, so that the request does not have to wait once the object is stored.
+    pub(super) fn to_storage_version(
+        &self,
+        resource: &Resource,
+        object: Value,
+    ) -> ApiResult<Value> {
+        let storage_version = self.registry.storage_version(resource);
+        // kube-apiserver applies the defaults whenever it reads an object, so a status that was removed gets them too.
+        let may_lack_defaults =
+            object["apiVersion"] != storage_version || object["status"].is_null();
+        let mut object = self.convert(resource, object, &storage_version)?;
+        let kind = self.registry.custom_kind(&resource.id).filter(|_| may_lack_defaults);
+        if let Some(version) = kind.and_then(|kind| kind.version_of(&object)) {
+            version.schema.apply_defaults(&mut object);
+        }
+        if self.conversion_webhook(resource).is_some() {
+            self.to_served_version(resource, &Arc::new(object.clone()))?;
+        }
+        Ok(object)
+    }
+
+    /// Converts an object of `resource`, in any of its versions, to `api_version`.
+    pub(crate) fn convert(
+        &self,
+        resource: &Resource,
+        mut object: Value,
+        api_version: &str,
+    ) -> ApiResult<Value> {
+        if object["apiVersion"] == api_version {
+            return Ok(object);
+        }
+        let Some(kind) = self.registry.custom_kind(&resource.id) else {
+            self.convert_built_in(resource, &mut object, api_version);
+            return Ok(object);
+        };
+        match kind.conversion_webhook() {
+            Some(webhook) => {
+                object = self.call_conversion_webhook(webhook, &object, api_version)?
+            }
+            None => object["apiVersion"] = api_version.into(),
+        }
+        if let Some(version) = kind.version_of(&object) {
+            version.schema.prune(&mut object);
+        }
+        Ok(object)
+    }
+
+    fn convert_built_in(&self, resource: &Resource, object: &mut Value, api_version: &str) {
+        let view_of = |api_version: &str| {
+            let mut versions =
+                self.registry.all_served_resources().filter(|it| it.id == resource.id);
+            versions.find(|it| it.api_version() == api_version)?.rules.view.as_ref()
+        };
+        if let Some(view) = view_of(object["apiVersion"].as_str().unwrap_or_default()) {
+            (view.inward)(object);
+        }
+        if let Some(view) = view_of(api_version) {
+            (view.outward)(object);
+        }
+        object["apiVersion"] = api_version.into();
+    }
+
+    pub(crate) fn conversion_webhook(&self, resource: &Resource) -> Option<&Value> {
+        self.registry.custom_kind(&resource.id)?.conversion_webhook()
+    }
 }
 
 #[cfg(test)]
@@ -50,10 +132,11 @@ mod tests {
             "apiVersion": "events.k8s.io/v1", "kind": "Event",
             "regarding": {"name": "a"}, "note": "n", "reportingController": "c", "reason": "R",
         });
-        let stored = to_storage_version(&EVENTS_V1, "v1", new.clone());
+        let api = ApiServer::new(0);
+        let stored = api.to_storage_version(&EVENTS_V1, new.clone()).unwrap();
         assert_eq!(stored["involvedObject"]["name"], "a");
         assert_eq!(stored["message"], "n");
         assert_eq!(stored["apiVersion"], "v1");
-        assert_eq!(*to_served_version(&EVENTS_V1, &Arc::new(stored)), new);
+        assert_eq!(*api.to_served_version(&EVENTS_V1, &Arc::new(stored)).unwrap(), new);
     }
 }

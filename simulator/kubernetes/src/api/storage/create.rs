@@ -17,6 +17,7 @@ use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause, kinds, metadata, names,
         resource::{NAMESPACES, SERVICE_ACCOUNTS},
+        webhooks::AdmissionRequest,
     },
     object::Meta,
 };
@@ -36,8 +37,8 @@ impl ApiServer {
         resource: &Resource,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        self.create_object(&WriteContext::new(now, actor), resource, object)
-            .map(|written| written.object)
+        let written = self.create_object(&WriteContext::new(now, actor), resource, object)?;
+        Ok(self.convert_without_webhook(resource, &written.object))
     }
 
     pub(crate) fn create_object(
@@ -52,6 +53,7 @@ impl ApiServer {
         let result = self.create_decoded_object(writer, resource, object);
         if let Ok(object) = &result {
             warnings.extend((resource.rules.warn)(object));
+            warnings.extend(self.report_missing_behavior(writer, resource, object));
         }
         WriteOutcome::from_result(result, warnings)
     }
@@ -66,26 +68,23 @@ impl ApiServer {
             object.name().is_empty() && !object.text("/metadata/generateName").is_empty();
         self.assign_generated_name(resource, &mut object);
         (resource.rules.default)(&mut object);
-        let (namespace, name) = object_key(&object);
-        self.check_namespace_is_active(resource, &namespace, &name)?;
-        self.check_crd_is_active(resource, &name)?;
+        self.check_namespace_is_active(resource, object.namespace(), object.name())?;
+        self.check_crd_is_active(resource, object.name())?;
         metadata::metadata_mut(&mut object).remove("deletionTimestamp");
         if !writer.tracked {
             object = self.update_managed_fields(writer, resource, "", None, &object);
         }
-        if is_name_generated {
-            // A real server generates the name after mutating admission, whose errors therefore show only the prefix.
-            object["metadata"]["name"] = object["metadata"]["generateName"].clone();
-        }
-        (resource.rules.admit)(self, &mut object)?;
-        if is_name_generated {
-            object["metadata"]["name"] = name.as_str().into();
-        }
+        self.run_mutating_admission(writer, resource, &mut object, is_name_generated)?;
+        let (namespace, name) = object_key(&object);
         self.check_no_escalation(writer, resource, &object, None)?;
         let resource_version = object.resource_version().to_owned();
         self.set_server_metadata(writer.now, resource, &mut object);
         kinds::prepare_for_create(resource, &mut object);
+        (resource.rules.record_creator)(&mut object, writer.user);
         self.validate_and_allocate(resource, &mut object)?;
+        self.call_validating_webhooks(&AdmissionRequest::create(writer, resource, &object))?;
+        // Quotas are charged last, because the request starts again whenever it has waited for a webhook.
+        let mut stored = self.to_storage_version(resource, object.clone())?;
         self.run_validating_admission(writer, resource, &object, None)?;
         if let Some(live) = self.store.get(&resource.id, &namespace, &name) {
             let mut error = ApiError::already_exists(resource, &name);
@@ -95,18 +94,60 @@ impl ApiServer {
             return Err(error);
         }
         if !matches!(resource_version.as_str(), "" | "0") {
-            let why = "resourceVersion should not be set on objects to be created";
-            return Err(ApiError::new(500, "", why));
+            if !writer.dry_run {
+                let why = "resourceVersion should not be set on objects to be created";
+                return Err(ApiError::new(500, "", why));
+            }
+            stored["metadata"]["resourceVersion"] = resource_version.into();
         }
-        check_custom_resource_size(writer, resource, &object)?;
-        let object = self.store_unless_dry_run(writer, resource, object);
-        // A real controller creates a namespace's `default` ServiceAccount within milliseconds, and pods need it.
-        if resource.id == NAMESPACES.id && !writer.dry_run {
-            let account = json!({"metadata": {"namespace": name, "name": "default"}});
-            let controller = WriteContext::new(writer.now, "kube-controller-manager");
-            self.create_object(&controller, &SERVICE_ACCOUNTS, account)?;
+        check_custom_resource_size(writer, resource, &stored)?;
+        let stored = self.store_unless_dry_run(writer, resource, stored);
+        if resource.id == NAMESPACES.id && !writer.dry_run && !self.options.is_standalone {
+            self.create_default_service_account(writer.now, &name);
         }
-        Ok(object)
+        Ok(stored)
+    }
+
+    /// Runs the built-in mutating admission plugins and the mutating webhooks on a new object.
+    fn run_mutating_admission(
+        &mut self,
+        writer: &WriteContext,
+        resource: &Resource,
+        object: &mut Value,
+        is_name_generated: bool,
+    ) -> ApiResult {
+        let (name, prefix) = (object.name().to_owned(), object["metadata"]["generateName"].clone());
+        // A real server generates the name after mutating admission. Errors show only the prefix, and webhooks no name.
+        if is_name_generated {
+            object["metadata"]["name"] = prefix.clone();
+        }
+        (resource.rules.admit)(self, object)?;
+        if is_name_generated {
+            metadata::metadata_mut(object).remove("name");
+        }
+        let mutated =
+            self.call_mutating_webhooks(&AdmissionRequest::create(writer, resource, object))?;
+        let was_mutated = mutated.map(|mutated| *object = mutated).is_some();
+        if is_name_generated
+            && object.name().is_empty()
+            && object["metadata"]["generateName"] == prefix
+        {
+            object["metadata"]["name"] = name.into();
+        }
+        if was_mutated {
+            self.assign_generated_name(resource, object);
+            (resource.rules.default)(object);
+            (resource.rules.admit)(self, object)?;
+        }
+        Ok(())
+    }
+
+    /// Does at once what a real controller does within milliseconds, because the namespace's first pod needs it.
+    fn create_default_service_account(&mut self, now: Timestamp, namespace: &str) {
+        let account = json!({"metadata": {"namespace": namespace, "name": "default"}});
+        let controller = WriteContext::internal(now, "kube-controller-manager");
+        // The account can remain from an earlier namespace of this name that was finalized by force.
+        let _ = self.create_object(&controller, &SERVICE_ACCOUNTS, account);
     }
 
     fn assign_generated_name(&mut self, resource: &Resource, object: &mut Value) {

@@ -74,6 +74,7 @@ impl ApiServer {
         if resource.rules.undeletable.contains(&name) {
             return Err(ApiError::forbidden(resource, name, "this namespace may not be deleted"));
         }
+        self.admit_deletion(writer, resource, &live, options)?;
         let mut object = (*live).clone();
         let propagation = options.propagation.or_else(|| default_propagation(resource, &live));
         set_propagation_finalizer(&mut object, propagation);
@@ -124,7 +125,7 @@ pub(crate) fn check_preconditions(
 fn default_propagation(resource: &Resource, live: &Value) -> Option<Propagation> {
     // The default must not override a policy that an earlier delete or a finalizer has already chosen.
     let is_chosen = live.is_terminating() || live.has_finalizer(FOREGROUND_FINALIZER);
-    (resource.rules.orphan_warning.is_some() && !is_chosen).then_some(Propagation::Orphan)
+    (resource.rules.orphans_by_default && !is_chosen).then_some(Propagation::Orphan)
 }
 
 /// Sets the finalizer for a deletion propagation policy: `foregroundDeletion`, `orphan`, or none for background

@@ -47,7 +47,7 @@ impl ApiServer {
     fn type_schema(&self, resource: &Resource) -> TypeSchema {
         match self.registry.find_crd_version(resource) {
             Some(version) => version.shape.clone(),
-            None => TypeSchema::builtin(&resource.group, &resource.kind),
+            None => TypeSchema::builtin_in_version(&resource.api_version(), &resource.kind),
         }
     }
 

@@ -22,6 +22,9 @@ type ObjectsByNamespace = BTreeMap<String, ObjectsByName>;
 /// How long the store keeps history. Every five minutes, kube-apiserver compacts history older than five minutes.
 const HISTORY_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
+/// The `resourceVersion` of an object that has not changed since [`Store::preload`].
+pub(crate) const INITIAL_RESOURCE_VERSION: &str = "1";
+
 /// How long an Event is kept after its last write (`kube-apiserver --event-ttl`).
 const EVENT_TTL: SignedDuration = SignedDuration::from_hours(1);
 
@@ -146,6 +149,12 @@ impl Store {
         namespaces
             .filter(move |(name, _)| namespace.is_none_or(|only| only == name.as_str()))
             .flat_map(|(_, names)| names.values())
+    }
+
+    /// Adds an object that exists from the first revision on. The history has no entry for it.
+    pub(crate) fn preload(&mut self, resource: &str, object: Arc<Value>) {
+        let (id, (namespace, name)) = (self.intern_resource_id(resource), object_key(&object));
+        self.collections.entry(id).or_default().entry(namespace).or_default().insert(name, object);
     }
 
     pub(crate) fn put(&mut self, now: Timestamp, resource: &str, mut object: Value) -> Arc<Value> {

@@ -18,6 +18,7 @@ use crate::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause, kinds,
         metadata::{self, set_or_remove},
         resource::is_built_in,
+        webhooks::AdmissionRequest,
     },
     object::Meta,
 };
@@ -49,7 +50,13 @@ impl ApiServer {
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
         let writer = WriteContext::new(now, actor);
-        self.update_object(&writer, resource, subresource, object).map(|written| written.object)
+        // `get` returns an object in its stored version if converting it needs a webhook.
+        let own = self
+            .conversion_webhook(resource)
+            .and_then(|_| self.resource_of_kind(object.text("/apiVersion"), &resource.kind));
+        let written =
+            self.update_object(&writer, own.as_deref().unwrap_or(resource), subresource, object)?;
+        Ok(self.convert_without_webhook(resource, &written.object))
     }
 
     pub(crate) fn update_object(
@@ -61,7 +68,7 @@ impl ApiServer {
     ) -> ApiResult<WriteOutcome> {
         ensure_type_meta(resource, &mut object)?;
         let live = self.get_in_storage_version(resource, object.namespace(), object.name())?;
-        let live = self.registry.to_served_version(resource, live);
+        let live = self.to_served_version(resource, live)?;
         let mut warnings = self.decode_request_object(writer, resource, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
         let result = self.validate_and_store_update(writer, resource, subresource, object, &live);
@@ -78,28 +85,24 @@ impl ApiServer {
     ) -> ApiResult<Arc<Value>> {
         (r.rules.default)(&mut object);
         check_preconditions(writer, r, live, &object)?;
-        kinds::prepare_for_update(r, subresource, &mut object, live)?;
-        // A status update of a custom resource ignores all metadata, including the UID.
-        let is_custom_status = subresource == "status" && !is_built_in(r);
-        let fixed =
-            if is_custom_status { Vec::new() } else { check_immutable_metadata(&object, live) };
-        copy_server_owned_metadata_from_live(&mut object, live);
-        self.check_no_escalation(writer, r, &object, Some(live))?;
-        if !writer.tracked {
-            object = self.update_managed_fields(writer, r, subresource, Some(live), &object);
+        let mutated = self.call_mutating_webhooks(&AdmissionRequest::update(
+            writer,
+            r,
+            subresource,
+            &object,
+            live,
+        ))?;
+        let mut metadata_errors = self.prepare_update(writer, r, subresource, &mut object, live)?;
+        if let Some(mut mutated) = mutated {
+            // The client does not own the fields that a webhook has set.
+            let managed = object["metadata"].get("managedFields").cloned();
+            set_or_remove(metadata::metadata_mut(&mut mutated), "managedFields", managed);
+            let writer = WriteContext { tracked: true, ..writer.clone() };
+            metadata_errors = self.prepare_update(&writer, r, subresource, &mut mutated, live)?;
+            object = mutated;
         }
-        if is_custom_status {
-            reset_metadata_except_managed_fields(&mut object, live);
-        }
-        if subresource.is_empty() {
-            (r.rules.complete)(&mut object);
-        }
-        let fixed = [check_no_new_finalizers(&object, live), fixed].concat();
-        self.validate_updated_object(r, subresource, fixed, &object, live)?;
+        self.validate_updated_object(r, subresource, metadata_errors, &object, live)?;
         (r.rules.admit_update)(self, &object, live)?;
-        if subresource.is_empty() && r.rules.grows {
-            self.run_validating_admission(writer, r, &object, Some(live))?;
-        }
         // Binding a pod to a node does not increment its generation.
         let counted = r.generation && subresource != "binding";
         let annotated = subresource.is_empty()
@@ -115,8 +118,46 @@ impl ApiServer {
                 return Err(ApiError::invalid(r, live.name(), &causes));
             }
         }
+        self.call_validating_webhooks(&AdmissionRequest::update(
+            writer,
+            r,
+            subresource,
+            &object,
+            live,
+        ))?;
+        if subresource.is_empty() && r.rules.grows {
+            self.run_validating_admission(writer, r, &object, Some(live))?;
+        }
         check_custom_resource_size(writer, r, &object)?;
-        Ok(self.store_or_remove_object(writer, r, object, live))
+        self.store_or_remove_object(writer, r, object)
+    }
+
+    /// Resets the fields that the update may not change, and tracks field ownership. Returns the errors in `metadata`.
+    fn prepare_update(
+        &mut self,
+        writer: &WriteContext,
+        r: &Resource,
+        subresource: &str,
+        object: &mut Value,
+        live: &Value,
+    ) -> ApiResult<Vec<StatusCause>> {
+        kinds::prepare_for_update(r, subresource, object, live)?;
+        // A status update of a custom resource ignores all metadata, including the UID.
+        let is_custom_status = subresource == "status" && !is_built_in(r);
+        let fixed =
+            if is_custom_status { Vec::new() } else { check_immutable_metadata(object, live) };
+        copy_server_owned_metadata_from_live(object, live);
+        self.check_no_escalation(writer, r, object, Some(live))?;
+        if !writer.tracked {
+            *object = self.update_managed_fields(writer, r, subresource, Some(live), object);
+        }
+        if is_custom_status {
+            reset_metadata_except_managed_fields(object, live);
+        }
+        if subresource.is_empty() {
+            (r.rules.complete)(object);
+        }
+        Ok([check_no_new_finalizers(object, live), fixed].concat())
     }
 
     fn validate_updated_object(
@@ -149,25 +190,20 @@ impl ApiServer {
         writer: &WriteContext,
         resource: &Resource,
         object: Value,
-        live: &Arc<Value>,
-    ) -> Arc<Value> {
+    ) -> ApiResult<Arc<Value>> {
+        let stored =
+            Arc::clone(self.get_in_storage_version(resource, object.namespace(), object.name())?);
         if is_ready_for_final_deletion(resource, &object) {
             // The delete event carries the last stored state.
-            self.remove_from_store(writer, resource, (**live).clone());
-            return Arc::new(object);
+            self.remove_from_store(writer, resource, (*stored).clone());
+            return Ok(Arc::new(object));
         }
-        if object == **live && self.matches_stored_object(resource, live) {
-            return Arc::clone(live);
-        }
-        self.store_unless_dry_run(writer, resource, object)
-    }
-
-    /// Whether storing `served`, the object as clients see it, would leave the stored object unchanged. This can be
-    /// `false` even for an unedited object, if its CRD has a new storage version.
-    fn matches_stored_object(&self, resource: &Resource, served: &Arc<Value>) -> bool {
-        self.store.get(&resource.id, served.namespace(), served.name()).is_some_and(|stored| {
-            Arc::ptr_eq(stored, served)
-                || **stored == self.convert_to_storage_version(resource, (**served).clone())
+        // Even an unedited object changes if its CRD has a new storage version.
+        let object = self.to_storage_version(resource, object)?;
+        Ok(if object == *stored {
+            stored
+        } else {
+            self.store_unless_dry_run(writer, resource, object)
         })
     }
 }

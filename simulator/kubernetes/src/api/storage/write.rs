@@ -7,7 +7,6 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::conversion;
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -41,6 +40,8 @@ pub(crate) struct WriteContext<'a> {
     pub(crate) tracked: bool,
     /// Whether the written object is the result of a patch.
     pub(crate) patches: bool,
+    /// Whether the write is part of another request, or is the API server's own. Admission webhooks do not see it.
+    pub(crate) is_internal: bool,
 }
 
 impl<'a> WriteContext<'a> {
@@ -55,7 +56,13 @@ impl<'a> WriteContext<'a> {
             duplicates: Vec::new(),
             tracked: false,
             patches: false,
+            is_internal: false,
         }
+    }
+
+    /// Returns the context of the API server's own writes.
+    pub(crate) fn internal(now: Timestamp, manager: &'a str) -> Self {
+        Self { is_internal: true, ..Self::new(now, manager) }
     }
 }
 
@@ -93,10 +100,7 @@ impl WriteOutcome {
 }
 
 impl ApiServer {
-    pub(super) fn convert_to_storage_version(&self, resource: &Resource, object: Value) -> Value {
-        conversion::to_storage_version(resource, &self.registry.storage_version(resource), object)
-    }
-
+    /// Stores an object that is in a storage version, unless this is a dry run.
     pub(crate) fn store_unless_dry_run(
         &mut self,
         writer: &WriteContext,
@@ -106,7 +110,6 @@ impl ApiServer {
         if writer.dry_run {
             return Arc::new(object);
         }
-        let object = self.convert_to_storage_version(resource, object);
         let stored = self.store.put(writer.now, &resource.id, object);
         if resource.id == DEFINITIONS.id {
             self.register_crd(writer.now, &stored);
@@ -125,7 +128,6 @@ impl ApiServer {
             return Arc::new(final_state);
         }
         let name = final_state.name().to_owned();
-        let final_state = self.convert_to_storage_version(resource, final_state);
         let fallback = Arc::new(final_state.clone());
         let removed = self.store.remove(writer.now, &resource.id, final_state).unwrap_or(fallback);
         if resource.id == DEFINITIONS.id {

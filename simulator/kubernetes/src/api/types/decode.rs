@@ -1,11 +1,11 @@
 //! Decodes JSON into a built-in Kubernetes type as Go's `encoding/json` does, with the same type errors. Drops unknown
-//! fields, and `omitempty` fields that are empty.
+//! fields, and `omitempty` fields that are empty. Adds the zero value of each field that Go never omits.
 //!
 //! Invariants: decoding an already decoded value does not change it.
 
 use serde_json::{Map, Value};
 
-use super::{GoField, GoType, GoTypeTable};
+use super::{GoField, GoStructDefinition, GoType, GoTypeTable, messages::UnsetEncoding};
 use crate::api::{
     metadata, quantity,
     wire::{json::go_json_type_name, protobuf::is_go_zero_value},
@@ -148,6 +148,7 @@ impl<'a> GoTypeDecoder<'a> {
         }
         self.holder = outer;
         fields.retain(|name, _| !dropped.contains(name));
+        add_zero_values(known, fields);
         Ok(())
     }
 
@@ -155,6 +156,8 @@ impl<'a> GoTypeDecoder<'a> {
         let Value::String(text) = value else {
             return Err(self.type_error(value, &GoType::Base64));
         };
+        // Go's decoder skips line breaks, which `base64` inserts by default.
+        text.retain(|c| !matches!(c, '\r' | '\n'));
         let valid = |b: u8| b.is_ascii_alphanumeric() || b == b'+' || b == b'/';
         let body = text.trim_end_matches('=').as_bytes();
         let truncated = (!text.len().is_multiple_of(4)).then_some(text.len() / 4 * 4);
@@ -252,22 +255,44 @@ fn is_integral_float(value: &Value) -> bool {
     value.as_f64().is_some_and(|number| number.fract() == 0.0) && value.as_u64().is_none()
 }
 
+/// Returns the `status` of a new object of a built-in kind.
+pub(crate) fn empty_status(api_version: &str, kind: &str) -> Option<Value> {
+    let types = GoTypeTable::built_in();
+    let GoType::Struct(name) = types.type_of_kind(api_version, kind)? else { return None };
+    Some(zero_value(&types.get(name)?.fields.get("status")?.of))
+}
+
+fn add_zero_values(known: &GoStructDefinition, fields: &mut Map<String, Value>) {
+    for (name, when_unset) in &known.never_omitted {
+        if *when_unset == UnsetEncoding::ZeroValue && !fields.contains_key(*name) {
+            fields.insert((*name).to_owned(), zero_value(&known.fields[*name].of));
+        }
+    }
+}
+
 fn zero_value(go_type: &GoType) -> Value {
     match go_type {
         GoType::Text | GoType::Base64 | GoType::Time | GoType::MicroTime => "".into(),
         GoType::Bool => false.into(),
         GoType::Int32 | GoType::Int64 | GoType::Float | GoType::IntOrText => 0.into(),
         GoType::Quantity => "0".into(),
-        GoType::Struct(_) => Value::Object(Map::new()),
+        GoType::Struct(name) => {
+            let mut fields = Map::new();
+            if let Some(known) = GoTypeTable::built_in().get(name) {
+                add_zero_values(known, &mut fields);
+            }
+            fields.into()
+        }
         GoType::Any | GoType::List(_) | GoType::Map(_) | GoType::Either(..) => Value::Null,
     }
 }
 
-/// Whether Go's `omitempty` drops `value`. It drops empty optional lists and maps, and zeros in non-pointer fields.
+/// Whether Go's `omitempty` drops `value`. It drops zeros in non-pointer fields. Empty lists and maps never
+/// survive storage as protobuf.
 fn is_dropped_by_omitempty(field: &GoField, value: &Value) -> bool {
     match (&field.of, value) {
-        (GoType::List(_), Value::Array(items)) => items.is_empty() && !field.required,
-        (GoType::Map(_), Value::Object(entries)) => entries.is_empty() && !field.required,
+        (GoType::List(_), Value::Array(items)) => items.is_empty(),
+        (GoType::Map(_), Value::Object(entries)) => entries.is_empty(),
         (GoType::Text | GoType::Bool | GoType::Int32 | GoType::Int64 | GoType::Float, _) => {
             is_go_zero_value(value) && !field.keeps_zero
         }

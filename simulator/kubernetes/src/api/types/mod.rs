@@ -1,9 +1,12 @@
 //! Describes the Go types of Kubernetes' built-in kinds. The simulator uses them to decode JSON as kube-apiserver does,
 //! for example to drop empty `omitempty` fields.
 //!
-//! The descriptions are built once per process from OpenAPI definitions recorded from a real API server.
+//! The descriptions are built once per process from OpenAPI definitions recorded from a real API server, and from
+//! the table in [`messages`].
 
 pub(super) mod decode;
+pub(super) mod encode;
+pub(super) mod messages;
 
 use std::{
     collections::BTreeMap,
@@ -13,7 +16,7 @@ use std::{
 use serde_json::{Map, Value};
 use simulator_net::determinism::run_with_fixed_entropy;
 
-use super::wire::protobuf;
+use self::messages::{UnsetEncoding, json_fields};
 use crate::schema::{builtin_openapi_schemas, referenced_schema_name};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -44,15 +47,19 @@ pub(super) struct GoStructDefinition {
     /// The last segment of the Go package path, which is the API version, for example `v1`.
     package: String,
     pub(super) fields: BTreeMap<String, GoField>,
+    /// The fields that appear in JSON even if they are not set.
+    never_omitted: Vec<(&'static str, UnsetEncoding)>,
 }
 
 #[derive(Debug)]
 pub(super) struct GoField {
     pub(super) of: GoType,
-    /// Whether the schema requires the field. An empty list or map is dropped unless its field is required.
-    pub(super) required: bool,
     /// Whether the field is serialized even when it is `0`, `""` or `false`. Otherwise, Go's `omitempty` drops it.
     pub(super) keeps_zero: bool,
+    /// The position among the struct's fields in JSON.
+    position: usize,
+    /// The values that the field, or each of its items, may have. Empty unless the field is an enum.
+    pub(super) allowed: Vec<String>,
 }
 
 /// The Go types of the built-in kinds and of all their fields.
@@ -84,7 +91,7 @@ impl GoTypeTable {
         let mut types = Self::default();
         for (name, schema) in &builtin_openapi_schemas().definitions {
             if let Some(properties) = schema["properties"].as_object() {
-                let go_struct = go_struct_from_schema(name, schema, properties);
+                let go_struct = go_struct_from_schema(name, properties);
                 types.structs.insert(name.as_str().into(), go_struct);
             }
         }
@@ -95,25 +102,34 @@ impl GoTypeTable {
     }
 }
 
-fn go_struct_from_schema(
-    name: &str,
-    schema: &Value,
-    properties: &Map<String, Value>,
-) -> GoStructDefinition {
+fn go_struct_from_schema(name: &str, properties: &Map<String, Value>) -> GoStructDefinition {
     let mut parts = name.rsplitn(4, '.');
-    let required: Vec<&str> =
-        schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+
     let mut part = || parts.next().unwrap_or_default();
     let (name, package, group) = (part(), part(), part());
-    let message = format!("{group}.{package}.{name}");
+    let declared = json_fields(&format!("{group}.{package}.{name}"));
     let fields = properties.iter().map(|(name, schema)| {
-        let keeps_zero =
-            schema.get("default").is_some() || protobuf::field_keeps_zero_value(&message, name);
-        let required = required.contains(&name.as_str());
-        (name.clone(), GoField { of: go_type_from_schema(schema), required, keeps_zero })
+        let index = declared.iter().position(|it| it.name == name);
+        let allowed = schema.get("enum").unwrap_or(&schema["items"]["enum"]);
+        let field = GoField {
+            of: go_type_from_schema(schema),
+
+            keeps_zero: index.is_some_and(|index| declared[index].keeps_zero),
+            // The inlined `TypeMeta` comes first, and has no protobuf fields.
+            position: index.map_or(usize::from(name != "kind"), |index| index + 2),
+            allowed: serde_json::from_value(allowed.clone()).unwrap_or_default(),
+        };
+        (name.clone(), field)
     });
-    let fields = fields.collect();
-    GoStructDefinition { name: name.to_owned(), package: package.to_owned(), fields }
+    let never_omitted = declared
+        .iter()
+        .filter(|it| it.when_unset != UnsetEncoding::Nothing && properties.contains_key(it.name));
+    GoStructDefinition {
+        name: name.to_owned(),
+        package: package.to_owned(),
+        fields: fields.collect(),
+        never_omitted: never_omitted.map(|it| (it.name, it.when_unset)).collect(),
+    }
 }
 
 fn go_type_from_schema(schema: &Value) -> GoType {

@@ -49,7 +49,7 @@ impl ApiServer {
             return Err(ApiError::conflict(&PODS, name, why));
         }
         let bound = bind_copy_of_pod_to_node(pod, node, &metadata::format_time(writer.now))?;
-        writer.tracked = true;
+        (writer.tracked, writer.is_internal) = (true, true);
         self.update_object(&writer, &PODS, "binding", bound).map(drop)
     }
 
@@ -64,7 +64,7 @@ impl ApiServer {
             let why = "Binding.core \"\" is invalid: target.name: Required value";
             return Err(ApiError::new(422, "Invalid", why));
         }
-        self.bind_pod(writer, (target.namespace(), target.name()), node, binding.uid())?;
+        self.bind_pod(writer, (target.namespace(), binding.name()), node, binding.uid())?;
         Ok(created_response())
     }
 }

@@ -25,6 +25,11 @@ impl ApiServer {
         let options = parse_delete_options(call)?;
         let writer = WriteContext { dry_run: options.dry_run, ..call.to_write_context()? };
         let place = (target.namespace(), target.name());
+        // The response must not wait for a conversion webhook once the object is gone.
+        self.to_served_version(
+            &target.r,
+            self.get_in_storage_version(&target.r, place.0, place.1)?,
+        )?;
         let mut response = match self.delete_object(&writer, &target.r, place, &options.options)? {
             DeleteOutcome::Gone(object) if !target.r.returns_deleted => {
                 Ok(Reply::json(200, &success_status_for_deletion(&target.r, &object)).into())
@@ -58,8 +63,7 @@ impl ApiServer {
         target: &ResourcePath,
     ) -> HandlerResult {
         // Only list and watch work across all namespaces.
-        if target.namespace.is_none() && (target.r.namespaced || !target.r.rules.delete_collection)
-        {
+        if target.namespace.is_none() && target.r.namespaced {
             if is_built_in(&target.r) {
                 return Err(ApiError::method_not_allowed());
             }
@@ -71,14 +75,23 @@ impl ApiServer {
         let listed =
             self.list_page(&target.r, target.namespace.as_deref(), &selector, &Query::default())?;
         // The response shows the objects as they were before the deletion.
-        let mut deleted = Vec::new();
-        for object in listed.objects {
-            let place = (object.namespace(), object.name());
-            match self.delete_object(&writer, &target.r, place, &options.options) {
-                Ok(_) => deleted.push(self.registry.to_served_version(&target.r, &object)),
-                Err(error) if error.is_not_found() => {}
-                Err(error) => return Err(error),
-            }
+        let deleted = self.all_to_served_version(&target.r, &listed.objects)?;
+        // All webhooks answer before the first deletion, because the request starts again whenever it has waited.
+        let verdicts: Vec<_> = listed
+            .objects
+            .iter()
+            .map(|it| self.admit_deletion(&writer, &target.r, it, &options.options))
+            .collect();
+        self.check_not_waiting_for_webhook()?;
+        let writer = WriteContext { is_internal: true, ..writer };
+        for (object, verdict) in listed.objects.iter().zip(verdicts) {
+            verdict?;
+            self.delete_object(
+                &writer,
+                &target.r,
+                (object.namespace(), object.name()),
+                &options.options,
+            )?;
         }
         let objects = deleted.iter().map(AsRef::as_ref);
         let renderer = self.negotiate_response_renderer(call, &target.r)?;

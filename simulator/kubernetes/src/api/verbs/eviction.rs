@@ -106,9 +106,7 @@ impl ApiServer {
             [budget] => budget,
             _ => {
                 let why = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.";
-                let message = format!("Internal error occurred: {why}");
-                let details = json!({"causes": [{"message": why}]});
-                return Err(ApiError::new(500, "InternalError", message).with_details(details));
+                return Err(ApiError::internal(why));
             }
         };
         if !is_ready(pod) && can_evict_unready_pod(budget) {

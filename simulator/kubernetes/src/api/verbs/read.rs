@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use jiff::SignedDuration;
 use rand::Rng;
-use serde_json::Value;
 
 use super::{
     list::revision_too_large_error,
@@ -40,8 +39,7 @@ impl ApiServer {
         let selector = self.parse_selector(&call.query, target)?;
         let listed =
             self.list_page(&target.r, target.namespace.as_deref(), &selector, &call.query)?;
-        let convert = |stored: &Arc<Value>| self.registry.to_served_version(&target.r, stored);
-        let shown: Vec<_> = listed.objects.iter().map(convert).collect();
+        let shown = self.all_to_served_version(&target.r, &listed.objects)?;
         let objects = shown.iter().map(AsRef::as_ref);
         let body = renderer.render_list(call.now, &target.r, &listed.meta, objects);
         Ok(Reply::from_bytes(200, "application/json", body).into())

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, StatusCause,
     rbac::{RequestAttributes, User},
-    resource::{BUILT_INS, is_built_in},
+    resource::{BINDINGS, BUILT_INS, is_built_in},
     storage::write::WriteContext,
     verbs::watch::Watch,
     wire::{
@@ -121,14 +121,25 @@ pub(crate) fn client_name_from_user_agent(request: &Request) -> &str {
 }
 
 impl ApiServer {
+    /// Answers a request at once. A request that needs a webhook's answer fails; the HTTP server and the clients of a
+    /// [`Cluster`](crate::Cluster) can wait for one.
     pub fn handle(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
+        self.run_without_waiting(now, |api, now| api.attempt_request(now, request))
+    }
+
+    /// Runs a request until it ends or needs a webhook's answer. See the `webhooks` module.
+    pub(crate) fn attempt_request(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
         let in_json = protobuf_request_to_json(request);
         let request = in_json.as_ref().unwrap_or(request);
         let query = Query::parse(request.uri().query());
         self.reconcile_due_crds(now);
         let user = self.authenticate(request);
         let response = user.and_then(|user| self.route(&ApiCall { now, request, query, user }));
-        response.unwrap_or_else(|error| ApiResponse::Reply(error.into()))
+        let mut response = response.unwrap_or_else(|error| ApiResponse::Reply(error.into()));
+        if let ApiResponse::Reply(reply) = &mut response {
+            reply.warnings.extend(self.webhooks.take_warnings());
+        }
+        response
     }
 
     fn route(&mut self, call: &ApiCall) -> HandlerResult {
@@ -136,6 +147,11 @@ impl ApiServer {
         if let Some(user) = &call.user {
             let method = call.request.method();
             self.authorize(user, &RequestAttributes::from_request(method, path, &call.query))?;
+        }
+        if let Some(message) =
+            self.options.write_refusal.as_ref().filter(|_| !call.request.method().is_safe())
+        {
+            return Err(ApiError::new(501, "InternalError", message));
         }
         if call.request.body().len() > MAX_BODY_BYTES {
             return Err(ApiError::too_large(MAX_BODY_BYTES));
@@ -185,12 +201,14 @@ impl ApiServer {
         verb: &str,
     ) -> HandlerResult {
         match (verb, target.subresource.as_str()) {
-            ("get", "" | "status") => self.handle_get(call, target),
+            (_, "") if !target.r.rules.verbs.contains(&verb) => Err(ApiError::method_not_allowed()),
+            ("create", "") if target.r.id == BINDINGS.id => self.handle_binding(call, target),
+            ("get", "" | "status" | "approval") => self.handle_get(call, target),
             ("list", "") => self.handle_list(call, target),
             ("watch", "") => self.handle_watch(call, target),
             ("create", "") => self.handle_create(call, target),
-            ("update", "" | "status" | "finalize") => self.handle_update(call, target),
-            ("patch", "" | "status") => self.handle_patch(call, target),
+            ("update", "" | "status" | "approval" | "finalize") => self.handle_update(call, target),
+            ("patch", "" | "status" | "approval") => self.handle_patch(call, target),
             ("delete", "") => self.handle_delete(call, target),
             ("deletecollection", "") => self.handle_delete_collection(call, target),
             (_, "scale") => self.handle_scale(call, target, verb),
@@ -220,7 +238,9 @@ impl ApiServer {
         let (plural, name, subresource) = match rest {
             [plural] => (*plural, None, ""),
             [plural, name] => (*plural, Some((*name).to_owned()), ""),
-            [plural, name, subresource] => (*plural, Some((*name).to_owned()), *subresource),
+            [plural, name, subresource] | [plural, name, subresource @ "proxy", ..] => {
+                (*plural, Some((*name).to_owned()), *subresource)
+            }
             _ => return Err(ApiError::unknown_api_path()),
         };
         let unknown = |built_in: bool| {
@@ -292,15 +312,15 @@ fn request_verb(call: &ApiCall, target: &ResourcePath) -> &'static str {
 }
 
 fn has_subresource(resource: &Resource, subresource: &str) -> ApiResult<bool> {
-    if resource.rules.unmodelled.contains(&subresource) {
-        return Err(ApiError::not_modelled(format!("{resource}/{subresource}")));
+    let is_declared = resource.rules.subresources.iter().any(|(name, ..)| *name == subresource);
+    match subresource {
+        "" => Ok(true),
+        "status" => Ok(resource.status),
+        "scale" => Ok(resource.scale),
+        "approval" | "binding" | "eviction" | "finalize" | "log" => Ok(is_declared),
+        _ if is_declared => Err(ApiError::not_modelled(format!("{resource}/{subresource}"))),
+        _ => Ok(false),
     }
-    Ok(match subresource {
-        "" => true,
-        "status" => resource.status,
-        "scale" => resource.scale,
-        other => resource.rules.subresources.iter().any(|(name, ..)| *name == other),
-    })
 }
 
 fn first_three_path_segments(path: &str) -> String {

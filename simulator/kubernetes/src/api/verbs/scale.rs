@@ -23,6 +23,7 @@ use crate::{
             patching::{self, PatchKind},
             write::WriteContext,
         },
+        webhooks::AdmissionRequest,
         wire::{json, response::Reply},
     },
     object::Meta,
@@ -56,7 +57,7 @@ impl ApiServer {
             None => Value::Null,
         };
         let live = self.get_in_storage_version(r, target.namespace(), target.name())?;
-        let live = self.registry.to_served_version(r, live);
+        let live = self.to_served_version(r, live)?;
         let paths = self.scale_paths(r);
         let scale = scale_subresource_of(&paths, &live);
         if verb == "get" {
@@ -98,6 +99,8 @@ impl ApiServer {
                 normalize_scale_body(&desired, validated_replicas(r, target.name(), &desired)?);
             schema::track_update(Some(&owned), &sent, &tracked_as, &shape)
         };
+        let request = AdmissionRequest::update(&writer, r, "scale", &written, &scale);
+        let written = self.call_admission_webhooks(&request)?.unwrap_or(written);
         let mut object = live.clone();
         let desired = validated_replicas(r, target.name(), &written)?;
         jsonpath::set_field(&mut object, &paths.spec, desired.into());
@@ -112,8 +115,9 @@ impl ApiServer {
         let tracked = if drops_managers { &Value::Null } else { &written };
         owners.copy_owners_to_object(tracked, &r.api_version(), &mut object);
         schema::keep_timestamps_if_unchanged(live, &mut object);
-        writer.tracked = true;
-        Ok(self.update_object(&writer, r, "", object)?.object)
+        (writer.tracked, writer.is_internal) = (true, true);
+        let stored = self.update_object(&writer, r, "", object)?.object;
+        self.to_served_version(r, &stored)
     }
 
     pub(crate) fn scale_paths(&self, resource: &Resource) -> ScaleSubresourcePaths {
@@ -207,6 +211,9 @@ fn scale_subresource_of(paths: &ScaleSubresourcePaths, object: &Value) -> Value 
     }
     let selector = match &paths.selector {
         Some(path) => jsonpath::get_field(object, path).and_then(Value::as_str).map(str::to_owned),
+        None if object["kind"] == "ReplicationController" => {
+            Some(format_label_selector(&json!({"matchLabels": object["spec"]["selector"]})))
+        }
         None => Some(format_label_selector(&object["spec"]["selector"])),
     };
     let selector = selector.unwrap_or_default();

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{list::revision_too_large_error, selector::Selector};
 use crate::api::{
-    ApiError, ApiServer, Resource,
+    ApiError, ApiResult, ApiServer, Resource,
     storage::store::{ChangeType, HistoryEntry},
     wire::{render::ResponseRenderer, response::ResponseFormat},
 };
@@ -24,6 +24,7 @@ const FINAL_BOOKMARK_LEAD_TIME: SignedDuration = SignedDuration::from_secs(2);
 
 const WATCH_END_DELAY_ON_CRD_CHANGE: SignedDuration = SignedDuration::from_secs(1);
 
+#[derive(Clone)]
 pub struct Watch {
     pub(crate) resource: Arc<Resource>,
     /// Whether the watched resource is defined by a CRD, which can change or be deleted.
@@ -93,14 +94,15 @@ impl Watch {
         }
         let current = api.store.revision();
         if self.cursor > current {
-            lines.push(encode_error_event(&revision_too_large_error(self.cursor, current)));
-            self.finished = true;
-            return;
+            return self.end_with_error(&revision_too_large_error(self.cursor, current), lines);
         }
         let objects = api.store.list(&self.resource.id, self.namespace.as_deref());
-        for object in objects.filter(|object| self.selector.matches(object)) {
-            let object = api.registry.to_served_version(&self.resource, object);
-            lines.push(self.renderer.render_event(now, "ADDED", &object));
+        let objects: Vec<_> = objects.filter(|it| self.selector.matches(it)).cloned().collect();
+        match api.all_to_served_version(&self.resource, &objects) {
+            Ok(shown) => {
+                lines.extend(shown.iter().map(|it| self.renderer.render_event(now, "ADDED", it)))
+            }
+            Err(error) => return self.end_with_error(&error, lines),
         }
         self.cursor = api.store.revision();
         self.client_revision = self.cursor;
@@ -116,8 +118,13 @@ impl Watch {
         let Some(changes) = api.store.changes_since(self.cursor) else {
             return self.end_with_expired_error(api.store.compacted_revision(), lines);
         };
-        for change in changes.filter(|change| self.matches_resource_and_namespace(change)) {
-            lines.extend(self.encode_change(api, now, change));
+        let changes = changes.filter(|change| self.matches_resource_and_namespace(change));
+        let events: Vec<_> = changes.filter_map(|it| self.encode_change(api, now, it)).collect();
+        for event in events {
+            match event {
+                Ok(line) => lines.push(line),
+                Err(error) => return self.end_with_error(&error, lines),
+            }
         }
         self.cursor = self.cursor.max(api.store.revision());
     }
@@ -125,7 +132,11 @@ impl Watch {
     /// Ends the watch with `410 Expired`, because the changes up to `oldest_revision` are no longer available.
     fn end_with_expired_error(&mut self, oldest_revision: u64, lines: &mut Vec<Bytes>) {
         let why = format!("too old resource version: {} ({oldest_revision})", self.cursor);
-        lines.push(encode_error_event(&ApiError::expired(why)));
+        self.end_with_error(&ApiError::expired(why), lines);
+    }
+
+    fn end_with_error(&mut self, error: &ApiError, lines: &mut Vec<Bytes>) {
+        lines.push(self.renderer.render_error_event(error));
         self.finished = true;
     }
 
@@ -139,7 +150,7 @@ impl Watch {
         api: &ApiServer,
         now: Timestamp,
         change: &HistoryEntry,
-    ) -> Option<Bytes> {
+    ) -> Option<ApiResult<Bytes>> {
         let matches = |object: &Arc<Value>| self.selector.matches(object);
         let before = change.previous.as_ref().is_some_and(matches);
         let after = change.verb != ChangeType::Deleted && matches(&change.object);
@@ -153,15 +164,16 @@ impl Watch {
             // Send the last state that matched the selector, with the revision of this change.
             let mut last = change.previous.as_deref()?.clone();
             last["metadata"]["resourceVersion"] = change.revision.to_string().into();
-            let last = api.registry.to_served_version(&self.resource, &Arc::new(last));
-            return Some(self.renderer.render_event(now, verb.as_str(), &last));
+            let last = api.to_served_version(&self.resource, &Arc::new(last));
+            return Some(last.map(|last| self.renderer.render_event(now, verb.as_str(), &last)));
         }
-        let shown = api.registry.to_served_version(&self.resource, &change.object);
-        let shared = verb == change.verb
-            && self.renderer.form == ResponseFormat::Whole
-            && Arc::ptr_eq(&shown, &change.object);
-        let encode = || self.renderer.render_event(now, verb.as_str(), &shown);
-        Some(if shared { change.encoded.get_or_init(encode).clone() } else { encode() })
+        Some(api.to_served_version(&self.resource, &change.object).map(|shown| {
+            let shared = verb == change.verb
+                && self.renderer.form == ResponseFormat::Whole
+                && Arc::ptr_eq(&shown, &change.object);
+            let encode = || self.renderer.render_event(now, verb.as_str(), &shown);
+            if shared { change.encoded.get_or_init(encode).clone() } else { encode() }
+        }))
     }
 
     fn push_bookmark_if_due(&mut self, now: Timestamp, lines: &mut Vec<Bytes>) {
@@ -196,8 +208,4 @@ impl Watch {
 pub(super) fn next_bookmark_time(now: Timestamp, deadline: Timestamp) -> Option<Timestamp> {
     let last = deadline - FINAL_BOOKMARK_LEAD_TIME;
     (now < last).then(|| last.min(now + BOOKMARK_INTERVAL))
-}
-
-fn encode_error_event(error: &ApiError) -> Bytes {
-    format!("{}\n", json!({"type": "ERROR", "object": error.to_status()})).into()
 }

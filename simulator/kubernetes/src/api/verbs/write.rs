@@ -17,6 +17,7 @@ use crate::{
             write::{WriteContext, WriteOutcome, ensure_type_meta},
         },
         types::{GoTypeTable, decode::normalize_as_go_type},
+        webhooks::AdmissionRequest,
         wire::{
             json::{self, go_json_type_name},
             protobuf,
@@ -82,7 +83,8 @@ impl ApiServer {
         };
         writer.duplicates = patch.duplicates;
         writer.patches = true;
-        let live = self.get(&target.r, target.namespace(), target.name());
+        let stored = self.store.get(&target.r.id, target.namespace(), target.name());
+        let live = stored.map(|it| self.to_served_version(&target.r, it)).transpose()?;
         if kind == PatchKind::Apply {
             return self.handle_apply(call, target, &mut writer, live.as_deref(), patch.value);
         }
@@ -137,7 +139,8 @@ impl ApiServer {
             return Err(error);
         }
         writer.tracked = true;
-        if live.is_some() {
+        if let Some(live) = live {
+            self.warn_about_unconverted_owners(r, live);
             let written = self.update_object(writer, r, &target.subresource, merged)?;
             return self.response_for_write(call, r, 200, written);
         }
@@ -173,19 +176,28 @@ impl ApiServer {
         Ok((writer, object))
     }
 
-    /// Parses the body of a pod's `Binding` or `Eviction` request, and checks that it names the same pod as the URL.
+    /// Parses the body of a pod's `Binding` or `Eviction` request, checks that it names the same pod as the URL, and
+    /// passes it through the admission webhooks.
     pub(super) fn parse_binding_or_eviction<'c>(
         &self,
         call: &'c ApiCall,
         target: &ResourcePath,
         kind: &str,
     ) -> ApiResult<(WriteContext<'c>, Value)> {
-        let (writer, action) = self.parse_object_and_write_options(call, &target.r)?;
-        if action.name() != target.name() {
+        let (writer, mut action) = self.parse_object_and_write_options(call, &target.r)?;
+        if target.name.as_ref().is_some_and(|name| action.name() != name) {
             let why = format!("name in URL does not match name in {kind} object");
             return Err(ApiError::bad_request(why));
         }
-        Ok((writer, action))
+        action = check_object_matches_url(target, action)?;
+        let api_version = if kind == "Eviction" { "policy/v1" } else { "v1" };
+        (action["apiVersion"], action["kind"]) = (api_version.into(), kind.into());
+        let request = AdmissionRequest {
+            subresource: &target.subresource,
+            ..AdmissionRequest::create(&writer, &target.r, &action)
+        };
+        let mutated = self.call_admission_webhooks(&request)?;
+        Ok((WriteContext { is_internal: true, ..writer }, mutated.unwrap_or(action)))
     }
 
     /// Parses the request body as a JSON object without checking its kind.
@@ -242,8 +254,7 @@ impl ApiServer {
         if code == 202 {
             renderer.form = ResponseFormat::Whole;
         }
-        let body =
-            renderer.render_object(call.now, &self.registry.to_served_version(resource, object));
+        let body = renderer.render_object(call.now, &*self.to_served_version(resource, object)?);
         Ok(Reply::from_bytes(code, "application/json", body).into())
     }
 }
@@ -359,7 +370,7 @@ fn prefix_error_with_name(
 fn retain_writable_fields(resource: &Resource, subresource: &str, applied: &mut Value) {
     let fields = metadata::ensure_object(applied);
     match subresource {
-        "status" => {
+        "status" | "approval" => {
             let kept = ["apiVersion", "kind", "metadata", "status"];
             fields.retain(|name, _| kept.contains(&name.as_str()));
         }

@@ -103,15 +103,6 @@ fn api_group_discovery_entry((name, versions): (&String, &Vec<String>)) -> Value
     json!({"name": name, "versions": versions, "preferredVersion": versions[0]})
 }
 
-fn supported_verbs(resource: &Resource) -> Vec<&'static str> {
-    let mut verbs =
-        vec!["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
-    if !resource.rules.delete_collection && !resource.namespaced {
-        verbs.retain(|verb| *verb != "deletecollection");
-    }
-    verbs
-}
-
 fn subresources(resource: &Resource) -> Vec<SubresourceDefinition> {
     let mut all = resource.rules.subresources.to_vec();
     if resource.status {
@@ -137,7 +128,7 @@ fn add_short_names_and_categories(resource: &Resource, entry: &mut Value) {
 fn api_resource_entries(resource: &Arc<Resource>) -> Vec<Value> {
     let mut own = json!({
         "name": resource.plural, "singularName": resource.singular, "namespaced": resource.namespaced,
-        "kind": resource.kind, "verbs": supported_verbs(resource),
+        "kind": resource.kind, "verbs": resource.rules.verbs,
     });
     add_short_names_and_categories(resource, &mut own);
     let subresources = subresources(resource).into_iter().map(|(name, [group, version, kind], verbs)| {
@@ -161,7 +152,7 @@ fn aggregated_resource_entry(resource: &Arc<Resource>) -> Value {
     let scope = if resource.namespaced { "Namespaced" } else { "Cluster" };
     let mut described = json!({
         "resource": resource.plural, "responseKind": own_kind, "scope": scope,
-        "singularResource": resource.singular, "verbs": supported_verbs(resource),
+        "singularResource": resource.singular, "verbs": resource.rules.verbs,
     });
     add_short_names_and_categories(resource, &mut described);
     let describe = |(name, [group, version, kind], verbs): SubresourceDefinition| {

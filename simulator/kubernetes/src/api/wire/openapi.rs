@@ -31,8 +31,11 @@ impl ApiServer {
     pub(crate) fn openapi_document(&self, group: &str, version: &str) -> ApiResult<Reply> {
         let resources = self.resources_in(group, version)?;
         let schemas = self.collect_schemas(&resources);
-        let paths: Map<String, Value> =
-            resources.iter().flat_map(openapi_paths_for_resource).collect();
+        let paths: Map<String, Value> = resources
+            .iter()
+            .filter(|it| it.rules.verbs.contains(&"patch"))
+            .flat_map(openapi_paths_for_resource)
+            .collect();
         let document = json!({
             "openapi": "3.0.0", "info": {"title": "Kubernetes", "version": "v1.34.4"},
             "paths": paths, "components": {"schemas": schemas},

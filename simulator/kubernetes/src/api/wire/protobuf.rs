@@ -2,24 +2,19 @@
 //! this way. Custom resources have no protobuf form.
 //!
 //! Invariants: zero values of non-pointer Go fields are omitted, as in their JSON form.
-//!
-//! Field numbers are in `protobuf/messages.txt`, which follows the `generated.proto` files of Kubernetes 1.34. The file
-//! has one message per line, with each field as `number:name:type`. For example, `3:args:*s` is a list of strings.
-//!
-//! - Types: `s` string, `b` bool, `i` integer, `y` bytes, `d` double, `T` time, `U` time with microseconds, `q`
-//!   quantity, `x` int-or-string, `j` JSON, `e` list of strings, `=name` a message.
-//! - Prefixes: `*` a list, `%` a map with string keys, `^` an inlined message.
-//! - Suffix: `!` keeps zero values.
-
-use std::{collections::BTreeMap, sync::LazyLock};
 
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
-use crate::api::kinds::encode_base64;
+use crate::api::{
+    kinds::encode_base64,
+    types::messages::{FieldCardinality, FieldDefinition, FieldType, message_fields},
+};
 
 pub(crate) const K8S_PROTOBUF_MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
 
+/// The deepest nesting of messages. Only the schema of a CRD can nest without end.
+const MAX_MESSAGE_DEPTH: usize = 100;
 const K8S_PROTOBUF_PREFIX: &[u8] = b"k8s\0";
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -32,6 +27,8 @@ pub(crate) enum ProtobufError {
     Empty,
     #[error("unexpected EOF")]
     TooShort,
+    #[error("not modelled: messages that are nested more than {MAX_MESSAGE_DEPTH} deep")]
+    TooDeep,
     #[error("proto: wrong wireType = {0} for field {1}")]
     WrongWireType(u64, String),
     #[error("no kind {kind:?} is registered for version {version:?}")]
@@ -62,7 +59,7 @@ pub(crate) fn decode_protobuf_to_json(body: &[u8]) -> Result<Value, ProtobufErro
     let Some(message) = message_definition_for_kind(&version, &kind) else {
         return Err(ProtobufError::UnknownKind { kind, version });
     };
-    let mut object = decode_message(message, &encoded)?;
+    let mut object = decode_message(message, &encoded, 0)?;
     object.insert("apiVersion".to_owned(), version.into());
     object.insert("kind".to_owned(), kind.into());
     Ok(Value::Object(object))
@@ -74,98 +71,31 @@ pub fn protobuf_to_json(body: &[u8]) -> Option<Value> {
     decode_protobuf_to_json(body).ok()
 }
 
-#[derive(Debug)]
-struct FieldDefinition {
-    name: &'static str,
-    shape: FieldCardinality,
-    of: FieldType,
-    keeps_zero: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FieldCardinality {
-    One,
-    List,
-    Map,
-    Inline,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum FieldType {
-    Text,
-    Bool,
-    Integer,
-    Bytes,
-    Double,
-    Time,
-    MicroTime,
-    Quantity,
-    IntOrText,
-    Json,
-    Texts,
-    Message(&'static str),
-}
-
-type MessageDefinition = BTreeMap<u64, FieldDefinition>;
-
-static PROTOBUF_MESSAGE_DEFINITIONS: LazyLock<BTreeMap<&str, MessageDefinition>> =
-    LazyLock::new(|| {
-        let parse = |line: &'static str| {
-            let mut parts = line.split(' ');
-            let name = parts.next()?;
-            Some((name, parts.filter_map(parse_field_definition).collect::<MessageDefinition>()))
-        };
-        include_str!("protobuf/messages.txt").lines().filter_map(parse).collect()
-    });
-
-fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> {
-    let mut parts = text.splitn(3, ':');
-    let (number, name, kind) = (parts.next()?, parts.next()?, parts.next()?);
-    let (shape, kind) = match kind.as_bytes().first()? {
-        b'*' => (FieldCardinality::List, &kind[1..]),
-        b'%' => (FieldCardinality::Map, &kind[1..]),
-        b'^' => (FieldCardinality::Inline, &kind[1..]),
-        _ => (FieldCardinality::One, kind),
-    };
-    let of = match kind.as_bytes().first()? {
-        b's' => FieldType::Text,
-        b'b' => FieldType::Bool,
-        b'i' => FieldType::Integer,
-        b'y' => FieldType::Bytes,
-        b'd' => FieldType::Double,
-        b'T' => FieldType::Time,
-        b'U' => FieldType::MicroTime,
-        b'q' => FieldType::Quantity,
-        b'x' => FieldType::IntOrText,
-        b'j' => FieldType::Json,
-        b'e' => FieldType::Texts,
-        _ => FieldType::Message(kind.strip_prefix('=')?),
-    };
-    let field = FieldDefinition { name, shape, of, keeps_zero: kind.ends_with('!') };
-    Some((number.parse().ok()?, field))
-}
-
-fn message_definition_for_kind(version: &str, kind: &str) -> Option<&'static MessageDefinition> {
+fn message_definition_for_kind(version: &str, kind: &str) -> Option<&'static [FieldDefinition]> {
     let (group, number) = version.rsplit_once('/').unwrap_or(("core", version));
     let group = group.split('.').next().unwrap_or_default();
     let name = match kind {
         "DeleteOptions" => "meta.v1.DeleteOptions".to_owned(),
         _ => format!("{group}.{number}.{kind}"),
     };
-    PROTOBUF_MESSAGE_DEFINITIONS.get(name.as_str())
+    message_fields(&name)
 }
 
 fn decode_message(
-    message: &MessageDefinition,
+    message: &[FieldDefinition],
     bytes: &[u8],
+    depth: usize,
 ) -> Result<Map<String, Value>, ProtobufError> {
+    if depth > MAX_MESSAGE_DEPTH {
+        return Err(ProtobufError::TooDeep);
+    }
     let mut object = Map::new();
     for (number, raw) in split_fields(bytes)? {
-        let Some(field) = message.get(&number) else { continue };
+        let Some(field) = message.iter().find(|it| it.number == number) else { continue };
         let name = field.name.to_owned();
         match field.shape {
             FieldCardinality::One => {
-                let value = decode_value(field, raw)?;
+                let value = decode_value(field, raw, depth)?;
                 if field.keeps_zero || !is_go_zero_value(&value) {
                     object.insert(name, value);
                 }
@@ -173,41 +103,24 @@ fn decode_message(
             FieldCardinality::List => {
                 let list = object.entry(name).or_insert_with(|| Value::Array(Vec::new()));
                 if let Value::Array(list) = list {
-                    list.push(decode_value(field, raw)?);
+                    list.push(decode_value(field, raw, depth)?);
                 }
             }
             FieldCardinality::Map => {
-                let (key, value) = decode_map_entry(field, raw)?;
+                let (key, value) = decode_map_entry(field, raw, depth)?;
                 let map = object.entry(name).or_insert_with(|| Value::Object(Map::new()));
                 if let Value::Object(map) = map {
                     map.insert(key, value);
                 }
             }
             FieldCardinality::Inline => {
-                if let Value::Object(inner) = decode_value(field, raw)? {
+                if let Value::Object(inner) = decode_value(field, raw, depth)? {
                     object.extend(inner);
                 }
             }
         }
     }
     Ok(object)
-}
-
-/// Whether the field `name` of a protobuf `message` appears in JSON even when it is zero, as Go pointer fields do.
-/// Defaults to `true` for fields that `protobuf/messages.txt` does not define.
-pub(crate) fn field_keeps_zero_value(message: &str, name: &str) -> bool {
-    let field =
-        PROTOBUF_MESSAGE_DEFINITIONS.get(message).and_then(|message| find_field(message, name));
-    field.is_none_or(|field| field.keeps_zero)
-}
-
-fn find_field(message: &'static MessageDefinition, name: &str) -> Option<&'static FieldDefinition> {
-    message.values().find_map(|field| match (field.shape, field.of) {
-        (FieldCardinality::Inline, FieldType::Message(inner)) => {
-            find_field(PROTOBUF_MESSAGE_DEFINITIONS.get(inner)?, name)
-        }
-        _ => (field.name == name).then_some(field),
-    })
 }
 
 /// Whether `value` is a Go zero value: null, `false`, 0 or an empty string. Objects and lists never are.
@@ -223,20 +136,26 @@ pub(crate) fn is_go_zero_value(value: &Value) -> bool {
 fn decode_map_entry(
     field: &FieldDefinition,
     raw: WireValue,
+    depth: usize,
 ) -> Result<(String, Value), ProtobufError> {
     let bytes = raw.expect_bytes(field)?;
-    let (mut key, mut found) = (String::new(), decode_value(field, WireValue::Bytes(&[])).ok());
+    let (mut key, mut found) =
+        (String::new(), decode_value(field, WireValue::Bytes(&[]), depth).ok());
     for (number, raw) in split_fields(bytes)? {
         match number {
             1 => key = decode_string(raw.expect_bytes(field)?),
-            2 => found = Some(decode_value(field, raw)?),
+            2 => found = Some(decode_value(field, raw, depth)?),
             _ => {}
         }
     }
     Ok((key, found.unwrap_or(Value::Null)))
 }
 
-fn decode_value(field: &FieldDefinition, raw: WireValue) -> Result<Value, ProtobufError> {
+fn decode_value(
+    field: &FieldDefinition,
+    raw: WireValue,
+    depth: usize,
+) -> Result<Value, ProtobufError> {
     let inner_fields = || raw.expect_bytes(field).and_then(length_delimited_fields);
     Ok(match field.of {
         FieldType::Text => decode_string(raw.expect_bytes(field)?).into(),
@@ -255,11 +174,20 @@ fn decode_value(field: &FieldDefinition, raw: WireValue) -> Result<Value, Protob
             serde_json::from_slice(json).unwrap_or(Value::Null)
         }
         FieldType::Texts => inner_fields()?.into_iter().map(decode_string).collect(),
-        FieldType::Message(name) => match PROTOBUF_MESSAGE_DEFINITIONS.get(name) {
-            Some(message) => Value::Object(decode_message(message, raw.expect_bytes(field)?)?),
-            None => Value::Null,
-        },
+        FieldType::Message(name) => {
+            let fields = message_fields(name).unwrap_or_default();
+            unwrap_union(name, decode_message(fields, raw.expect_bytes(field)?, depth + 1)?)
+        }
     })
+}
+
+/// Returns the JSON form of a decoded message. A union in a CRD's schema, such as `JSONSchemaPropsOrBool`, becomes
+/// the alternative that is set.
+fn unwrap_union(message: &str, mut fields: Map<String, Value>) -> Value {
+    if !message.starts_with("apiextensions.v1.JSONSchemaPropsOr") {
+        return fields.into();
+    }
+    fields.remove("Schema").or_else(|| fields.into_values().next()).unwrap_or_default()
 }
 
 fn decode_string(bytes: &[u8]) -> String {

@@ -3,14 +3,17 @@
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
     response::{IncludeObject, ResponseFormat, encode_json},
     table::TablePrinter,
 };
-use crate::{api::Resource, object::Meta};
+use crate::{
+    api::{ApiError, Resource, types::encode::AsGoType},
+    object::Meta,
+};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ListMeta {
@@ -66,12 +69,11 @@ impl ResponseRenderer {
                 "metadata": meta.to_json(), "items": objects.map(partial_object_metadata).collect::<Vec<_>>(),
             })),
             ResponseFormat::Whole => {
-                let bare = crate::api::resource::is_built_in(r);
                 let list = ObjectList {
                     kind: format!("{}List", r.kind),
                     api_version: r.api_version(),
                     metadata: meta.to_json(),
-                    items: objects.map(|object| ListItem { object, bare }).collect(),
+                    items: objects.map(AsGoType::list_item).collect(),
                 };
                 serde_json::to_vec(&list).expect("JSON values can always be serialized").into()
             }
@@ -84,6 +86,11 @@ impl ResponseRenderer {
         line.extend_from_slice(&self.render_object(now, object));
         line.extend_from_slice(b"}\n");
         line.into()
+    }
+
+    pub(crate) fn render_error_event(&self, error: &ApiError) -> Bytes {
+        let whole = Self { form: ResponseFormat::Whole, printer: self.printer.clone() };
+        whole.render_event(Timestamp::UNIX_EPOCH, "ERROR", &error.to_status())
     }
 
     fn render_table<'a>(
@@ -123,26 +130,5 @@ struct ObjectList<'a> {
     kind: String,
     api_version: String,
     metadata: Value,
-    items: Vec<ListItem<'a>>,
-}
-
-/// An object in a list response. Lists of built-in kinds omit each item's `apiVersion` and `kind`.
-struct ListItem<'a> {
-    object: &'a Value,
-    bare: bool,
-}
-
-impl Serialize for ListItem<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Some(fields) = self.object.as_object().filter(|_| self.bare) else {
-            return self.object.serialize(serializer);
-        };
-        let mut map = serializer.serialize_map(None)?;
-        for (name, value) in fields {
-            if !matches!(name.as_str(), "apiVersion" | "kind") {
-                map.serialize_entry(name, value)?;
-            }
-        }
-        map.end()
-    }
+    items: Vec<AsGoType<'a>>,
 }

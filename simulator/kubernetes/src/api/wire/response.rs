@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::api::{ApiError, ApiResult};
+use crate::api::{ApiError, ApiResult, types::encode::AsGoType};
 
 /// An HTTP request whose body has been read completely.
 pub type Request = http::Request<Bytes>;
@@ -53,7 +53,9 @@ impl From<ApiError> for Reply {
 }
 
 pub(crate) fn encode_json(value: &Value) -> Bytes {
-    serde_json::to_vec(value).expect("a JSON value can always be serialized").into()
+    serde_json::to_vec(&AsGoType::object(value))
+        .expect("a JSON value can always be serialized")
+        .into()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

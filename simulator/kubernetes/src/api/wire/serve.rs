@@ -15,12 +15,13 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
+use jiff::Timestamp;
 use parking_lot::Mutex;
-use simulator_net::{Listener, clock::Clock, trace::Trace};
+use simulator_net::{Listener, Stream as ByteStream, clock::Clock, trace::Trace};
 
 use super::response::{Reply, Request};
 use crate::api::{
-    ApiError, ApiServer, Watch,
+    ApiError, ApiServer, ClientIdentity, Watch, WatchPollResult,
     verbs::rest::{ApiResponse, MAX_BODY_BYTES, client_name_from_user_agent},
 };
 
@@ -38,43 +39,47 @@ struct HttpServer {
 /// so they all close when the simulated host that runs the server stops.
 pub async fn serve(
     api: Arc<Mutex<ApiServer>>,
-    mut listener: Box<dyn Listener>,
+    listener: Box<dyn Listener>,
     clock: Clock,
     trace: Trace,
 ) {
+    let no_handshake = |stream| std::future::ready(Ok((stream, ClientIdentity::Administrator)));
+    serve_with_handshake(api, listener, clock, trace, no_handshake).await;
+}
+
+/// Like [`serve`], but first runs `handshake` on each connection, for example that of TLS. It returns the stream that
+/// carries HTTP, and the client's identity.
+pub async fn serve_with_handshake<F: Future<Output = io::Result<(ByteStream, ClientIdentity)>>>(
+    api: Arc<Mutex<ApiServer>>,
+    mut listener: Box<dyn Listener>,
+    clock: Clock,
+    trace: Trace,
+    handshake: impl Fn(ByteStream) -> F,
+) {
     let server = HttpServer { api, clock, trace };
-    let connections = accept_connections(&server, &mut *listener);
-    let controllers = async {
-        ApiServer::run_crd_controllers(&server.api, clock).await;
+    let connections = accept_connections(&server, &mut *listener, handshake);
+    let background = async {
+        ApiServer::run_background_work(&server.api, clock).await;
         std::future::pending().await
     };
     tokio::select! {
         biased;
         () = connections => {}
-        () = controllers => {}
+        () = background => {}
     }
 }
 
-async fn accept_connections(server: &HttpServer, listener: &mut dyn Listener) {
+async fn accept_connections<F: Future<Output = io::Result<(ByteStream, ClientIdentity)>>>(
+    server: &HttpServer,
+    listener: &mut dyn Listener,
+    handshake: impl Fn(ByteStream) -> F,
+) {
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {
             biased;
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => {
-                    let server = server.clone();
-                    connections.push(async move {
-                        let service = service_fn(move |request| {
-                            let server = server.clone();
-                            async move { server.handle_request(request).await }
-                        });
-                        // Connection errors affect only that client and are ignored.
-                        let _ = http1::Builder::new()
-                            .auto_date_header(false)
-                            .serve_connection(TokioIo::new(stream), service)
-                            .await;
-                    });
-                }
+                Ok((stream, _)) => connections.push(server.serve_connection(handshake(stream))),
                 Err(error) => {
                     server.trace.record("api", format_args!("failed to accept a connection: {error}"));
                     break;
@@ -87,6 +92,21 @@ async fn accept_connections(server: &HttpServer, listener: &mut dyn Listener) {
 }
 
 impl HttpServer {
+    /// Errors affect only this connection's client, and are ignored.
+    async fn serve_connection(
+        &self,
+        handshake: impl Future<Output = io::Result<(ByteStream, ClientIdentity)>>,
+    ) {
+        let Ok((stream, identity)) = handshake.await else { return };
+        let service = service_fn(|mut request: http::Request<Incoming>| {
+            request.extensions_mut().insert(identity.clone());
+            self.handle_request(request)
+        });
+        let mut builder = http1::Builder::new();
+        let _ =
+            builder.auto_date_header(false).serve_connection(TokioIo::new(stream), service).await;
+    }
+
     /// Reads and answers one HTTP request. Fails if the body is truncated; the server then closes the connection
     /// without a response, as kube-apiserver does.
     async fn handle_request(
@@ -98,7 +118,9 @@ impl HttpServer {
             Ok(body) => {
                 let request = Request::from_parts(head, body.to_bytes());
                 ApiServer::wait_while_delayed(&self.api, self.clock, &request).await;
-                let response = self.api.lock().handle(self.clock.now(), &request);
+                let attempt = |api: &mut ApiServer, now| api.attempt_request(now, &request);
+                let response =
+                    ApiServer::run_with_webhooks(&self.api, self.clock.now(), attempt).await;
                 self.trace_request(&request, response.code());
                 response
             }
@@ -152,8 +174,16 @@ impl ApiServer {
         }
     }
 
-    /// Runs the API server's CRD controllers whenever they have work due, for as long as this future is polled.
-    pub(crate) async fn run_crd_controllers(api: &Mutex<Self>, clock: Clock) {
+    /// Runs the CRD controllers and the webhook calls of built-in controllers, for as long as this future is polled.
+    pub(crate) async fn run_background_work(api: &Mutex<Self>, clock: Clock) {
+        tokio::select! {
+            biased;
+            () = Self::run_crd_controllers(api, clock) => {}
+            () = Self::call_webhooks_for_controllers(api) => {}
+        }
+    }
+
+    async fn run_crd_controllers(api: &Mutex<Self>, clock: Clock) {
         let mut due = api.lock().subscribe_to_next_crd_reconcile_time();
         loop {
             let next = *due.borrow_and_update();
@@ -175,6 +205,24 @@ impl ApiServer {
 }
 
 impl Watch {
+    /// Like [`Watch::poll_events`], but waits for the conversion webhook if the resource has one.
+    async fn poll_and_convert_events(
+        &mut self,
+        api: &Mutex<ApiServer>,
+        now: Timestamp,
+    ) -> WatchPollResult {
+        if api.lock().conversion_webhook(&self.resource).is_none() {
+            return self.poll_events(&api.lock(), now);
+        }
+        let attempt = |api: &mut ApiServer, now| {
+            let mut advanced = self.clone();
+            (advanced.poll_events(api, now), advanced)
+        };
+        let (step, advanced) = ApiServer::run_with_webhooks(api, now, attempt).await;
+        *self = advanced;
+        step
+    }
+
     /// Streams the events until the watch ends. Each item is one or more whole lines.
     pub(crate) fn into_stream(
         self: Box<Self>,
@@ -194,7 +242,7 @@ impl Watch {
                     }
                 }
                 changed.mark_unchanged();
-                let step = watch.poll_events(&api.lock(), clock.now());
+                let step = watch.poll_and_convert_events(&api, clock.now()).await;
                 wake = step.next;
                 finished = step.next.is_none();
                 if !step.lines.is_empty() {
@@ -214,7 +262,8 @@ impl Reply {
             .header("content-type", self.content_type)
             .header("cache-control", "no-cache, private");
         for warning in &self.warnings {
-            let text = warning.replace('\\', "\\\\").replace('"', "\\\"");
+            let text =
+                warning.replace(char::is_control, " ").replace('\\', "\\\\").replace('"', "\\\"");
             response = response.header("warning", format!("299 - \"{text}\""));
         }
         if let Some(seconds) = self.retry_after {

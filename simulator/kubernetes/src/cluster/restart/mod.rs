@@ -14,7 +14,6 @@ use std::{
 };
 
 use futures::future::LocalBoxFuture;
-use kube::Client;
 use tokio::time::{sleep, timeout};
 
 pub use self::error::{RestartError, RestartFailure};
@@ -24,7 +23,7 @@ use self::{
     state::{CreationStepByObjectUid, ObjectsSnapshot},
 };
 use super::{
-    ApiRequest, Cluster,
+    ApiRequest, ApiService, Cluster,
     service::{ApiCaller, ServiceAccountRef},
 };
 
@@ -55,7 +54,7 @@ const RESTART_CHECK_THREAD_STACK_BYTES: usize = 8 << 20;
 #[must_use = "call `run`"]
 pub struct RestartCheck<'a> {
     setup: Box<dyn AsyncTestStep + 'a>,
-    controller: Box<dyn Fn(Client) -> LocalBoxFuture<'a, ()> + Send + 'a>,
+    controller: Box<dyn Fn(ApiService) -> LocalBoxFuture<'a, ()> + Send + 'a>,
     steps: Vec<Box<dyn AsyncTestStep + 'a>>,
     account: Option<ServiceAccountRef>,
     ignored: Vec<(String, String)>,
@@ -83,14 +82,14 @@ impl<'a> RestartCheck<'a> {
     /// Creates a check. `setup` prepares each new cluster before the controller starts.
     ///
     /// `controller` is called on every start and restart. It must return a future that runs the controller with the
-    /// given client and never completes. It must keep no in-memory state between calls.
-    pub fn new<F: Future<Output = ()> + 'a>(
+    /// given service and never completes. It must keep no in-memory state between calls.
+    pub fn with_service<F: Future<Output = ()> + 'a>(
         setup: impl AsyncFn(&Cluster) + Send + 'a,
-        controller: impl Fn(Client) -> F + Send + 'a,
+        controller: impl Fn(ApiService) -> F + Send + 'a,
     ) -> Self {
         Self {
             setup: Box::new(setup),
-            controller: Box::new(move |client| Box::pin(controller(client))),
+            controller: Box::new(move |service| Box::pin(controller(service))),
             steps: Vec::new(),
             account: None,
             ignored: Vec::new(),
@@ -210,7 +209,7 @@ impl<'a> RestartCheck<'a> {
             tokio::select! {
                 biased;
                 () = process.wait_until_killed() => {}
-                () = (self.controller)(cluster.server.client(caller)) => {
+                () = (self.controller)(cluster.server.service(caller)) => {
                     return Err(RestartFailure::Returned);
                 }
             }

@@ -14,7 +14,7 @@ use simulator_net::determinism::run_with_fixed_entropy;
 
 use crate::{
     api::{
-        ApiServer,
+        API_SERVER_COMPONENT, ApiServer,
         resource::{EVENTS, LEASES},
     },
     controllers::NOT_MODELLED_REASON,
@@ -78,10 +78,13 @@ pub(super) fn describe_test_step(number: usize) -> String {
     if number == 0 { "the setup".to_owned() } else { format!("step {number}") }
 }
 
-/// Returns the messages of all `NotModelled` Events, which name features that the simulator lacks.
+/// Returns the messages of the `NotModelled` Events of controllers and kubelets. A kind that is only stored does not
+/// count, because the controller's writes to it can still be compared.
 pub(super) fn unmodelled_features_from_events(api: &ApiServer) -> BTreeSet<String> {
     let events = api.list(&EVENTS, None);
-    let unmodelled = events.iter().filter(|it| it["reason"] == NOT_MODELLED_REASON);
+    let unmodelled = events.iter().filter(|it| {
+        it["reason"] == NOT_MODELLED_REASON && it["source"]["component"] != API_SERVER_COMPONENT
+    });
     unmodelled.map(|it| it.text("/message").to_owned()).collect()
 }
 

@@ -16,7 +16,7 @@ pub(super) struct PodWithNode {
 }
 
 /// Whether the node satisfies the pod's `nodeSelector` and required node affinity.
-pub(super) fn matches_node_affinity(pod: &Value, node: &Value) -> bool {
+pub(crate) fn matches_node_affinity(pod: &Value, node: &Value) -> bool {
     let labels = &node["metadata"]["labels"];
     let required =
         &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];

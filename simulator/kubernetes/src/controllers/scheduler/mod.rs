@@ -8,6 +8,7 @@ mod score;
 mod spread;
 pub mod tolerations;
 
+pub(super) use affinity::matches_node_affinity;
 use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};

@@ -5,7 +5,6 @@
 mod claims;
 mod identity;
 mod plan;
-mod revisions;
 mod status;
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -25,7 +24,7 @@ use crate::{
         object::{Meta, ObjectKey},
         pods::is_available,
         queue::{Controller, Requeue},
-        selector,
+        revisions, selector,
     },
 };
 

@@ -20,6 +20,7 @@ use serde_json::Value;
 
 pub use field_error::{ErrorKind, FieldError};
 pub use parse::SchemaError;
+pub(crate) use rules::CelCondition;
 
 use self::{field_error::FieldPath, schema::Schema};
 

@@ -5,6 +5,7 @@
 //! unless the rule sets `optionalOldSelf`.
 
 mod cel_value;
+mod condition;
 mod conversions;
 mod fields;
 mod library;
@@ -14,6 +15,7 @@ use std::cell::OnceCell;
 
 use serde_json::Value;
 
+pub(crate) use condition::CelCondition;
 pub(super) use rule::Rule;
 
 use self::rule::CelRuleInput;

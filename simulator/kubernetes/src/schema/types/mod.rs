@@ -11,7 +11,7 @@ mod open_api;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, LazyLock},
+    sync::{Arc, LazyLock, OnceLock},
 };
 
 use serde_json::Value;
@@ -33,17 +33,24 @@ impl TypeSchema {
     /// Returns the schema of a built-in kind, or the fallback schema [`Self::for_unknown_kind`] if the kind is unknown.
     #[must_use]
     pub fn builtin(group: &str, kind: &str) -> Self {
-        static BUILTIN_TYPE_SCHEMAS: LazyLock<BTreeMap<String, TypeSchema>> = LazyLock::new(|| {
-            let kinds = builtin_openapi_schemas().kinds.iter();
-            let kinds = kinds.map(|((api_version, kind), name)| {
-                let (group, _) = api_version.rsplit_once('/').unwrap_or_default();
-                let schema = &builtin_openapi_schemas().definitions[name];
-                (format!("{group} {kind}"), open_api::builtin_type_schema(schema))
+        Self::builtin_in_version(format!("{group}/v1").trim_start_matches('/'), kind)
+    }
+
+    pub(crate) fn builtin_in_version(api_version: &str, kind: &str) -> Self {
+        /// The OpenAPI schema of each `apiVersion` and kind. A type tree is built on first use.
+        type LazySchemas =
+            BTreeMap<(&'static str, &'static str), (&'static Value, OnceLock<TypeSchema>)>;
+        static BUILTIN_TYPE_SCHEMAS: LazyLock<LazySchemas> = LazyLock::new(|| {
+            let known = builtin_openapi_schemas();
+            let kinds = known.kinds.iter().map(|((api_version, kind), name)| {
+                ((api_version.as_str(), kind.as_str()), (&known.definitions[name], OnceLock::new()))
             });
             kinds.collect()
         });
-        let schema = BUILTIN_TYPE_SCHEMAS.get(&format!("{group} {kind}"));
-        schema.cloned().unwrap_or_else(Self::for_unknown_kind)
+        let Some((schema, tree)) = BUILTIN_TYPE_SCHEMAS.get(&(api_version, kind)) else {
+            return Self::for_unknown_kind();
+        };
+        tree.get_or_init(|| open_api::builtin_type_schema(schema)).clone()
     }
 
     #[must_use]

@@ -49,7 +49,9 @@ fn go_zero_value(schema: &Value) -> Value {
     let written = properties.filter_map(|(name, property)| {
         let value = match property.get("default") {
             Some(Value::Object(_)) => go_zero_value(resolve_ref(property)),
-            Some(zero) => zero.clone(),
+            // Any other default is set by defaulting, and so is not part of the zero value.
+            Some(zero) if *zero == 0 || *zero == "" || *zero == false => zero.clone(),
+            Some(_) => return None,
             None if required(name) => Value::Null,
             None => return None,
         };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::api::kinds::{
-    JsonFields, array_objects_mut, ensure_object, object_field_mut, set_if_empty,
+    JsonFields, array_objects_mut, ensure_object, object_field_mut, set_if_empty, set_if_zero,
 };
 
 pub(super) fn set_pod_defaults(object: &mut Value) {
@@ -86,9 +86,7 @@ fn set_probe_defaults(probe: &mut JsonFields) {
         ("successThreshold", 1),
         ("failureThreshold", 3),
     ] {
-        if probe.get(name).is_none_or(|given| *given == 0) {
-            probe.insert(name.to_owned(), value.into());
-        }
+        set_if_zero(probe, name, value);
     }
     set_http_get_defaults(probe);
     if let Some(grpc) = object_field_mut(probe, "grpc") {
@@ -111,6 +109,11 @@ fn set_volume_defaults(volume: &mut JsonFields) {
         if let Some(found) = object_field_mut(volume, source) {
             set_if_empty(found, "defaultMode", 420);
         }
+    }
+    let claim =
+        volume.get_mut("ephemeral").and_then(|it| it.pointer_mut("/volumeClaimTemplate/spec"));
+    if let Some(claim) = claim {
+        set_if_empty(ensure_object(claim), "volumeMode", "Filesystem");
     }
     if let Some(path) = object_field_mut(volume, "hostPath") {
         path.entry("type").or_insert_with(|| "".into());

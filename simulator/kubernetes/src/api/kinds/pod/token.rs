@@ -10,12 +10,18 @@ use crate::api::{
     names,
 };
 
+const VOLUME_NAME_PREFIX: &str = "kube-api-access-";
 const TOKEN_MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Mounts a service account token volume in every container that has nothing mounted at the token path yet. Adds the
 /// volume to the pod only if some container needs it.
 pub(super) fn mount_token_volume(spec: &mut Map<String, Value>, rng: &mut SmallRng) {
-    let name = names::generate_name("kube-api-access-", rng);
+    let volumes = spec.get("volumes").into_iter().flat_map(array_items);
+    let existing =
+        volumes.filter_map(|it| it["name"].as_str()).find(|it| it.starts_with(VOLUME_NAME_PREFIX));
+    let has_volume = existing.is_some();
+    let name =
+        existing.map_or_else(|| names::generate_name(VOLUME_NAME_PREFIX, rng), str::to_owned);
     let mut mounted = false;
     for list in ["initContainers", "containers"] {
         for container in array_objects_mut(spec, list) {
@@ -29,7 +35,7 @@ pub(super) fn mount_token_volume(spec: &mut Map<String, Value>, rng: &mut SmallR
             }
         }
     }
-    if !mounted {
+    if !mounted || has_volume {
         return;
     }
     if let Value::Array(volumes) = spec.entry("volumes").or_insert_with(|| json!([])) {

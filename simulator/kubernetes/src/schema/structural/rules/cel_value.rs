@@ -6,7 +6,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use k8s_openapi::ByteString;
+use base64::{Engine, engine::general_purpose::STANDARD};
 use kube_cel::cel::{
     Value as CelValue,
     functions::time,
@@ -125,9 +125,7 @@ fn string_to_cel(text: &str, schema: Option<&Schema>) -> CelValue {
         Some("date-time" | "datetime") => time::timestamp(Arc::clone(&text)).ok(),
         Some("duration") => time::duration(Arc::clone(&text)).ok(),
         Some("date") => time::timestamp(Arc::new(format!("{given}T00:00:00Z"))).ok(),
-        Some("byte") => serde_json::from_value::<ByteString>(given.into())
-            .ok()
-            .map(|bytes| CelValue::Bytes(Arc::new(bytes.0))),
+        Some("byte") => STANDARD.decode(given).ok().map(|bytes| CelValue::Bytes(Arc::new(bytes))),
         _ => None,
     };
     // Format validation has already reported strings that fail to convert.

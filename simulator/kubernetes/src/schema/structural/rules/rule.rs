@@ -207,7 +207,7 @@ fn field_path_for_errors(path: &str) -> String {
 }
 
 /// Translates common evaluation errors to the messages of the API server's CEL evaluator.
-fn api_server_error_message(error: &ExecutionError) -> String {
+pub(super) fn api_server_error_message(error: &ExecutionError) -> String {
     use ExecutionError::{DivisionByZero, IndexOutOfBounds, NoSuchKey, Overflow, RemainderByZero};
     match error {
         NoSuchKey(key) => format!("no such key: {key}"),

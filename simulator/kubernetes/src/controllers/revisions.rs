@@ -1,4 +1,4 @@
-//! Creates, numbers and prunes a StatefulSet's ControllerRevisions (snapshots of its pod template).
+//! Creates, numbers and prunes the ControllerRevisions (snapshots of the pod template) of a StatefulSet or DaemonSet.
 //!
 //! Invariants: equal templates share one ControllerRevision. A rollback to an old template therefore reuses that
 //! template's ControllerRevision, and renumbers it as the newest.
@@ -17,7 +17,9 @@ use crate::{
     },
 };
 
-const REVISION_HASH_LABEL: &str = "controller.kubernetes.io/hash";
+/// The label with the hash of a DaemonSet's template, on its pods and its ControllerRevisions.
+pub(super) const DAEMON_SET_HASH_LABEL: &str = "controller-revision-hash";
+const STATEFUL_SET_HASH_LABEL: &str = "controller.kubernetes.io/hash";
 
 pub(super) struct RevisionHistory {
     pub(super) current: Arc<Value>,
@@ -26,7 +28,7 @@ pub(super) struct RevisionHistory {
     all: Vec<Arc<Value>>,
 }
 
-/// Returns a StatefulSet's ControllerRevisions. Creates one for the current pod template if none exists yet.
+/// Returns a workload's ControllerRevisions. Creates one for the current pod template if none exists yet.
 pub(super) fn sync_revision_history(
     cluster: &mut ControllerClient,
     set: &Value,
@@ -120,15 +122,19 @@ fn create_controller_revision(
             "metadata": {
                 "name": name, "namespace": set.namespace(),
                 "labels": set["spec"]["template"]["metadata"]["labels"],
-                "ownerReferences": [controller_reference("apps/v1", "StatefulSet", set)],
+                "ownerReferences": [controller_reference("apps/v1", set.text("/kind"), set)],
             },
             "data": data, "revision": number,
         });
         if !set["metadata"]["annotations"].is_null() {
             revision["metadata"]["annotations"] = set["metadata"]["annotations"].clone();
         }
-        ensure_object_at(&mut revision, &["metadata", "labels"])
-            .insert(REVISION_HASH_LABEL.into(), hash.into());
+        let label = if set["kind"] == "DaemonSet" {
+            DAEMON_SET_HASH_LABEL
+        } else {
+            STATEFUL_SET_HASH_LABEL
+        };
+        ensure_object_at(&mut revision, &["metadata", "labels"]).insert(label.into(), hash.into());
         if let Some(taken) = cluster.get(&CONTROLLER_REVISIONS, set.namespace(), &name) {
             if taken["data"] == data {
                 return Ok(taken);

@@ -1,0 +1,48 @@
+//! Tells the user when a new object has no effect, because the simulator only stores its kind.
+
+use serde_json::{Value, json};
+
+use super::write::WriteContext;
+use crate::{
+    api::{ApiServer, Resource, resource::EVENTS},
+    object::{Meta, timestamp_to_json},
+};
+
+/// The reason of every Event about something that the simulator lacks.
+pub(crate) const NOT_MODELLED_REASON: &str = "NotModelled";
+/// The component that records the Events about kinds that are only stored.
+pub(crate) const API_SERVER_COMPONENT: &str = "kube-apiserver";
+
+impl ApiServer {
+    /// Records an Event if the new `object` is only stored, and returns the same text as a warning.
+    pub(super) fn report_missing_behavior(
+        &mut self,
+        writer: &WriteContext,
+        resource: &Resource,
+        object: &Value,
+    ) -> Option<String> {
+        let (kind, missing) = (&resource.kind, resource.rules.missing_behavior?);
+        let message =
+            format!("not modelled: the simulator stores this {kind}, but does not {missing}");
+        let namespace = Some(object.namespace()).filter(|it| !it.is_empty());
+        let now = timestamp_to_json(writer.now);
+        let event = json!({
+            "metadata": {"generateName": format!("{}.", resource.singular), "namespace": namespace.unwrap_or("default")},
+            "involvedObject": {
+                "apiVersion": resource.api_version(), "kind": kind, "namespace": namespace, "name": object.name(), "uid": object.uid(),
+            },
+            "type": "Warning", "reason": NOT_MODELLED_REASON, "message": message,
+            "source": {"component": API_SERVER_COMPONENT},
+            "firstTimestamp": now, "lastTimestamp": now, "count": 1,
+        });
+        if !writer.dry_run {
+            // The warning remains even if the Event is rejected, for example by a quota.
+            let _ = self.create_object(
+                &WriteContext::internal(writer.now, API_SERVER_COMPONENT),
+                &EVENTS,
+                event,
+            );
+        }
+        Some(message)
+    }
+}

@@ -1,0 +1,90 @@
+//! Calls webhooks for the writes of built-in controllers, which run synchronously.
+//!
+//! A write that needs an answer does not happen yet. The controller reconciles again shortly afterwards, and its equal
+//! write then finds the answer.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt, stream::FuturesUnordered};
+use jiff::{SignedDuration, Timestamp};
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::sync::watch;
+
+use super::Exchange;
+use crate::api::{ApiServer, rbac::User};
+
+/// How long the answers for a write are kept. The controller may no longer want that write when they arrive.
+const ANSWER_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(2);
+
+/// The exchanges of the controllers' unfinished writes, by the description of the write.
+#[derive(Default)]
+pub(super) struct ControllerWrites {
+    /// `None` while the calls are queued or in progress.
+    answered: BTreeMap<String, Option<Exchange>>,
+    queued: Vec<(String, Exchange)>,
+    has_queued: watch::Sender<()>,
+}
+
+impl ApiServer {
+    /// Runs a write of the built-in `controller`. Returns `None` while the write waits for a webhook.
+    pub(crate) fn write_for_controller<T>(
+        &mut self,
+        now: Timestamp,
+        controller: &str,
+        description: &str,
+        object: Value,
+        attempt: impl FnOnce(&mut Self, Timestamp, Value) -> T,
+    ) -> Option<T> {
+        let Some(mut exchange) = self.start_exchange(now) else {
+            return Some(attempt(self, now, object));
+        };
+        let key = format!("{controller} {description} {object}");
+        let answered = &mut self.webhooks.controller_writes.answered;
+        answered
+            .retain(|_, it| it.as_ref().is_none_or(|it| now < it.now + ANSWER_RETENTION_PERIOD));
+        match answered.get_mut(&key) {
+            Some(earlier) => exchange = earlier.take()?,
+            None => exchange.user = Some(controller_user(controller)),
+        }
+        let (result, exchange) = self.run_attempt(exchange, |api, now| attempt(api, now, object));
+        let writes = &mut self.webhooks.controller_writes;
+        if exchange.queued.is_empty() {
+            writes.answered.remove(&key);
+            return Some(result);
+        }
+        writes.answered.insert(key.clone(), None);
+        writes.queued.push((key, exchange));
+        writes.has_queued.send_replace(());
+        None
+    }
+
+    /// Makes the calls that the controllers' writes queue, for as long as this future is polled.
+    pub(in crate::api) async fn call_webhooks_for_controllers(api: &Mutex<Self>) {
+        let mut has_queued = api.lock().webhooks.controller_writes.has_queued.subscribe();
+        has_queued.mark_changed();
+        let mut in_progress = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                Some((key, exchange)) = in_progress.next() => {
+                    api.lock().webhooks.controller_writes.answered.insert(key, Some(exchange));
+                }
+                _ = has_queued.changed() => {
+                    let queued = std::mem::take(&mut api.lock().webhooks.controller_writes.queued);
+                    in_progress.extend(queued.into_iter().map(|(key, mut exchange)| async move {
+                        exchange.make_queued_calls().await;
+                        (key, exchange)
+                    }));
+                }
+            }
+        }
+    }
+}
+
+/// Returns the ServiceAccount under which kube-controller-manager runs `controller`.
+fn controller_user(controller: &str) -> User {
+    let name =
+        if controller == "garbage-collector" { "generic-garbage-collector" } else { controller };
+    User::authenticated(&format!("system:serviceaccount:kube-system:{name}"), Vec::new())
+}

@@ -1,0 +1,115 @@
+//! Converts custom resources between versions with their CRD's webhook, one object per call.
+//!
+//! Invariants: a webhook can change no metadata except labels and annotations.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::review_api_version;
+use crate::{
+    api::{
+        ApiError, ApiResult, ApiServer, Resource,
+        metadata::{metadata_mut, set_or_remove},
+    },
+    object::Meta,
+};
+
+const CONVERSION_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl ApiServer {
+    /// Warns a client that applies to `live` if a field manager has used a version whose fields a webhook converts.
+    pub(in crate::api) fn warn_about_unconverted_owners(&self, resource: &Resource, live: &Value) {
+        let is_other_version = |entry: &Value| entry["apiVersion"] != resource.api_version();
+        if self.conversion_webhook(resource).is_some()
+            && live.items("/metadata/managedFields").iter().any(is_other_version)
+        {
+            let warning = "not modelled: converting managedFields between versions. A conflict on a renamed field goes unnoticed";
+            self.webhooks.add_warning(warning.to_owned());
+        }
+    }
+
+    pub(in crate::api) fn call_conversion_webhook(
+        &self,
+        webhook: &Value,
+        object: &Value,
+        api_version: &str,
+    ) -> ApiResult<Value> {
+        let review = json!({
+            "kind": "ConversionReview",
+            "apiVersion": review_api_version("apiextensions.k8s.io", webhook, "conversionReviewVersions"),
+            "request": {"desiredAPIVersion": api_version, "objects": [object]},
+        });
+        let answer =
+            self.ask_webhook("conversion", &webhook["clientConfig"], CONVERSION_TIMEOUT, review)?;
+        answer
+            .map_err(|it| it.to_string())
+            .and_then(|response| converted_object(&response, object, api_version))
+            .map_err(|why| {
+                let (from, kind) = (object.text("/apiVersion"), object.text("/kind"));
+                ApiError::new(
+                    500,
+                    "",
+                    format!("conversion webhook for {from}, Kind={kind} failed: {why}"),
+                )
+            })
+    }
+}
+
+/// Returns a text that is equal for two reviews if they have the same answer.
+///
+/// For a conversion, the text leaves out the metadata that storing or deleting the object changes. The answer from
+/// before the write therefore serves the response too.
+pub(super) fn identity_of_review(review: &Value) -> String {
+    let mut request = review["request"].clone();
+    if let Some(object) = request.pointer_mut("/objects/0") {
+        let kept = ["namespace", "name", "uid", "labels", "annotations"];
+        metadata_mut(object).retain(|field, _| kept.contains(&field.as_str()));
+    }
+    request.to_string()
+}
+
+fn converted_object(
+    response: &Value,
+    original: &Value,
+    api_version: &str,
+) -> Result<Value, String> {
+    if response["result"]["status"] != "Success" {
+        return Err(match response.text("/result/message") {
+            "" => format!(
+                "response.result.status was '{}', not 'Success'",
+                response.text("/result/status")
+            ),
+            message => message.to_owned(),
+        });
+    }
+    let [converted] = response.items("/convertedObjects") else {
+        return Err(format!(
+            "returned {} objects, expected 1",
+            response.items("/convertedObjects").len()
+        ));
+    };
+    let kept = ["/kind", "/metadata/name", "/metadata/namespace", "/metadata/uid"]
+        .map(|it| (it, original.text(it)));
+    for (pointer, expected) in kept.into_iter().chain([("/apiVersion", api_version)]) {
+        let (field, given) =
+            (pointer.rsplit('/').next().unwrap_or_default(), converted.text(pointer));
+        if given != expected {
+            return Err(format!(
+                "returned invalid object: must have the {field} {expected:?}, not {given:?}"
+            ));
+        }
+    }
+    let mut result = converted.clone();
+    result["metadata"] = original["metadata"].clone();
+    for field in ["labels", "annotations"] {
+        let entries = converted["metadata"][field].as_object().filter(|it| !it.is_empty());
+        if entries.is_some_and(|it| !it.values().all(Value::is_string)) {
+            return Err(format!(
+                "returned invalid metadata: metadata.{field} must have only strings"
+            ));
+        }
+        set_or_remove(metadata_mut(&mut result), field, entries.cloned().map(Value::from));
+    }
+    Ok(result)
+}

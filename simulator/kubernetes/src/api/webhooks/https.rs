@@ -1,0 +1,140 @@
+//! The HTTPS client for webhooks. It uses no proxy, follows no redirect, and trusts only the webhook's `caBundle`.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use http::{Request, header};
+use http_body_util::Full;
+use hyper_util::rt::TokioIo;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
+    client::{
+        WebPkiServerVerifier,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_name,
+    },
+    pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
+    server::ParsedCertificate,
+};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tower::BoxError;
+
+use super::transport::{HttpResult, TIMEOUT_MESSAGE, collect_reply};
+
+/// Sends `request` to `address`. The call has its own thread and runtime, because a test's paused clock would jump to
+/// the timeout while the call waits for the network.
+pub(super) async fn post(
+    address: (String, u16),
+    ca_bundle: Vec<u8>,
+    request: Request<Full<Bytes>>,
+    timeout: Duration,
+) -> HttpResult {
+    let call = tokio::task::spawn_blocking(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let reply = runtime.block_on(async {
+            tokio::time::timeout(timeout, connect_and_send(address, &ca_bundle, request)).await
+        });
+        // A name lookup cannot be cancelled.
+        runtime.shutdown_background();
+        reply.unwrap_or_else(|_| Err(TIMEOUT_MESSAGE.into()))
+    });
+    call.await?
+}
+
+async fn connect_and_send(
+    (host, port): (String, u16),
+    ca_bundle: &[u8],
+    mut request: Request<Full<Bytes>>,
+) -> HttpResult {
+    let url = request.uri().clone();
+    let name =
+        ServerName::try_from(url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned())?;
+    let stream = TcpStream::connect((host.as_str(), port)).await;
+    let stream = stream.map_err(|it| format!("dial tcp {host}:{port}: connect: {}", it.kind()))?;
+    stream.set_nodelay(true)?;
+    let stream = TlsConnector::from(client_config(ca_bundle)?).connect(name, stream).await;
+    let stream = stream.map_err(|it| format!("tls: failed to verify certificate: {it}"))?;
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    request
+        .headers_mut()
+        .insert(header::HOST, url.authority().map_or("", |it| it.as_str()).parse()?);
+    *request.uri_mut() = url.path_and_query().map_or("/", |it| it.as_str()).parse()?;
+    collect_reply(sender.send_request(request).await?).await
+}
+
+fn client_config(ca_bundle: &[u8]) -> Result<Arc<ClientConfig>, BoxError> {
+    let bundle: Vec<CertificateDer> = CertificateDer::pem_slice_iter(ca_bundle).flatten().collect();
+    let mut roots = RootCertStore::empty();
+    if roots.add_parsable_certificates(bundle.iter().cloned()).0 == 0 {
+        let why = "x509: certificate signed by unknown authority. Put the CA's PEM certificate in clientConfig.caBundle";
+        return Err(why.into());
+    }
+    #[allow(
+        deprecated,
+        reason = "only recent versions of rustls deprecate ring, for lack of post-quantum key exchange"
+    )]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let chains =
+        WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider)).build()?;
+    let builder =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    let verifier = Arc::new(BundleVerifier { bundle, chains });
+    Ok(Arc::new(
+        builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth(),
+    ))
+}
+
+/// Verifies a certificate as Go does, which also trusts one that is in the bundle itself. envtest relies on that, and
+/// so does a certificate from `openssl req -x509`.
+#[derive(Debug)]
+struct BundleVerifier {
+    bundle: Vec<CertificateDer<'static>>,
+    chains: Arc<WebPkiServerVerifier>,
+}
+
+impl ServerCertVerifier for BundleVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer,
+        intermediates: &[CertificateDer],
+        name: &ServerName,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        match self.chains.verify_server_cert(certificate, intermediates, name, ocsp, now) {
+            // The validity period is checked first, and has its own errors.
+            Err(rustls::Error::InvalidCertificate(
+                CertificateError::UnknownIssuer | CertificateError::Other(_),
+            )) if self.bundle.contains(certificate) => {
+                verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
+                Ok(ServerCertVerified::assertion())
+            }
+            verdict => verdict,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.chains.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.chains.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chains.supported_verify_schemes()
+    }
+}

@@ -1,0 +1,63 @@
+//! `simulator serve --tls` with pods of other images than etcd.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, Client, Config, config::Kubeconfig, runtime::wait::await_condition};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use super::Serving;
+
+async fn create_and_wait(
+    pods: &Api<Pod>,
+    name: &str,
+    spec: Value,
+    is_done: impl Fn(&Value) -> bool,
+) {
+    let pod =
+        serde_json::from_value(json!({"metadata": {"name": name}, "spec": spec})).expect("a pod");
+    pods.create(&Default::default(), &pod).await.expect("a valid pod");
+    let condition = |pod: Option<&Pod>| pod.is_some_and(|it| is_done(&json!(it.status)));
+    let waiting = timeout(Duration::from_secs(120), await_condition(pods.clone(), name, condition));
+    waiting.await.unwrap_or_else(|_| panic!("the pod {name} did not get there")).expect("a watch");
+}
+
+#[tokio::test]
+async fn any_image_runs_but_a_mistyped_etcd_does_not() {
+    let serving = Serving::start("any-image", &["--tls"]);
+    let pods = Api::default_namespaced(serving.client().await);
+    let container = |name: &str| json!({"name": name, "image": "nginx:1", "readinessProbe": {"exec": {"command": ["true"]}}});
+    let spec = json!({"initContainers": [{"name": "i", "image": "busybox"}], "containers": [container("a"), container("b")]});
+    create_and_wait(&pods, "web", spec, |status| {
+        [0, 1].iter().all(|it| status["containerStatuses"][it]["ready"] == true)
+    })
+    .await;
+
+    for (name, image) in
+        [("tag", "quay.io/coreos/etcd:3.5.21"), ("name", "quay.io/coreos/ectd:v3.5.21")]
+    {
+        let spec = json!({"containers": [{"name": "a", "image": image}]});
+        create_and_wait(&pods, name, spec, |status| {
+            status["containerStatuses"][0]["state"]["waiting"]["reason"] == "ImagePullBackOff"
+                || status.to_string().contains("ErrImagePull")
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn over_tls_a_client_without_a_certificate_is_anonymous() {
+    let serving = Serving::start("anonymous", &["--tls"]);
+    let mut kubeconfig = Kubeconfig::read_from(&serving.kubeconfig).expect("a kubeconfig");
+    kubeconfig.auth_infos[0].auth_info = Some(Default::default());
+    let mut config =
+        Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await.expect("a context");
+    assert_eq!(config.cluster_url.scheme_str(), Some("https"));
+    for impersonated in [None, Some("admin".to_owned())] {
+        config.auth_info.impersonate = impersonated;
+        let client = Client::try_from(config.clone()).expect("a client");
+        let error = Api::<Pod>::default_namespaced(client).get("a").await.expect_err("a denial");
+        assert!(error.to_string().contains(r#"User "system:anonymous" cannot"#), "{error}");
+    }
+}
