@@ -117,6 +117,24 @@ jobs:
       - name: Compare the simulated Kubernetes with it
         run: REAL=1 KUBEBUILDER_ASSETS="$RUNNER_TEMP/tools" cargo test --locked --workspace --test kubernetes
 
+  outside-suites:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/rust
+      - uses: Swatinem/rust-cache@v2
+      - uses: ./.github/actions/test-tools
+      - uses: actions/setup-go@v7
+        with: {go-version: stable, cache-dependency-path: simulator/kubernetes/go-types/go.sum}
+      - run: simulator/outside-suites/run
+      - name: Check the generated table of Go types
+        if: ${{ !cancelled() }}
+        run: go -C simulator/kubernetes/go-types run . | diff simulator/kubernetes/src/api/types/messages.txt -
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with: {name: outside-suites, path: target/outside-suites/logs}
+
   kind:
     name: kind (${{ matrix.name }})
     needs: build
