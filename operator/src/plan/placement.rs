@@ -75,7 +75,12 @@ fn future_member(index: u32) -> u32 {
 /// there too. The scheduler also counts the pod of a member that has already left.
 pub(super) fn place_of_leaving_voter(cluster: &ClusterWithKnownMembers<'_>) -> PreferredPlace {
     let (observed, size) = (cluster.observed, cluster.desired.size);
-    let staying: Vec<u32> = cluster.voters().map(|it| it.0).filter(|it| *it < size).collect();
+    // A voter whose PVC is deleted counts as missing, because its pod can be recreated before the operator removes it.
+    let has_volume = |it: &u32| {
+        observed.claims.get(it).is_some_and(|it| !it.terminating && it.has_persistent_volume())
+    };
+    let staying: Vec<u32> =
+        cluster.voters().map(|it| it.0).filter(|it| *it < size && has_volume(it)).collect();
     let mut leaving: Vec<u32> = observed.pods.range(size..).map(|it| *it.0).collect();
     // The scheduler's spreading can outweigh a preference for a place that has more pods than another.
     leaving.sort_by_key(|ordinal| {

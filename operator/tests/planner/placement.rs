@@ -65,6 +65,15 @@ fn the_last_new_member_is_steered_to_the_zone_of_the_spare() {
 }
 
 #[test]
+fn a_pod_that_is_recreated_without_its_pvc_is_steered_to_the_zone_of_the_spare() {
+    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 voter\n demo-2 leader\n demo-3 learner started";
+    let (desired, mut observed) = in_zones(read(sketch), "abcb");
+    assert_eq!(plan(&desired, &observed, NOW).preferred_place.zone, None);
+    observed.claims.get_mut(&1).expect("a PVC").terminating = true;
+    assert_eq!(plan(&desired, &observed, NOW).preferred_place.zone.as_deref(), Some("b"));
+}
+
+#[test]
 fn a_replacement_in_an_occupied_zone_is_not_promoted() {
     let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter\n demo-2 leader\n demo-3 voter";
     for (before, now, step) in [

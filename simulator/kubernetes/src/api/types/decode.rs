@@ -326,7 +326,10 @@ mod tests {
         });
         let (object, unknown) = decode_object(stateful_set(spec)).unwrap();
         assert_eq!(unknown, ["spec.foo", "spec.template.spec.containers[0].imagee"]);
-        assert_eq!(object["spec"]["template"]["spec"]["containers"], json!([{"name": "a"}]));
+        assert_eq!(
+            object["spec"]["template"]["spec"]["containers"],
+            json!([{"name": "a", "resources": {}}])
+        );
         assert_eq!(object["spec"].get("foo"), None);
     }
 
