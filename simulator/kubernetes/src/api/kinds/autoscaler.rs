@@ -1,6 +1,6 @@
 //! The HorizontalPodAutoscaler kind, which is stored as `autoscaling/v2` and also served as `autoscaling/v1`.
 //!
-//! Invariants: converting to v1 and back loses nothing, because v1 carries the fields that it lacks in annotations.
+//! Invariants: v1 carries the fields that it lacks in annotations, so that a client can write back what it has read.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,10 @@ use super::{
     set_if_empty, set_or_remove,
 };
 use crate::{
-    api::{Resource, StatusCause},
+    api::{
+        Resource, StatusCause,
+        types::{GoTypeTable, decode::normalize_as_go_type},
+    },
     object::Meta,
 };
 
@@ -34,14 +37,15 @@ const fn autoscaler_kind(discovered: KindDefinition) -> KindDefinition {
     }
 }
 
-/// The fields that only v2 has, as `(section, field, annotation in v1)`. Unlike in Kubernetes, the annotations hold
-/// the fields in their v2 form.
+/// The fields that only v2 has, as `(section, field, annotation in v1)`. The annotations hold the fields in their v2
+/// form, so they do not have the names of Kubernetes' own.
 const V2_FIELDS: [(&str, &str, &str); 4] = [
-    ("spec", "metrics", "autoscaling.alpha.kubernetes.io/metrics"),
-    ("spec", "behavior", "autoscaling.alpha.kubernetes.io/behavior"),
-    ("status", "currentMetrics", "autoscaling.alpha.kubernetes.io/current-metrics"),
-    ("status", "conditions", "autoscaling.alpha.kubernetes.io/conditions"),
+    ("spec", "metrics", "autoscaling.simulated.kubernetes.io/metrics"),
+    ("spec", "behavior", "autoscaling.simulated.kubernetes.io/behavior"),
+    ("status", "currentMetrics", "autoscaling.simulated.kubernetes.io/current-metrics"),
+    ("status", "conditions", "autoscaling.simulated.kubernetes.io/conditions"),
 ];
+const V1_CURRENT_CPU: &str = "currentCPUUtilizationPercentage";
 const V1_CPU_TARGET: &str = "targetCPUUtilizationPercentage";
 
 fn set_defaults(autoscaler: &mut Value) {
@@ -86,6 +90,14 @@ fn convert_to_v1(autoscaler: &mut Value) {
     let spec = ensure_object(&mut autoscaler["spec"]);
     set_or_remove(spec, V1_CPU_TARGET, cpu.map(|index| percentage(&metrics.remove(index))));
     set_or_remove(spec, "metrics", (!metrics.is_empty()).then(|| metrics.into()));
+    let mut current = autoscaler.items("/status/currentMetrics").iter().map(|it| &it["resource"]);
+    let current = current
+        .find(|it| it["name"] == "cpu")
+        .and_then(|it| it["current"].get("averageUtilization"))
+        .cloned();
+    let status = ensure_object(&mut autoscaler["status"]);
+    set_or_remove(status, V1_CURRENT_CPU, current);
+    status.entry("currentReplicas").or_insert(0.into());
     for (section, field, annotation) in V2_FIELDS {
         if let Some(value) = ensure_object(&mut autoscaler[section]).remove(field) {
             autoscaler["metadata"]["annotations"][annotation] = value.to_string().into();
@@ -100,17 +112,35 @@ fn convert_to_v2(autoscaler: &mut Value) {
     for (section, field, annotation) in V2_FIELDS {
         let value =
             annotations.remove(annotation).and_then(|it| serde_json::from_str(it.as_str()?).ok());
-        let value = value
-            .filter(|it: &Value| if field == "behavior" { it.is_object() } else { it.is_array() });
+        let value = value.and_then(|it| decode_v2_field(section, field, it));
         set_or_remove(ensure_object(&mut autoscaler[section]), field, value);
     }
     if !annotations.is_empty() {
         autoscaler["metadata"]["annotations"] = std::mem::take(annotations).into();
     }
-    ensure_object(&mut autoscaler["status"]).remove("currentCPUUtilizationPercentage");
+    let status = ensure_object(&mut autoscaler["status"]);
+    // Only v1 writes this field when it is zero.
+    status.retain(|field, value| field != "currentReplicas" || *value != 0);
+    if let Some(percentage) = status.remove(V1_CURRENT_CPU) {
+        let mut metrics = autoscaler.items("/status/currentMetrics").to_vec();
+        match metrics.iter_mut().find(|it| it["resource"]["name"] == "cpu") {
+            Some(cpu) => cpu["resource"]["current"]["averageUtilization"] = percentage,
+            None => metrics.push(json!({"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": percentage}}})),
+        }
+        autoscaler["status"]["currentMetrics"] = metrics.into();
+    }
     if let Some(percentage) = ensure_object(&mut autoscaler["spec"]).remove(V1_CPU_TARGET) {
         let metrics = [autoscaler.items("/spec/metrics"), &[cpu_metric(percentage)]].concat();
         autoscaler["spec"]["metrics"] = metrics.into();
     }
     set_defaults(autoscaler);
+}
+
+/// Returns the value from an annotation as v2 decodes it, or `None` if it does not fit the field.
+fn decode_v2_field(section: &str, field: &str, value: Value) -> Option<Value> {
+    let mut object = json!({section: {field: value}});
+    let go_type =
+        GoTypeTable::built_in().type_of_kind("autoscaling/v2", "HorizontalPodAutoscaler")?;
+    normalize_as_go_type(&mut object, go_type).ok()?;
+    object[section].get(field).cloned()
 }

@@ -14,6 +14,7 @@ use crate::{
             limits,
             usage::{ResourceAmounts, parse_resource_list},
         },
+        names,
         quantity::{self, ParsedQuantity},
         resource::STORAGE_CLASSES,
     },
@@ -24,7 +25,11 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&Ki
     returns_deleted: true,
     default: |claim| set_if_empty(ensure_object(&mut claim["spec"]), "volumeMode", "Filesystem"),
     admit: admit_pvc,
-    prepare_create: |claim| claim["status"] = json!({"phase": "Pending"}),
+    prepare_create: |claim| {
+        claim["status"] = json!({"phase": "Pending"});
+        copy_data_source(claim);
+    },
+    prepare_update: |claim, _| copy_data_source(claim),
     validate_update,
     admit_update: admit_pvc_expansion,
     warn: |claim| warnings::claim_warnings(&claim["spec"], "spec"),
@@ -61,6 +66,15 @@ impl ApiServer {
     }
 }
 
+fn copy_data_source(claim: &mut Value) {
+    let spec = ensure_object(&mut claim["spec"]);
+    for (from, to) in [("dataSource", "dataSourceRef"), ("dataSourceRef", "dataSource")] {
+        if let Some(source) = spec.get(from).filter(|it| it["namespace"].is_null()).cloned() {
+            spec.entry(to).or_insert(source);
+        }
+    }
+}
+
 /// Assigns the default StorageClass to a PVC that names none, and adds the protection finalizer.
 fn admit_pvc(api: &mut ApiServer, claim: &mut Value) -> ApiResult<()> {
     let spec = ensure_object(&mut claim["spec"]);
@@ -87,6 +101,11 @@ pub(super) fn validate_spec(spec: &Value) -> Vec<StatusCause> {
             causes.push(StatusCause::unsupported("accessModes", mode, &ACCESS_MODES));
         }
     }
+    let class = spec.text("/storageClassName");
+    let problem = names::find_dns_subdomain_problem(class).filter(|_| !class.is_empty());
+    causes.extend(
+        problem.map(|why| StatusCause::invalid_string_value("storageClassName", class, why)),
+    );
     match spec["resources"]["requests"]["storage"].as_str() {
         None => causes.push(StatusCause::required("resources[storage]", "")),
         Some(size) if quantity::parse_quantity_as_nanos(size).is_none_or(|size| size <= 0) => {

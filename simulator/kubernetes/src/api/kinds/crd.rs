@@ -60,6 +60,20 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
     } else if let Some(error) = names::find_dns_subdomain_problem(&group) {
         causes.push(StatusCause::invalid_string_value("spec.group", &group, error));
     }
+    if !group.is_empty() && !group.contains('.') {
+        causes.push(StatusCause::invalid_string_value(
+            "spec.group",
+            &group,
+            "should be a domain with at least one dot",
+        ));
+    }
+    let is_protected = ["k8s.io", "kubernetes.io"]
+        .iter()
+        .any(|it| format!(".{group}").ends_with(&format!(".{it}")));
+    if is_protected && definition.annotation("api-approved.kubernetes.io").is_none() {
+        let why = "protected groups must have approval annotation \"api-approved.kubernetes.io\", see https://github.com/kubernetes/enhancements/pull/1111";
+        causes.push(StatusCause::required("metadata.annotations[api-approved.kubernetes.io]", why));
+    }
     check_value_is_one_of(&spec["scope"], "spec.scope", &["Cluster", "Namespaced"], &mut causes);
     for field in ["plural", "kind"] {
         if text(&spec["names"][field]).is_empty() {

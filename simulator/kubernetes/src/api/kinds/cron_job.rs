@@ -12,7 +12,7 @@ use crate::{
 };
 
 pub(super) static CRON_JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    missing_behavior: Some("create Jobs from it"),
+    missing_behavior: Some("fully validate its schedule or create Jobs from it"),
     generation: true,
     default: set_defaults,
     validate,

@@ -1,9 +1,9 @@
 //! Validates the values inside an object by their Go type, so that a type has the same rules in every kind that embeds
-//! it: enums, label selectors and the specs of PersistentVolumeClaims.
+//! it. Enums come from the OpenAPI schemas, and most other rules from `type_rules`.
 
 use serde_json::Value;
 
-use super::{array_items, below_field, claim, metadata_validation};
+use super::{array_items, below_field, metadata_validation, type_rules};
 use crate::api::{
     Resource, StatusCause,
     types::{GoField, GoType, GoTypeTable},
@@ -13,7 +13,9 @@ use crate::api::{
 pub(super) fn validate(resource: &Resource, object: &Value, causes: &mut Vec<StatusCause>) {
     let root = GoTypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind);
     let mut found = root.map(|root| check_value(object, root)).unwrap_or_default();
-    found.retain(|new| !causes.iter().any(|known| new.field.starts_with(&known.field)));
+    found.retain(|new| {
+        !causes.iter().any(|known| known.field != "spec" && new.field.starts_with(&known.field))
+    });
     causes.append(&mut found);
 }
 
@@ -33,8 +35,7 @@ fn check_value(value: &Value, go_type: &GoType) -> Vec<StatusCause> {
             match known.name.as_str() {
                 "ObjectMeta" | "JSONSchemaProps" => return causes,
                 "LabelSelector" => return metadata_validation::validate_label_selector(value),
-                "PersistentVolumeClaimSpec" => causes = claim::validate_spec(value),
-                _ => {}
+                other => causes = type_rules::validate(other, value),
             }
             for (name, value) in fields.iter().filter(|(name, _)| *name != "status") {
                 if let Some(field) = known.fields.get(name)

@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, age, check_not_negative, check_value_is_one_of, discovered, ensure_object,
-    format_labels, pod, set_if_empty, warnings, workload,
+    KindDefinition, age, array_objects_mut, check_not_negative, check_value_is_one_of, discovered,
+    ensure_object, format_labels, object_field_mut, pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause},
@@ -23,6 +23,8 @@ pub static JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
     prepare_create,
     validate,
     validate_update,
+    validate_status,
+    selectable: &["status.successful"],
     warn: warnings::template_warnings,
     columns: &[
         ("Name", 0),
@@ -55,6 +57,11 @@ fn set_defaults(job: &mut Value) {
     let policy =
         if spec.contains_key("podFailurePolicy") { "Failed" } else { "TerminatingOrFailed" };
     set_if_empty(spec, "podReplacementPolicy", policy);
+    if let Some(policy) = object_field_mut(spec, "podFailurePolicy") {
+        let patterns = array_objects_mut(policy, "rules")
+            .flat_map(|it| array_objects_mut(it, "onPodConditions"));
+        patterns.for_each(|it| set_if_empty(it, "status", "True"));
+    }
     pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
     let labels = &job["spec"]["template"]["metadata"]["labels"];
     if labels.is_object() && job["metadata"]["labels"].is_null() {
@@ -146,6 +153,57 @@ fn check_generated_selector(job: &Value, causes: &mut Vec<StatusCause>) {
     }
 }
 
+/// Checks that the conditions, times and counts in a Job's status agree. Tests that end Jobs by hand depend on it.
+fn validate_status(job: &Value) -> Vec<StatusCause> {
+    let [complete, failed, met, target] =
+        ["Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"]
+            .map(|it| job.condition_is_true(it));
+    let status = &job["status"];
+    let [active, ready] = ["active", "ready"].map(|it| status[it].as_i64().unwrap_or(0));
+    let conditions = |why| {
+        StatusCause::new("FieldValueInvalid", "status.conditions", format!("Invalid value: {why}"))
+    };
+    let end = &status["completionTime"];
+    let problems = [
+        (complete && failed)
+            .then(|| conditions("cannot set Complete=True and Failed=true conditions")),
+        (complete && target)
+            .then(|| conditions("cannot set Complete=True and FailureTarget=true conditions")),
+        (!complete && end.is_string()).then(|| {
+            StatusCause::invalid(
+                "status.completionTime",
+                end,
+                "cannot set completionTime when there is no Complete=True condition",
+            )
+        }),
+        (complete && end.is_null()).then(|| {
+            StatusCause::required(
+                "status.completionTime",
+                "completionTime is required for Complete jobs",
+            )
+        }),
+        (failed && !target).then(|| {
+            conditions("cannot set Failed=True condition without the FailureTarget=true condition")
+        }),
+        (complete && !met).then(|| {
+            conditions(
+                "cannot set Complete=True condition without the SuccessCriteriaMet=true condition",
+            )
+        }),
+        ((complete || failed) && active > 0).then(|| {
+            StatusCause::invalid("status.active", active, "active>0 is invalid for finished job")
+        }),
+        ((complete || failed) && status["startTime"].is_null() && job["spec"]["suspend"] != true)
+            .then(|| {
+                StatusCause::required("status.startTime", "startTime is required for finished job")
+            }),
+        (ready > active).then(|| {
+            StatusCause::invalid("status.ready", ready, "cannot set more ready pods than active")
+        }),
+    ];
+    problems.into_iter().flatten().collect()
+}
+
 fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
     let immutable = [
         "completions",
@@ -161,6 +219,9 @@ fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
     let is_changed = |field: &&str| {
         let (new, old) = (&job["spec"][field], &live["spec"][field]);
         match *field {
+            "completions" if job["spec"]["completionMode"] == "Indexed" => {
+                new != old && *new != job["spec"]["parallelism"]
+            }
             "template" if never_started => {
                 without_scheduling_fields(new) != without_scheduling_fields(old)
             }

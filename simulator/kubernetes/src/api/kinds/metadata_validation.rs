@@ -6,13 +6,21 @@ use serde_json::Value;
 
 use super::array_items;
 use crate::{
-    api::{Resource, StatusCause, names},
+    api::{Resource, StatusCause, names, resource::is_built_in},
     object::Meta,
 };
 
 const INVALID_NAME_MESSAGE: &str = "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')";
 const INVALID_LABEL_VALUE_MESSAGE: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for validation is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
 const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "foregroundDeletion", "orphan"];
+/// The built-in API groups that, like custom resources, accept a finalizer without a domain.
+const GROUPS_WITH_FREE_FINALIZER_NAMES: [&str; 5] = [
+    "admissionregistration.k8s.io",
+    "apiextensions.k8s.io",
+    "apiregistration.k8s.io",
+    "coordination.k8s.io",
+    "policy",
+];
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
 pub(super) fn validate(resource: &Resource, object: &Value) -> Vec<StatusCause> {
@@ -130,8 +138,8 @@ fn check_finalizers(resource: &Resource, object: &Value, causes: &mut Vec<Status
     let finalizers = object.finalizers();
     for (index, finalizer) in finalizers.iter().enumerate() {
         check_qualified_name(finalizer, "metadata.finalizers", causes);
-        // Only the core group rejects unqualified finalizer names.
-        let strict = resource.group.is_empty();
+        let strict =
+            is_built_in(resource) && !GROUPS_WITH_FREE_FINALIZER_NAMES.contains(&&*resource.group);
         if strict && !finalizer.contains('/') && !STANDARD_FINALIZERS.contains(finalizer) {
             let why = "name is neither a standard finalizer name nor is it fully qualified";
             let at = format!("metadata.finalizers[{index}]");

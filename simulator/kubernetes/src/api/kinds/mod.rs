@@ -39,6 +39,7 @@ mod signing_request;
 mod stateful_set;
 mod storage_class;
 mod stored_only;
+mod type_rules;
 mod unstored;
 mod volume;
 mod warnings;

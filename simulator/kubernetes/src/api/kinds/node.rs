@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{
     KindDefinition, age, array_items, comma_separated_or_fallback, discovered, ensure_object,
-    non_empty_str_or,
+    non_empty_str_or, set_if_empty,
 };
 use crate::{
     api::{AdmissionPlugin, ApiResult, ApiServer, Resource},
@@ -15,6 +15,9 @@ use crate::{
 pub static NODES: Resource = Resource::from_built_in_kind(&KindDefinition {
     keeps_initial_status: true,
     default: |node| {
+        if let Some(range) = node["spec"].get("podCIDR").cloned() {
+            set_if_empty(ensure_object(&mut node["spec"]), "podCIDRs", json!([range]));
+        }
         let status = ensure_object(&mut node["status"]);
         if let Some(capacity) = status.get("capacity").cloned() {
             status.entry("allocatable").or_insert(capacity);

@@ -7,7 +7,10 @@ pub(super) mod validation;
 
 use serde_json::{Map, Value, json};
 
-use super::{KindDefinition, array_items, discovered, ensure_object, set_if_empty, warnings};
+use super::{
+    KindDefinition, array_items, discovered, ensure_object, set_if_empty,
+    stored_only::RUNTIME_CLASSES, warnings,
+};
 use crate::{
     api::{
         AdmissionPlugin, ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -29,9 +32,7 @@ pub static PODS: Resource = Resource::from_built_in_kind(&KindDefinition {
         sync_pod_ips(pod);
     },
     admit: admit_pod,
-    prepare_create: |pod| {
-        pod["status"] = json!({"phase": "Pending", "qosClass": qos_class(&pod["spec"])})
-    },
+    prepare_create,
     validate: |pod| validation::validate(&pod["spec"], "spec"),
     validate_status,
     validate_update: validation::validate_update,
@@ -60,6 +61,17 @@ const NODE_FAILURE_TAINTS: [&str; 2] =
     ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 
+fn prepare_create(pod: &mut Value) {
+    pod["status"] = json!({"phase": "Pending", "qosClass": qos_class(&pod["spec"])});
+    if pod["spec"]["schedulingGates"].is_array() {
+        pod["status"]["conditions"] = json!([{
+            "type": "PodScheduled", "status": "False", "reason": "SchedulingGated",
+            "message": "Scheduling is blocked due to non-empty scheduling gates",
+            "lastTransitionTime": pod["metadata"]["creationTimestamp"],
+        }]);
+    }
+}
+
 /// Runs mutating admission on a new pod: LimitRange defaults, ServiceAccount, priority, default tolerations and sidecar
 /// injection.
 fn admit_pod(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
@@ -69,6 +81,15 @@ fn admit_pod(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
     }
     priority::resolve_pod_priority(api, &PODS, pod)?;
     add_default_tolerations(ensure_object(&mut pod["spec"]));
+    if let Some(class) = pod["spec"]["runtimeClassName"].as_str()
+        && api.get(&RUNTIME_CLASSES, "", class).is_none()
+    {
+        return Err(ApiError::forbidden(
+            &PODS,
+            pod.name(),
+            format!("pod rejected: RuntimeClass {class:?} not found"),
+        ));
+    }
     api.inject_sidecar(pod);
     Ok(())
 }

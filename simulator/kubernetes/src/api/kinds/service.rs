@@ -1,6 +1,8 @@
-//! The Service resource: defaults, validation, and allocation of cluster IPs and node ports.
+//! The Service resource: defaults, and allocation of cluster IPs and node ports.
 //!
 //! Invariants: a cluster IP or node port that is in use is never allocated to another Service.
+
+mod validation;
 
 use std::{collections::BTreeSet, ops::Range};
 
@@ -8,10 +10,10 @@ use jiff::Timestamp;
 use rand::{Rng, rngs::SmallRng};
 use serde_json::{Value, json};
 
+use self::validation::{validate, validate_status, validate_update};
 use super::{
-    KindDefinition, age, array_items, array_objects_mut, check_value_is_one_of,
-    comma_separated_or_fallback, discovered, ensure_object, format_labels, non_empty_str_or,
-    set_if_empty,
+    KindDefinition, age, array_items, array_objects_mut, comma_separated_or_fallback, discovered,
+    ensure_object, format_labels, non_empty_str_or, set_if_empty,
 };
 use crate::{
     api::{
@@ -31,6 +33,7 @@ pub static SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     prepare_update: keep_allocated_addresses,
     validate,
     validate_update,
+    validate_status,
     allocate: allocate_addresses,
     uses: quota_usage,
     selectable: &["spec.clusterIP", "spec.type"],
@@ -47,17 +50,30 @@ pub static SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     ..discovered::CORE_V1_SERVICES
 });
 
-const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 const NODE_PORTS: Range<i64> = 30000..32768;
 
 fn set_defaults(service: &mut Value) {
+    let is_external = is_reachable_from_outside(&service["spec"]);
+    if service["spec"]["type"] == "LoadBalancer" {
+        let addresses =
+            array_objects_mut(ensure_object(&mut service["status"]["loadBalancer"]), "ingress");
+        addresses
+            .filter(|it| it.contains_key("ip"))
+            .for_each(|it| set_if_empty(it, "ipMode", "VIP"));
+    }
     let spec = ensure_object(&mut service["spec"]);
     set_if_empty(spec, "type", "ClusterIP");
     set_if_empty(spec, "sessionAffinity", "None");
     if spec["type"] != "ExternalName" {
         set_if_empty(spec, "internalTrafficPolicy", "Cluster");
     }
-    if spec["type"] == "NodePort" || spec["type"] == "LoadBalancer" {
+    if spec["sessionAffinity"] == "ClientIP" {
+        let config = spec.entry("sessionAffinityConfig").or_insert(Value::Null);
+        set_if_empty(ensure_object(&mut config["clientIP"]), "timeoutSeconds", 10800);
+    } else {
+        spec.remove("sessionAffinityConfig");
+    }
+    if is_external {
         set_if_empty(spec, "externalTrafficPolicy", "Cluster");
     }
     if spec["type"] == "LoadBalancer" {
@@ -99,6 +115,10 @@ fn keep_allocated_addresses(service: &mut Value, live: &Value) {
     }
 }
 
+fn is_reachable_from_outside(spec: &Value) -> bool {
+    has_node_ports(spec) || (spec["type"] != "ExternalName" && spec["externalIPs"].is_array())
+}
+
 fn has_node_ports(spec: &Value) -> bool {
     spec["type"] == "NodePort" || spec["type"] == "LoadBalancer"
 }
@@ -108,11 +128,14 @@ fn has_node_ports(spec: &Value) -> bool {
 fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
     let loses_balancer = live["type"] == "LoadBalancer" && spec["type"] != "LoadBalancer";
     let loses_node_ports = has_node_ports(live) && !has_node_ports(spec);
+    let becomes_internal = is_reachable_from_outside(live) && !is_reachable_from_outside(spec);
+    let becomes_name = spec["type"] == "ExternalName";
     let spec = ensure_object(spec);
     for (field, is_lost) in [
         ("allocateLoadBalancerNodePorts", loses_balancer),
         ("loadBalancerClass", loses_balancer),
-        ("externalTrafficPolicy", loses_node_ports),
+        ("externalTrafficPolicy", becomes_internal),
+        ("internalTrafficPolicy", becomes_name),
     ] {
         if is_lost && spec.get(field) == live.get(field) {
             spec.remove(field);
@@ -162,7 +185,8 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     };
     spec.entry("ipFamilies").or_insert(families);
     spec.entry("ipFamilyPolicy").or_insert_with(|| policy.into());
-    if ["NodePort", "LoadBalancer"].iter().any(|kind| spec["type"] == *kind) {
+    let allocates = spec.get("allocateLoadBalancerNodePorts").is_none_or(|it| *it == true);
+    if allocates && ["NodePort", "LoadBalancer"].iter().any(|kind| spec["type"] == *kind) {
         let ports = others().flat_map(|other| array_items(&other["spec"]["ports"]));
         let mut taken: BTreeSet<i64> = ports.filter_map(|port| port["nodePort"].as_i64()).collect();
         for port in array_objects_mut(spec, "ports") {
@@ -225,58 +249,6 @@ fn find_cluster_ip_problem(
         return reject("provided IP is already allocated");
     }
     None
-}
-
-fn validate(service: &Value) -> Vec<StatusCause> {
-    let spec = &service["spec"];
-    let kind = spec["type"].as_str().unwrap_or_default();
-    let mut causes = Vec::new();
-    let ports: Vec<&Value> = array_items(&spec["ports"]).collect();
-    let headless = spec["clusterIP"] == "None";
-    if ports.is_empty() && !headless && kind != "ExternalName" {
-        causes.push(StatusCause::required("spec.ports", ""));
-    }
-    let mut seen = BTreeSet::new();
-    for (index, port) in ports.iter().enumerate() {
-        let at = format!("spec.ports[{index}]");
-        check_port(port, &at, ports.len() > 1, &mut causes);
-        let name = port["name"].as_str().unwrap_or_default();
-        if !name.is_empty() && !seen.insert(name) {
-            causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
-        }
-    }
-    let (affinity, affinities) = (&spec["sessionAffinity"], ["ClientIP", "None"]);
-    check_value_is_one_of(affinity, "spec.sessionAffinity", &affinities, &mut causes);
-    check_value_is_one_of(&spec["type"], "spec.type", &SERVICE_TYPES, &mut causes);
-    if kind == "ExternalName" && spec["externalName"].as_str().is_none_or(str::is_empty) {
-        causes.push(StatusCause::required("spec.externalName", ""));
-    }
-    causes
-}
-
-fn check_port(port: &Value, field_path: &str, requires_name: bool, causes: &mut Vec<StatusCause>) {
-    let name = port["name"].as_str().unwrap_or_default();
-    if name.is_empty() && requires_name {
-        causes.push(StatusCause::required(format!("{field_path}.name"), ""));
-    } else if let Some(why) = names::check_dns_label(name).filter(|_| !name.is_empty()) {
-        causes.push(StatusCause::invalid_string_value(format!("{field_path}.name"), name, why));
-    }
-    for field in ["port", "targetPort"] {
-        let number = if port[field].is_null() { Some(0) } else { port[field].as_i64() };
-        if let Some(number) = number.filter(|number| !(1..=65535).contains(number)) {
-            let why = "must be between 1 and 65535, inclusive";
-            causes.push(StatusCause::invalid(format!("{field_path}.{field}"), number, why));
-        }
-    }
-}
-
-fn validate_update(service: &Value, live: &Value) -> Vec<StatusCause> {
-    let (new, old) = (service.text("/spec/clusterIP"), live.text("/spec/clusterIP"));
-    let external = [service, live].iter().any(|object| object["spec"]["type"] == "ExternalName");
-    if external || old.is_empty() || new == old {
-        return Vec::new();
-    }
-    vec![StatusCause::invalid("spec.clusterIPs[0]", json!([new]), "may not change once set")]
 }
 
 fn quota_usage(service: &Value) -> ResourceAmounts {

@@ -5,14 +5,14 @@ use serde_json::Value;
 use super::{
     KindDefinition, check_required, decode_base64, discovered, ensure_object, set_or_remove,
 };
-use crate::api::{Resource, StatusCause, rbac::User};
+use crate::api::{Resource, StatusCause, names, rbac::User};
 
 pub(super) static CERTIFICATE_SIGNING_REQUESTS: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some(
             "verify the request, check who may approve it, or issue a certificate",
         ),
-        check_name: |_| None,
+        check_name: names::why_invalid_path_segment,
         record_creator,
         prepare_update: |request, live| request["spec"] = live["spec"].clone(),
         validate,

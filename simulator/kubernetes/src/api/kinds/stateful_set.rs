@@ -15,6 +15,8 @@ pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&KindDefinitio
     check_name: names::check_dns_label,
     default: set_defaults,
 
+    prepare_create: drop_disabled_fields,
+    prepare_update: |set, _| drop_disabled_fields(set),
     validate,
     validate_status: |set| validate_status(&set["status"]),
     validate_update,
@@ -46,9 +48,13 @@ fn set_defaults(set: &mut Value) {
     set_if_empty(spec, "revisionHistoryLimit", 10);
     set_if_empty(spec, "podManagementPolicy", "OrderedReady");
     let strategy = ensure_object(spec.entry("updateStrategy").or_insert(Value::Null));
-    set_if_empty(strategy, "type", "RollingUpdate");
-    if strategy["type"] == "RollingUpdate" {
-        let rolling = ensure_object(strategy.entry("rollingUpdate").or_insert(Value::Null));
+    // A strategy that names its type gets no `rollingUpdate`.
+    if !strategy.contains_key("type") {
+        strategy.insert("type".to_owned(), "RollingUpdate".into());
+        set_if_empty(strategy, "rollingUpdate", json!({}));
+    }
+    let is_rolling = strategy["type"] == "RollingUpdate";
+    if let Some(rolling) = object_field_mut(strategy, "rollingUpdate").filter(|_| is_rolling) {
         set_if_empty(rolling, "partition", 0);
     }
     let retention = spec.entry("persistentVolumeClaimRetentionPolicy").or_insert(Value::Null);
@@ -63,6 +69,13 @@ fn set_defaults(set: &mut Value) {
         if let Some(spec) = object_field_mut(claim, "spec") {
             set_if_empty(spec, "volumeMode", "Filesystem");
         }
+    }
+}
+
+/// Removes `maxUnavailable`, whose feature gate is off in Kubernetes 1.34.
+fn drop_disabled_fields(set: &mut Value) {
+    if let Some(Value::Object(rolling)) = set.pointer_mut("/spec/updateStrategy/rollingUpdate") {
+        rolling.remove("maxUnavailable");
     }
 }
 

@@ -4,11 +4,11 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, age, array_items, comma_separated_or_fallback, discovered, ensure_object,
-    non_empty_str_or, set_if_empty,
+    KindDefinition, age, array_items, check_required, comma_separated_or_fallback, discovered,
+    ensure_object, non_empty_str_or, object_field_mut, set_if_empty,
 };
 use crate::{
-    api::{AdmissionPlugin, Resource, jsonpath::json_to_plain_text},
+    api::{AdmissionPlugin, Resource, StatusCause, jsonpath::json_to_plain_text},
     object::{Meta, add_finalizer},
 };
 
@@ -18,6 +18,9 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefi
         let spec = ensure_object(&mut volume["spec"]);
         set_if_empty(spec, "volumeMode", "Filesystem");
         set_if_empty(spec, "persistentVolumeReclaimPolicy", "Retain");
+        if let Some(path) = object_field_mut(spec, "hostPath") {
+            path.entry("type").or_insert_with(|| "".into());
+        }
     },
     admit: |api, volume| {
         if api.is_enabled(AdmissionPlugin::StorageObjectInUseProtection) {
@@ -26,6 +29,7 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefi
         Ok(())
     },
     prepare_create: |volume| volume["status"] = json!({"phase": "Pending"}),
+    validate,
     columns: &[
         ("Name", 0),
         ("Capacity", 0),
@@ -42,6 +46,24 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefi
     cells: table_cells,
     ..discovered::CORE_V1_PERSISTENTVOLUMES
 });
+
+fn validate(volume: &Value) -> Vec<StatusCause> {
+    let spec = &volume["spec"];
+    let mut causes = check_required(volume, &["spec.accessModes", "spec.capacity"]);
+    let is_source = |(name, value): (&String, &Value)| {
+        value.is_object() && !matches!(name.as_str(), "capacity" | "claimRef" | "nodeAffinity")
+    };
+    if !spec.as_object().into_iter().flatten().any(is_source) {
+        causes.push(StatusCause::required("spec", "must specify a volume type"));
+    }
+    if spec["local"].is_object() && spec["nodeAffinity"].is_null() {
+        causes.push(StatusCause::required(
+            "spec.nodeAffinity",
+            "Local volume requires node affinity",
+        ));
+    }
+    causes
+}
 
 fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {
     let spec = &volume["spec"];

@@ -103,6 +103,14 @@ fn validate_webhook(webhook: &Value) -> Vec<StatusCause> {
         causes.push(StatusCause::invalid("timeoutSeconds", timeout, why));
     }
     causes.extend(validate_client_config(webhook));
+    let path = webhook.text("/clientConfig/service/path");
+    if !path.is_empty() && !path.starts_with('/') {
+        causes.push(StatusCause::invalid_string_value(
+            "clientConfig.service.path",
+            path,
+            "must start with a '/'",
+        ));
+    }
     for (index, condition) in webhook.items("/matchConditions").iter().enumerate() {
         if let Err(why) = CelCondition::compile(condition.text("/expression")) {
             let at = format!("matchConditions[{index}].expression");

@@ -53,6 +53,7 @@ impl ApiServer {
         let result = self.create_decoded_object(writer, resource, object);
         if let Ok(object) = &result {
             warnings.extend((resource.rules.warn)(object));
+            warnings.extend(self.warn_about_pod_security(resource, object));
             warnings.extend(self.report_missing_behavior(writer, resource, object));
         }
         WriteOutcome::from_result(result, warnings)

@@ -1,10 +1,13 @@
-//! Tells the user when a new object has no effect, because the simulator only stores its kind.
+//! Tells the user when a new object is only stored, or has skipped an admission check that the simulator lacks.
 
 use serde_json::{Value, json};
 
 use super::write::WriteContext;
 use crate::{
-    api::{ApiServer, Resource, resource::EVENTS},
+    api::{
+        ApiServer, Resource,
+        resource::{EVENTS, NAMESPACES, PODS},
+    },
     object::{Meta, timestamp_to_json},
 };
 
@@ -14,6 +17,23 @@ pub(crate) const NOT_MODELLED_REASON: &str = "NotModelled";
 pub(crate) const API_SERVER_COMPONENT: &str = "kube-apiserver";
 
 impl ApiServer {
+    pub(super) fn warn_about_pod_security(
+        &self,
+        resource: &Resource,
+        object: &Value,
+    ) -> Option<String> {
+        let namespace = self
+            .store
+            .get(&NAMESPACES.id, "", object.namespace())
+            .filter(|_| resource.id == PODS.id)?;
+        let level = namespace
+            .label("pod-security.kubernetes.io/enforce")
+            .filter(|it| *it != "privileged")?;
+        Some(format!(
+            "not modelled: Pod Security admission. The pod was not checked against the level {level:?}"
+        ))
+    }
+
     /// Records an Event if the new `object` is only stored, and returns the same text as a warning.
     pub(super) fn report_missing_behavior(
         &mut self,

@@ -49,13 +49,14 @@ impl ApiServer {
         subresource: &str,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        let writer = WriteContext::new(now, actor);
+        let writer =
+            WriteContext { is_internal: subresource == "binding", ..WriteContext::new(now, actor) };
         // `get` returns an object in its stored version if converting it needs a webhook.
-        let own = self
-            .conversion_webhook(resource)
-            .and_then(|_| self.resource_of_kind(object.text("/apiVersion"), &resource.kind));
-        let written =
-            self.update_object(&writer, own.as_deref().unwrap_or(resource), subresource, object)?;
+        let object = match self.conversion_webhook(resource) {
+            Some(_) => self.convert(resource, object, &resource.api_version())?,
+            None => object,
+        };
+        let written = self.update_object(&writer, resource, subresource, object)?;
         Ok(self.convert_without_webhook(resource, &written.object))
     }
 
@@ -141,7 +142,19 @@ impl ApiServer {
         object: &mut Value,
         live: &Value,
     ) -> ApiResult<Vec<StatusCause>> {
-        kinds::prepare_for_update(r, subresource, object, live)?;
+        if r.status && r.rules.view.is_some() {
+            // Such a version can keep parts of the spec and the status in annotations.
+            let mut stored = self.to_storage_version(r, object.take())?;
+            kinds::prepare_for_update(
+                r,
+                subresource,
+                &mut stored,
+                &self.to_storage_version(r, live.clone())?,
+            )?;
+            *object = self.convert(r, stored, &r.api_version())?;
+        } else {
+            kinds::prepare_for_update(r, subresource, object, live)?;
+        }
         // A status update of a custom resource ignores all metadata, including the UID.
         let is_custom_status = subresource == "status" && !is_built_in(r);
         let fixed =

@@ -10,8 +10,13 @@ pub(super) fn set_pod_defaults(object: &mut Value) {
     let spec = ensure_object(&mut object["spec"]);
     set_spec_defaults(spec);
     set_if_empty(spec, "enableServiceLinks", true);
+    let uses_host_network = spec.contains_key("hostNetwork");
     for list in ["containers", "initContainers"] {
         for container in array_objects_mut(spec, list) {
+            for port in array_objects_mut(container, "ports").filter(|_| uses_host_network) {
+                let number = port.get("containerPort").cloned().unwrap_or_default();
+                set_if_empty(port, "hostPort", number);
+            }
             let Some(resources) = object_field_mut(container, "resources") else { continue };
             let limits = resources.get("limits").and_then(Value::as_object).cloned();
             let Some(limits) = limits else { continue };
@@ -33,8 +38,9 @@ fn set_spec_defaults(spec: &mut JsonFields) {
     set_if_empty(spec, "terminationGracePeriodSeconds", 30);
     set_if_empty(spec, "schedulerName", "default-scheduler");
     set_if_empty(spec, "securityContext", json!({}));
-    if let Some(account) = spec.get("serviceAccountName").cloned() {
-        set_if_empty(spec, "serviceAccount", account);
+    if let Some(account) = spec.get("serviceAccountName").or(spec.get("serviceAccount")).cloned() {
+        spec.insert("serviceAccountName".to_owned(), account.clone());
+        spec.insert("serviceAccount".to_owned(), account);
     }
     for list in ["initContainers", "containers"] {
         array_objects_mut(spec, list).for_each(set_container_defaults);

@@ -257,7 +257,13 @@ fn spec_with_mutable_fields_reverted(pod: &Value, live: &Value) -> Value {
     }
     if let Some(spec) = spec.as_object_mut() {
         let live = &live["spec"];
-        for field in ["activeDeadlineSeconds", "tolerations"] {
+        // Until its last scheduling gate is removed, a pod may also lose gates and narrow its choice of nodes.
+        let gated: &[&str] = if live["schedulingGates"].is_array() {
+            &["schedulingGates", "nodeSelector", "affinity"]
+        } else {
+            &[]
+        };
+        for field in ["activeDeadlineSeconds", "tolerations"].iter().chain(gated).copied() {
             crate::api::metadata::set_or_remove(spec, field, live.get(field).cloned());
         }
         // Go treats an absent list and an empty one as equal.
