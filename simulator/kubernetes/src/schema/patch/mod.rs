@@ -29,6 +29,48 @@ pub enum PatchError {
 const JSON_PATCH_FAILED_MESSAGE: &str =
     "the server rejected our request due to an error in our request";
 
+/// How much the `copy` operations of one JSON patch may add, as in kube-apiserver.
+const MAX_COPIED_BYTES: usize = 3 * 1024 * 1024;
+/// The deepest nesting that a JSON patch may produce. The JSON parser has about the same limit.
+const MAX_DEPTH: usize = 128;
+
+/// Rejects an operation that would exhaust the stack or the memory.
+fn check_growth(
+    object: &Value,
+    operation: &PatchOperation,
+    copied_bytes: &mut usize,
+) -> Result<(), PatchError> {
+    let value = match operation {
+        PatchOperation::Add(it) => Some(&it.value),
+        PatchOperation::Replace(it) => Some(&it.value),
+        PatchOperation::Copy(it) => object.pointer(it.from.as_str()),
+        PatchOperation::Move(it) => object.pointer(it.from.as_str()),
+        PatchOperation::Remove(_) | PatchOperation::Test(_) => None,
+    };
+    let Some(value) = value else { return Ok(()) };
+    if matches!(operation, PatchOperation::Copy(_)) {
+        *copied_bytes += value.to_string().len();
+    }
+    if *copied_bytes > MAX_COPIED_BYTES {
+        return Err(PatchError::Unprocessable(JSON_PATCH_FAILED_MESSAGE.to_owned()));
+    }
+    if operation.path().count() + nesting_depth(value) > MAX_DEPTH {
+        return Err(PatchError::Unprocessable(format!(
+            "not modelled: objects that are nested more than {MAX_DEPTH} deep"
+        )));
+    }
+    Ok(())
+}
+
+fn nesting_depth(value: &Value) -> usize {
+    let fields = value.as_object().into_iter().flat_map(|it| it.values());
+    fields
+        .chain(value.as_array().into_iter().flatten())
+        .map(|it| nesting_depth(it) + 1)
+        .max()
+        .unwrap_or(0)
+}
+
 /// Applies a JSON patch.
 ///
 /// # Errors
@@ -42,7 +84,9 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
     let rejected = || PatchError::Unprocessable(JSON_PATCH_FAILED_MESSAGE.to_owned());
     let patch: json_patch::Patch = serde_json::from_value(patch.clone()).map_err(|_| rejected())?;
     let mut patched = live.clone();
+    let mut copied_bytes = 0;
     for operation in patch.0 {
+        check_growth(&patched, &operation, &mut copied_bytes)?;
         if let Some(operation) = adapt_to_missing_field(&patched, operation) {
             json_patch::patch(&mut patched, &[operation]).map_err(|_| rejected())?;
         }

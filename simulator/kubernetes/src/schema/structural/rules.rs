@@ -5,6 +5,7 @@
 //! unless the rule sets `optionalOldSelf`.
 
 mod cel_value;
+mod compile;
 mod condition;
 mod conversions;
 mod fields;

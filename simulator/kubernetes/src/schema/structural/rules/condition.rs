@@ -3,32 +3,13 @@
 use kube_cel::cel::{Program, Value as CelValue};
 use serde_json::Value;
 
-use super::{
-    cel_value::json_to_cel,
-    library::{self, CEL_FUNCTIONS_CONTEXT, UnavailableCelFunction},
-};
+use super::{cel_value::json_to_cel, library::CEL_FUNCTIONS_CONTEXT};
 
 pub(crate) struct CelCondition(Program);
 
 impl CelCondition {
-    /// Fails with the message of a validation error if `source` is invalid or calls a function that is not modelled.
     pub(crate) fn compile(source: &str) -> Result<Self, String> {
-        let program =
-            Program::compile(source).map_err(|error| format!("compilation failed: {error}"))?;
-        let references = program.references();
-        let mut called = references.functions();
-        called.sort_unstable();
-        for name in called {
-            library::check_function_supported(name).map_err(|why| match why {
-                UnavailableCelFunction::NotModelled => {
-                    format!("not modelled: the CEL function {name:?}")
-                }
-                UnavailableCelFunction::Unknown => {
-                    format!("compilation failed: undeclared reference to '{name}'")
-                }
-            })?;
-        }
-        Ok(Self(program))
+        super::compile::compile(source).map(Self).map_err(|error| error.to_string())
     }
 
     pub(crate) fn evaluate(&self, variables: &[(&str, &Value)]) -> Result<bool, String> {

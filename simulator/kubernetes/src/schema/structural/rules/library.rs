@@ -51,6 +51,8 @@ const SUPPORTED_FUNCTIONS: &[&str] = &[
     "add", "asApproximateFloat", "asInteger", "bool", "bytes", "charAt", "cidr", "compareTo", "contains",
     "containsCIDR", "containsIP", "distinct", "double", "duration", "dyn", "endsWith", "family", "find",
     "findAll", "first", "flatten", "format", "format.byte", "format.date", "format.datetime",
+    "format.dns1035Label", "format.dns1035LabelPrefix", "format.dns1123Label", "format.dns1123LabelPrefix",
+    "format.dns1123Subdomain", "format.dns1123SubdomainPrefix",
     "format.labelValue", "format.named", "format.qualifiedName", "format.uri", "format.uuid",
     "getDate", "getDayOfMonth", "getDayOfWeek", "getDayOfYear", "getEscapedPath", "getFullYear",
     "getHost", "getHostname", "getHours", "getMilliseconds", "getMinutes", "getMonth", "getPort",

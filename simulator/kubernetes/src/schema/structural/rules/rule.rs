@@ -9,8 +9,10 @@ use kube_cel::cel::{Context, ExecutionError, Program, Value as CelValue};
 use serde_json::Value;
 
 use super::{
-    cel_value, fields,
-    library::{self, CEL_FUNCTIONS_CONTEXT},
+    cel_value,
+    compile::{CelCompileError, compile},
+    fields,
+    library::CEL_FUNCTIONS_CONTEXT,
 };
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
@@ -155,24 +157,12 @@ impl Rule {
 }
 
 fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<Program> {
-    let program = Program::compile(source).map_err(|error| {
-        path.invalid_unquoted_value_error(format_rule(rule), format!("compilation failed: {error}"))
-    })?;
-    let references = program.references();
-    let mut called: Vec<&str> = references.functions();
-    called.sort_unstable();
-    let unknown =
-        called.iter().find_map(|name| Some((name, library::check_function_supported(name).err()?)));
-    match unknown {
-        None => Ok(program),
-        Some((name, library::UnavailableCelFunction::NotModelled)) => {
-            Err(path.not_modelled_error(format!("the CEL function {name:?}")))
+    compile(source).map_err(|error| match error {
+        CelCompileError::NotModelled(what) => path.not_modelled_error(what),
+        CelCompileError::Invalid(_) => {
+            path.invalid_unquoted_value_error(format_rule(rule), error.to_string())
         }
-        Some((name, library::UnavailableCelFunction::Unknown)) => {
-            let detail = format!("compilation failed: undeclared reference to '{name}'");
-            Err(path.invalid_unquoted_value_error(format_rule(rule), detail))
-        }
-    }
+    })
 }
 
 /// Formats a rule as it appears in the API server's error messages.

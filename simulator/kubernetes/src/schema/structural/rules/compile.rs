@@ -1,0 +1,77 @@
+//! Compiles the CEL expressions of CRDs and webhooks, and rejects what the simulator cannot evaluate.
+
+use kube_cel::cel::{Program, parser::Parser};
+
+use super::library::{self, UnavailableCelFunction};
+
+/// The CEL library recurses for each bracket and each chained operator, so these limits protect the stack.
+const MAX_BRACKET_DEPTH: usize = 20;
+const MAX_CHAINED_OPERATORS: usize = 100;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CelCompileError {
+    #[error("compilation failed: {0}")]
+    Invalid(String),
+    #[error("not modelled: {0}")]
+    NotModelled(String),
+}
+
+pub(super) fn compile(source: &str) -> Result<Program, CelCompileError> {
+    use CelCompileError::{Invalid, NotModelled};
+    check_size(source).map_err(NotModelled)?;
+    let program = Program::compile(source).map_err(|error| {
+        match Parser::default().enable_optional_syntax(true).parse(source) {
+            Ok(_) => NotModelled("CEL's optional syntax, such as `.?`".to_owned()),
+            Err(_) => Invalid(error.to_string()),
+        }
+    })?;
+    let references = program.references();
+    let mut called = references.functions();
+    called.sort_unstable();
+    for name in called {
+        library::check_function_supported(name).map_err(|why| match why {
+            UnavailableCelFunction::NotModelled => {
+                NotModelled(format!("the CEL function {name:?}"))
+            }
+            UnavailableCelFunction::Unknown => Invalid(format!("undeclared reference to '{name}'")),
+        })?;
+    }
+    Ok(program)
+}
+
+fn check_size(source: &str) -> Result<(), String> {
+    let (mut depth, mut operators, mut quote) = (0_usize, 0, None);
+    let mut characters = source.chars();
+    while let Some(character) = characters.next() {
+        match (quote, character) {
+            (Some(_), '\\') => drop(characters.next()),
+            (Some(open), _) => quote = (open != character).then_some(open),
+            (None, '"' | '\'') => quote = Some(character),
+            (None, '(' | '[' | '{') => depth += 1,
+            (None, ')' | ']' | '}') => depth = depth.saturating_sub(1),
+            (None, '+' | '-' | '*' | '/' | '%' | '?') => operators += 1,
+            _ => {}
+        }
+        if depth > MAX_BRACKET_DEPTH || operators > MAX_CHAINED_OPERATORS {
+            return Err(format!(
+                "a CEL expression with more than {MAX_BRACKET_DEPTH} nested brackets or {MAX_CHAINED_OPERATORS} arithmetic operators"
+            ));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_library_cannot_evaluate_is_not_modelled() {
+        let deep = format!("{}true{}", "(".repeat(90), ")".repeat(90));
+        for source in [deep, format!("{}1 > 0", "1+".repeat(500)), "self.?a.hasValue()".to_owned()]
+        {
+            assert!(matches!(compile(&source), Err(CelCompileError::NotModelled(_))), "{source}");
+        }
+        assert!(compile(&format!("self == '{}'", "(-".repeat(500))).is_ok());
+    }
+}
