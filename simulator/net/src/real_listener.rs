@@ -1,10 +1,12 @@
 //! Accepts real TCP connections from programs outside the simulation. Injected faults do not affect these connections.
 
-use std::{io, net::SocketAddr};
+use std::{io, net::SocketAddr, time::Duration};
 
 use tokio::net::TcpListener;
 
 use super::{AcceptFuture, Listener, Stream};
+
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 pub struct RealListener(TcpListener);
 
@@ -29,9 +31,18 @@ impl RealListener {
 impl Listener for RealListener {
     fn accept(&mut self) -> AcceptFuture<'_> {
         Box::pin(async move {
-            let (stream, from) = self.0.accept().await?;
-            stream.set_nodelay(true)?;
-            Ok((Stream::new(stream), from))
+            loop {
+                match self
+                    .0
+                    .accept()
+                    .await
+                    .and_then(|(stream, from)| stream.set_nodelay(true).map(|()| (stream, from)))
+                {
+                    Ok((stream, from)) => return Ok((Stream::new(stream), from)),
+                    // The client has left, or the process has no free file descriptor for now.
+                    Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
+                }
+            }
         })
     }
 }

@@ -19,10 +19,17 @@ use crate::object::Meta;
 #[derive(Clone, Default)]
 pub(super) struct ResourceTypeRegistry {
     custom: BTreeMap<String, Arc<CustomResourceKind>>,
+    /// The removed kinds that had a conversion webhook. Their watches still have to convert the last events.
+    retired: BTreeMap<String, Arc<CustomResourceKind>>,
 }
 
 static BUILT_IN_RESOURCES: LazyLock<Vec<Arc<Resource>>> =
     LazyLock::new(|| BUILT_INS.iter().map(|known| Arc::new((*known).clone())).collect());
+
+/// Whether a CRD named `name` would define a built-in resource. Such a CRD has no effect.
+pub(super) fn is_built_in_name(name: &str) -> bool {
+    BUILT_INS.iter().any(|it| it.id == name)
+}
 
 impl ResourceTypeRegistry {
     pub(super) fn find(&self, group: &str, version: &str, plural: &str) -> Option<&Arc<Resource>> {
@@ -60,22 +67,24 @@ impl ResourceTypeRegistry {
     }
 
     pub(super) fn has_conversion_webhooks(&self) -> bool {
-        self.custom.values().any(|kind| kind.conversion_webhook().is_some())
+        !self.retired.is_empty()
+            || self.custom.values().any(|kind| kind.conversion_webhook().is_some())
     }
 
     pub(super) fn custom_kind(&self, name: &str) -> Option<&CustomResourceKind> {
-        self.custom.get(name).map(Arc::as_ref)
+        self.custom.get(name).or_else(|| self.retired.get(name)).map(Arc::as_ref)
     }
 
     /// Starts serving the kind that a CRD defines, or updates it if the CRD changed.
     pub(super) fn register_crd(&mut self, definition: &Arc<Value>) {
         let name = definition.name();
         let before = self.custom.get(name);
-        if before.is_some_and(|kind| kind.matches_crd(definition)) {
+        if is_built_in_name(name) || before.is_some_and(|kind| kind.matches_crd(definition)) {
             return;
         }
         let kind = CustomResourceKind::from_crd(definition, before.is_some())
             .expect("a stored CRD should have valid schemas");
+        self.retired.remove(name);
         self.custom.insert(name.to_owned(), Arc::new(kind));
     }
 
@@ -86,6 +95,7 @@ impl ResourceTypeRegistry {
     }
 
     pub(super) fn unregister_crd(&mut self, name: &str) {
-        self.custom.remove(name);
+        let removed = self.custom.remove_entry(name);
+        self.retired.extend(removed.filter(|(_, kind)| kind.conversion_webhook().is_some()));
     }
 }

@@ -4,6 +4,7 @@ use std::{
     io::{self, Write},
     net::{Ipv4Addr, SocketAddr},
     path::Path,
+    time::Duration,
 };
 
 use hyper::server::conn::http1;
@@ -13,6 +14,8 @@ use tempfile::NamedTempFile;
 use tokio::{net::TcpListener, task::JoinSet};
 
 use super::ApiService;
+
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// An HTTP server for an [`ApiService`]. Dropping it closes its connections and removes its kubeconfig.
 ///
@@ -52,7 +55,12 @@ impl ApiService {
 
     async fn accept_connections(self, listener: TcpListener) {
         let mut connections = JoinSet::new();
-        while let Ok((stream, _)) = listener.accept().await {
+        loop {
+            let Ok((stream, _)) = listener.accept().await else {
+                // The client has left, or the process has no free file descriptor for now.
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                continue;
+            };
             while connections.try_join_next().is_some() {}
             // Without this option, the connection is only slower.
             let _ = stream.set_nodelay(true);

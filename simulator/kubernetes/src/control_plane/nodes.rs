@@ -12,7 +12,8 @@ use crate::{
         resource::{LEASES, NODES, STORAGE_CLASSES},
     },
     controllers::{
-        client::ControlPlaneTraceEntry, node_lifecycle::HEALTHY_NODE_CONDITIONS,
+        client::ControlPlaneTraceEntry,
+        node_lifecycle::{HEALTHY_NODE_CONDITIONS, SIMULATED_RUNTIME_VERSION},
         object::timestamp_to_json,
     },
 };
@@ -173,7 +174,7 @@ fn node_status(name: &str, ip: &str, now: Timestamp) -> Value {
         "capacity": resources, "allocatable": resources,
         "conditions": healthy_node_conditions(now),
         "nodeInfo": {
-            "architecture": "amd64", "bootID": "", "containerRuntimeVersion": "simulated://1",
+            "architecture": "amd64", "bootID": "", "containerRuntimeVersion": SIMULATED_RUNTIME_VERSION,
             "kernelVersion": "6.1.0", "kubeProxyVersion": "", "kubeletVersion": "v1.34.4",
             "machineID": "", "operatingSystem": "linux", "osImage": "Simulated", "systemUUID": "",
         },

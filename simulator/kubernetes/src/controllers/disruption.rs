@@ -105,7 +105,10 @@ fn expected_and_desired_healthy_pods(
 /// Resolves an integer or a percentage of `total`, rounding up.
 pub(super) fn resolve_int_or_percent(value: &Value, total: i64) -> i64 {
     let percent = || value.as_str()?.strip_suffix('%')?.parse::<i64>().ok();
-    value.as_i64().or_else(|| percent().map(|percent| (percent * total + 99) / 100)).unwrap_or(0)
+    value
+        .as_i64()
+        .or_else(|| percent().map(|percent| percent.saturating_mul(total).saturating_add(99) / 100))
+        .unwrap_or(0)
 }
 
 fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {

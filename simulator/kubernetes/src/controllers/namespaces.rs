@@ -12,7 +12,9 @@ use super::{
     object::{Meta, ObjectKey, timestamp_to_json},
     queue::{Controller, Requeue},
 };
-use crate::api::{ApiServer, DeleteOptions, ObjectChange, Propagation, resource::NAMESPACES};
+use crate::api::{
+    ApiError, ApiServer, DeleteOptions, ObjectChange, Propagation, resource::NAMESPACES,
+};
 pub use crate::compat::controllers_namespaces::*;
 
 /// The controller that empties and finalizes terminating namespaces.
@@ -45,8 +47,9 @@ impl Controller for NamespaceController {
             marked["status"]["phase"] = "Terminating".into();
             cluster.update_status(&NAMESPACES, marked)?;
         }
-        let left = delete_namespace_contents(cluster, &key.name)?;
+        let left = delete_namespace_contents(cluster, &key.name);
         update_conditions(cluster, &key.name, &left)?;
+        left.failure.map_or(Ok(()), Err)?;
         if left.objects.is_empty() && !namespace.items("/spec/finalizers").is_empty() {
             let live = cluster.get(&NAMESPACES, "", &key.name);
             let mut released = live.map_or_else(|| (*namespace).clone(), |live| (*live).clone());
@@ -63,6 +66,8 @@ struct RemainingNamespaceContent {
     objects: BTreeMap<String, usize>,
     /// The number of remaining objects that have each finalizer.
     finalizers: BTreeMap<String, usize>,
+    /// The first deletion that failed, for example because a webhook denied it.
+    failure: Option<ApiError>,
 }
 
 impl RemainingNamespaceContent {
@@ -86,11 +91,18 @@ impl RemainingNamespaceContent {
                 "ParsedGroupVersions",
                 "All legacy kube types successfully parsed",
             ),
-            cleared(
-                "NamespaceDeletionContentFailure",
-                "ContentDeleted",
-                "All content successfully deleted, may be waiting on finalization",
-            ),
+            match &self.failure {
+                None => {
+                    let message =
+                        "All content successfully deleted, may be waiting on finalization";
+                    cleared("NamespaceDeletionContentFailure", "ContentDeleted", message)
+                }
+                Some(error) => {
+                    let message =
+                        format!("Failed to delete all resource types, 1 remaining: {error}");
+                    ("NamespaceDeletionContentFailure", true, "ContentDeletionFailed", message)
+                }
+            },
             if self.objects.is_empty() {
                 let message = "All content successfully removed";
                 cleared("NamespaceContentRemaining", "ContentRemoved", message)
@@ -144,7 +156,7 @@ fn update_conditions(
 fn delete_namespace_contents(
     cluster: &mut ControllerClient,
     namespace: &str,
-) -> ApiResult<RemainingNamespaceContent> {
+) -> RemainingNamespaceContent {
     let resources = cluster.api().resources();
     let options =
         DeleteOptions { propagation: Some(Propagation::Background), ..DeleteOptions::default() };
@@ -152,7 +164,9 @@ fn delete_namespace_contents(
     for resource in resources.iter().filter(|resource| resource.namespaced) {
         for object in cluster.list(resource, Some(namespace)) {
             if !object.is_terminating() {
-                cluster.delete_with_options(resource, namespace, object.name(), &options)?;
+                let deleted =
+                    cluster.delete_with_options(resource, namespace, object.name(), &options);
+                left.failure = left.failure.or(deleted.err());
             }
             let Some(stays) = cluster.get(resource, namespace, object.name()) else { continue };
             let kind = format!("{}.{}", resource.plural, resource.group);
@@ -163,5 +177,5 @@ fn delete_namespace_contents(
             }
         }
     }
-    Ok(left)
+    left
 }

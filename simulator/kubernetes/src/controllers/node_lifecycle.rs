@@ -25,6 +25,8 @@ use crate::api::{
 };
 pub use crate::compat::controllers_node_lifecycle::*;
 
+/// The container runtime that every simulated kubelet reports.
+pub(crate) const SIMULATED_RUNTIME_VERSION: &str = "simulated://1";
 const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
 const UNSCHEDULABLE_TAINT: &str = "node.kubernetes.io/unschedulable";
 const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
@@ -88,8 +90,10 @@ impl Controller for NodeLifecycleController {
             return self.delete_orphaned_pods(cluster, &key.name);
         };
         self.gone.remove(&key.name);
-        // A Node that a user created has no kubelet, and so no Lease.
-        let has_kubelet = cluster.get(&LEASES, "kube-node-lease", &key.name).is_some();
+        // A Node that a user created has no kubelet, unless a program keeps a Lease for it.
+        let has_kubelet = node["status"]["nodeInfo"]["containerRuntimeVersion"]
+            == SIMULATED_RUNTIME_VERSION
+            || cluster.get(&LEASES, "kube-node-lease", &key.name).is_some();
         let silent = self.silent.lock().get(&key.name).copied();
         let silent = silent.or_else(|| last_reported_heartbeat(&node).filter(|_| !has_kubelet));
         let deadline = silent.map(|since| self.unreachable_deadline(since));
@@ -149,7 +153,7 @@ fn pods_on_node(cluster: &ControllerClient, node: &str) -> Vec<Arc<Value>> {
 fn mark_node_unreachable(cluster: &mut ControllerClient, node: &Value) -> ApiResult {
     let ready = node.condition("Ready").map(|entry| entry.text("/status"));
     if ready == Some("Unknown") {
-        return Ok(());
+        return mark_pods_not_ready(cluster, node);
     }
     let now = cluster.now();
     let conditions = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"].map(|kind| {
@@ -162,6 +166,11 @@ fn mark_node_unreachable(cluster: &mut ControllerClient, node: &Value) -> ApiRes
     let lost = cluster.update_status(&NODES, with_conditions(node, conditions, now))?;
     let message = format!("Node {} status is now: NodeNotReady", node.name());
     cluster.record_event(&lost, "NodeNotReady", &message);
+    mark_pods_not_ready(cluster, node)
+}
+
+fn mark_pods_not_ready(cluster: &mut ControllerClient, node: &Value) -> ApiResult {
+    let now = cluster.now();
     for pod in pods_on_node(cluster, node.name()).into_iter().filter(|pod| pods::is_ready(pod)) {
         let mut condition = pod.condition("Ready").cloned().unwrap_or_default();
         condition["status"] = "False".into();

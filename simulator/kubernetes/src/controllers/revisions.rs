@@ -36,7 +36,7 @@ pub(super) fn sync_revision_history(
     let mut all = adopt_and_list_revisions(cluster, set)?;
     let mut collisions = set["status"]["collisionCount"].as_i64().unwrap_or(0);
     let data = revision_data(set);
-    let next = all.last().map_or(1, |last| revision_number(last) + 1);
+    let next = all.last().map_or(1, |last| revision_number(last).saturating_add(1));
     let update = match all.iter().rposition(|revision| revision["data"] == data) {
         Some(index) if index + 1 == all.len() => Arc::clone(&all[index]),
         Some(index) => {

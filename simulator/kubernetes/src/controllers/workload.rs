@@ -12,7 +12,7 @@ use super::{
 };
 use crate::api::{ApiError, ApiServer, ObjectChange, Resource, resource::PODS};
 
-/// The maximum number of active pods of one ReplicaSet or Job. Kubernetes has no such limit, but a huge `replicas` or
+/// The maximum number of active pods of one ReplicaSet, DaemonSet or Job. Kubernetes has no such limit, but a huge `replicas` or
 /// `parallelism` must not exhaust the simulator's memory.
 const MAX_ACTIVE_PODS: i64 = 256;
 

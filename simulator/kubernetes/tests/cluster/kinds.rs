@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::{
     apps::v1::DaemonSet,
+    coordination::v1::Lease,
     core::v1::{Event, Node, Pod},
 };
 use kube::Api;
@@ -80,4 +81,21 @@ async fn a_kind_without_behavior_gets_a_warning_and_an_event() {
         Api::<Event>::default_namespaced(cluster.client()).list(&Default::default()).await.unwrap();
     let event = events.iter().find(|it| it.involved_object.kind.as_deref() == Some("RuntimeClass"));
     assert_eq!(event.unwrap().reason.as_deref(), Some("NotModelled"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_simulated_node_stays_ready_without_its_lease() {
+    let cluster = Cluster::start();
+    Api::<Lease>::namespaced(cluster.client(), "kube-node-lease")
+        .delete("node-1", &Default::default())
+        .await
+        .unwrap();
+    cluster
+        .apply("{apiVersion: v1, kind: Node, metadata: {name: node-1, labels: {a: b}}}")
+        .unwrap();
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    assert_eq!(
+        Api::<Node>::all(cluster.client()).get("node-1").await.unwrap().spec.unwrap().taints,
+        None
+    );
 }

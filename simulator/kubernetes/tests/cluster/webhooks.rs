@@ -18,7 +18,7 @@ use crate::fixtures::{config_map, config_maps, error_code};
 
 /// Registers a mutating webhook for `resource`, whose Service is `default/hook`.
 fn configure(cluster: &Cluster, resource: &str, failure_policy: &str) {
-    let rule = json!({"operations": ["CREATE", "UPDATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": [resource]});
+    let rule = json!({"operations": ["CREATE", "UPDATE"], "apiGroups": ["*"], "apiVersions": ["v1"], "resources": [resource]});
     let webhook = json!({
         "name": "a.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"], "failurePolicy": failure_policy,
         "clientConfig": {"service": {"namespace": "default", "name": "hook"}}, "rules": [rule],
@@ -46,7 +46,7 @@ fn serve_annotator(cluster: &Cluster, delay: Duration) -> Arc<Mutex<Vec<Value>>>
             let patch =
                 json!([{"op": "add", "path": "/metadata/annotations", "value": {"seen": "yes"}}]);
             review["response"] = json!({
-                "uid": review["request"]["uid"], "allowed": true, "patchType": "JSONPatch", "patch": STANDARD.encode(patch.to_string()),
+                "uid": review["request"]["uid"], "allowed": true, "warnings": ["don’t"], "patchType": "JSONPatch", "patch": STANDARD.encode(patch.to_string()),
             });
             Ok::<_, Infallible>(http::Response::new(Full::<Bytes>::from(review.to_string())))
         }
@@ -55,21 +55,32 @@ fn serve_annotator(cluster: &Cluster, delay: Duration) -> Arc<Mutex<Vec<Value>>>
     requests
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_pods_of_a_built_in_controller_pass_the_webhook_once_each() {
-    let cluster = Cluster::start();
-    configure(&cluster, "pods", "Fail");
-    let requests = serve_annotator(&cluster, Duration::from_millis(300));
+async fn deploy_and_wait(cluster: &Cluster, replicas: u32) {
     let template = "{metadata: {labels: {a: b}}, spec: {containers: [{name: a, image: a}]}}";
-    let spec =
-        format!("{{replicas: 20, selector: {{matchLabels: {{a: b}}}}, template: {template}}}");
+    let spec = format!(
+        "{{replicas: {replicas}, selector: {{matchLabels: {{a: b}}}}, template: {template}}}"
+    );
     cluster
         .apply(&format!(
             "{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: a}}, spec: {spec}}}"
         ))
         .unwrap();
-    let is_available = |it: &Deployment| json!(it.status)["availableReplicas"] == 20;
+    let is_available = |it: &Deployment| json!(it.status)["availableReplicas"] == replicas;
     cluster.wait_for(&Api::default_namespaced(cluster.client()), "a", is_available).await.unwrap();
+}
+
+async fn post_config_map(cluster: &Cluster) -> http::Response<kube::client::Body> {
+    let request = http::Request::post("/api/v1/namespaces/default/configmaps")
+        .body(br#"{"metadata":{"name":"a"}}"#.to_vec().into());
+    cluster.client().send(request.unwrap()).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_pods_of_a_built_in_controller_pass_the_webhook_once_each() {
+    let cluster = Cluster::start();
+    configure(&cluster, "pods", "Fail");
+    let requests = serve_annotator(&cluster, Duration::from_millis(300));
+    deploy_and_wait(&cluster, 20).await;
 
     let pods =
         Api::<Pod>::default_namespaced(cluster.client()).list(&Default::default()).await.unwrap();
@@ -108,7 +119,7 @@ async fn a_slow_webhook_times_out_and_apply_does_not_wait_for_it() {
     let maps = config_maps(cluster.client());
     assert_eq!(error_code(maps.create(&Default::default(), &config_map("a", "1")).await), 500);
     let manifest = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}";
-    assert!(cluster.apply(manifest).unwrap_err().to_string().contains("through a client"));
+    assert!(cluster.apply(manifest).unwrap_err().to_string().contains("with a client"));
 
     serve_annotator(&cluster, Duration::ZERO);
     cluster.apply(manifest).unwrap();
@@ -119,19 +130,72 @@ async fn a_slow_webhook_times_out_and_apply_does_not_wait_for_it() {
 async fn a_webhook_behind_simulated_pods_is_not_modelled() {
     let cluster = Cluster::start();
     cluster.apply("{apiVersion: v1, kind: Service, metadata: {name: hook}, spec: {selector: {a: b}, ports: [{port: 443}]}}").unwrap();
-    let create = async || {
-        let request = http::Request::post("/api/v1/namespaces/default/configmaps")
-            .body(br#"{"metadata":{"name":"a"}}"#.to_vec().into());
-        cluster.client().send(request.unwrap()).await.unwrap()
-    };
     configure(&cluster, "configmaps", "Fail");
-    let body = create().await.into_body().collect_bytes().await.unwrap();
+    let body = post_config_map(&cluster).await.into_body().collect_bytes().await.unwrap();
     assert!(
         String::from_utf8_lossy(&body)
             .contains("not modelled: the pods of the Service default/hook")
     );
     configure(&cluster, "configmaps", "Ignore");
-    let response = create().await;
+    let response = post_config_map(&cluster).await;
     assert_eq!(response.status(), 201);
     assert!(response.headers()["warning"].to_str().unwrap().contains("was skipped"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_controller_writes_a_status_with_timestamps_past_a_slow_webhook() {
+    let cluster = Cluster::start();
+    configure(&cluster, "deployments/status", "Fail");
+    serve_annotator(&cluster, Duration::from_secs(3));
+    deploy_and_wait(&cluster, 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_warning_beyond_ascii_keeps_the_status_code() {
+    let cluster = Cluster::start();
+    configure(&cluster, "configmaps", "Fail");
+    serve_annotator(&cluster, Duration::ZERO);
+    let response = post_config_map(&cluster).await;
+    assert_eq!(response.status(), 201);
+    assert!(String::from_utf8_lossy(response.headers()["warning"].as_bytes()).contains("don’t"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_writer_does_not_starve_a_list_that_needs_conversion() {
+    let cluster = Cluster::start();
+    let convert = tower::service_fn(async |request: http::Request<Full<Bytes>>| {
+        let mut review: Value =
+            serde_json::from_slice(&request.collect().await?.to_bytes()).unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let mut object = review["request"]["objects"][0].take();
+        object["apiVersion"] = review["request"]["desiredAPIVersion"].take();
+        review["response"] = json!({"uid": review["request"]["uid"], "result": {"status": "Success"}, "convertedObjects": [object]});
+        Ok::<_, Infallible>(http::Response::new(Full::<Bytes>::from(review.to_string())))
+    });
+    cluster.register_webhook_service("default", "hook", convert);
+    let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
+    let versions = ["v1", "v2"]
+        .map(|it| json!({"name": it, "served": true, "storage": it == "v1", "schema": schema}));
+    let webhook = json!({"conversionReviewVersions": ["v1"], "clientConfig": {"service": {"namespace": "default", "name": "hook"}}});
+    let spec = json!({
+        "group": "example.com", "scope": "Cluster", "names": {"plural": "things", "kind": "Thing"}, "versions": versions,
+        "conversion": {"strategy": "Webhook", "webhook": webhook},
+    });
+    let metadata = json!({"name": "things.example.com"});
+    cluster.apply_object(&json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": metadata, "spec": spec})).unwrap();
+    let write_forever = async {
+        for count in 0_u64.. {
+            cluster.apply(&format!("{{apiVersion: example.com/v1, kind: Thing, metadata: {{name: a}}, count: {count}}}")).unwrap();
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let (client, list) = (
+        cluster.client(),
+        http::Request::get("/apis/example.com/v2/things").body(Vec::new()).unwrap(),
+    );
+    tokio::select! {
+        biased;
+        () = write_forever => unreachable!(),
+        listed = client.request::<Value>(list) => assert_eq!(listed.unwrap()["items"][0]["apiVersion"], "example.com/v2"),
+    }
 }

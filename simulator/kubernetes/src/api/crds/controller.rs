@@ -23,6 +23,7 @@ use crate::{
         custom::CustomResourceKind,
         kinds::CRD_CLEANUP_FINALIZER,
         metadata,
+        registry::is_built_in_name,
         resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
         storage::{delete::DeleteOptions, write::WriteContext},
     },
@@ -112,7 +113,7 @@ impl ApiServer {
             self.delete_custom_resources(writer, name);
         }
         let until = task.deadline.unwrap_or(writer.now + CRD_CLEANUP_TIMEOUT);
-        if self.store.list(name, None).next().is_none() {
+        if is_built_in_name(name) || self.store.list(name, None).next().is_none() {
             set_terminating(&mut crd, CONDITION_DELETION_COMPLETED);
             self.remove_cleanup_finalizer(writer, crd);
         } else if writer.now < until {

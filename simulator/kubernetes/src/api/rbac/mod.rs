@@ -71,7 +71,11 @@ impl ApiServer {
         let client = match request.extensions().get() {
             None | Some(ClientIdentity::Administrator) => None,
             Some(ClientIdentity::User { name, groups }) => {
-                Some(User::authenticated(name, groups.clone()))
+                // With a group, the name of a ServiceAccount implies no others.
+                Some(User::authenticated(
+                    name,
+                    [groups.as_slice(), &[user::AUTHENTICATED_GROUP.to_owned()]].concat(),
+                ))
             }
             Some(ClientIdentity::Anonymous) if request.headers().contains_key(AUTHORIZATION) => {
                 let why = "Unauthorized (not modelled: tokens. Use a client certificate)";

@@ -6,7 +6,7 @@ use crate::api::{ApiError, ApiResult};
 
 pub(super) const ANONYMOUS_USER: &str = "system:anonymous";
 pub(super) const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
-const AUTHENTICATED_GROUP: &str = "system:authenticated";
+pub(super) const AUTHENTICATED_GROUP: &str = "system:authenticated";
 const UNAUTHENTICATED_GROUP: &str = "system:unauthenticated";
 const PRIVILEGED_GROUP: &str = "system:masters";
 

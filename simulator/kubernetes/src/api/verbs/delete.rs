@@ -86,12 +86,11 @@ impl ApiServer {
         let writer = WriteContext { is_internal: true, ..writer };
         for (object, verdict) in listed.objects.iter().zip(verdicts) {
             verdict?;
-            self.delete_object(
-                &writer,
-                &target.r,
-                (object.namespace(), object.name()),
-                &options.options,
-            )?;
+            let place = (object.namespace(), object.name());
+            match self.delete_object(&writer, &target.r, place, &options.options) {
+                Err(error) if !error.is_not_found() => return Err(error),
+                _ => {}
+            }
         }
         let objects = deleted.iter().map(AsRef::as_ref);
         let renderer = self.negotiate_response_renderer(call, &target.r)?;

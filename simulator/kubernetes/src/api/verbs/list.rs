@@ -103,8 +103,22 @@ impl ApiServer {
                 Ok((requested, exact()?))
             }
             _ if requested > current => Err(revision_too_large_error(requested, current)),
-            _ => Ok((current, self.store.list(&resource.id, namespace).cloned().collect())),
+            _ => Ok(self.read_objects(resource, namespace)),
         }
+    }
+
+    /// Returns the revision that the request reads at, and the objects at that revision.
+    pub(super) fn read_objects(
+        &self,
+        resource: &Resource,
+        namespace: Option<&str>,
+    ) -> (u64, Vec<Arc<Value>>) {
+        let at = |revision| {
+            Some((revision, self.store.list_at_revision(&resource.id, namespace, revision)?))
+        };
+        let current =
+            || (self.store.revision(), self.store.list(&resource.id, namespace).cloned().collect());
+        self.earlier_read_revision().and_then(at).unwrap_or_else(current)
     }
 
     fn objects_at_resource_version(

@@ -31,7 +31,11 @@ impl ApiServer {
         if let Some(requested) = requested.filter(|requested| *requested > current) {
             return Err(revision_too_large_error(requested, current));
         }
-        self.object_response(call, &target.r, 200, stored)
+        let earlier = self.earlier_read_revision().and_then(|_| {
+            let (_, objects) = self.read_objects(&target.r, Some(target.namespace()));
+            objects.into_iter().find(|it| it["metadata"]["name"] == target.name())
+        });
+        self.object_response(call, &target.r, 200, earlier.as_ref().unwrap_or(stored))
     }
 
     pub(crate) fn handle_list(&self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {

@@ -171,6 +171,9 @@ fn field_value(object: &Value, path: &str) -> String {
             let component = object["reportingComponent"].as_str().filter(|name| !name.is_empty());
             return component.unwrap_or_else(source).to_owned();
         }
+        "status.successful" => {
+            return object["status"]["succeeded"].as_i64().unwrap_or(0).to_string();
+        }
         "source" => return source().to_owned(),
         _ => {}
     }

@@ -96,15 +96,15 @@ impl Watch {
         if self.cursor > current {
             return self.end_with_error(&revision_too_large_error(self.cursor, current), lines);
         }
-        let objects = api.store.list(&self.resource.id, self.namespace.as_deref());
-        let objects: Vec<_> = objects.filter(|it| self.selector.matches(it)).cloned().collect();
+        let (revision, mut objects) = api.read_objects(&self.resource, self.namespace.as_deref());
+        objects.retain(|it| self.selector.matches(it));
         match api.all_to_served_version(&self.resource, &objects) {
             Ok(shown) => {
                 lines.extend(shown.iter().map(|it| self.renderer.render_event(now, "ADDED", it)))
             }
             Err(error) => return self.end_with_error(&error, lines),
         }
-        self.cursor = api.store.revision();
+        self.cursor = revision;
         self.client_revision = self.cursor;
         if self.bookmarks {
             lines.push(self.encode_bookmark(now, json!({"k8s.io/initial-events-end": "true"})));
@@ -118,7 +118,10 @@ impl Watch {
         let Some(changes) = api.store.changes_since(self.cursor) else {
             return self.end_with_expired_error(api.store.compacted_revision(), lines);
         };
-        let changes = changes.filter(|change| self.matches_resource_and_namespace(change));
+        let last = api.earlier_read_revision().unwrap_or(api.store.revision());
+        let changes = changes.filter(|change| {
+            change.revision <= last && self.matches_resource_and_namespace(change)
+        });
         let events: Vec<_> = changes.filter_map(|it| self.encode_change(api, now, it)).collect();
         for event in events {
             match event {
@@ -126,7 +129,7 @@ impl Watch {
                 Err(error) => return self.end_with_error(&error, lines),
             }
         }
-        self.cursor = self.cursor.max(api.store.revision());
+        self.cursor = self.cursor.max(last);
     }
 
     /// Ends the watch with `410 Expired`, because the changes up to `oldest_revision` are no longer available.

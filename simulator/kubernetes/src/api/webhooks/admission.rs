@@ -7,7 +7,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 
-use super::{AdmissionRequest, review::admission_request, review_api_version};
+use super::{
+    AdmissionRequest, review::admission_request, review_api_version, transport::CallFailure,
+};
 use crate::{
     api::{
         AdmissionPlugin, ApiError, ApiResult, ApiServer, DeleteOptions, Resource, decode_base64,
@@ -147,7 +149,8 @@ impl ApiServer {
             review_api_version("admission.k8s.io", webhook, "admissionReviewVersions");
         let review = json!({"kind": "AdmissionReview", "apiVersion": api_version, "request": sent});
         let timeout = Duration::from_secs(webhook["timeoutSeconds"].as_u64().unwrap_or(0));
-        let response = match self.ask_webhook(caller, &webhook["clientConfig"], timeout, review)? {
+        let answer = self.ask_webhook(caller, &webhook["clientConfig"], timeout, review)?;
+        let response = match answer.and_then(|response| check_may_patch(webhook, response)) {
             Ok(response) => response,
             Err(why) if may_fail => {
                 if let Some(missing) = why.not_modelled() {
@@ -197,6 +200,12 @@ impl ApiServer {
         }
         let mut patched = schema::json_patch(&object, &patch)
             .map_err(|it| failed(&format!("returned a patch that does not apply: {it}")))?;
+        // The namespace comes from the URL, so a patch may leave it out.
+        if let (Some(namespace), Some(Value::Object(metadata))) =
+            (object.pointer("/metadata/namespace"), patched.get_mut("metadata"))
+        {
+            metadata.entry("namespace").or_insert_with(|| namespace.clone());
+        }
         let is_same_object = ["/apiVersion", "/kind", "/metadata/namespace"]
             .iter()
             .all(|it| patched.pointer(it) == object.pointer(it));
@@ -213,6 +222,14 @@ impl ApiServer {
         }
         Ok(Some(patched).filter(|it| it != request.object))
     }
+}
+
+fn check_may_patch(webhook: &Value, response: Value) -> Result<Value, CallFailure> {
+    let is_mutating = webhook["reinvocationPolicy"].is_string();
+    if is_mutating || response.text("/patch").is_empty() {
+        return Ok(response);
+    }
+    Err(CallFailure::InvalidResponse("validating webhook may not return response.patch".to_owned()))
 }
 
 /// A condition that is false decides, even if another one cannot be evaluated.

@@ -1,7 +1,7 @@
 //! Calls webhooks for the writes of built-in controllers, which run synchronously.
 //!
-//! A write that needs an answer does not happen yet. The controller reconciles again shortly afterwards, and its equal
-//! write then finds the answer.
+//! A write that needs an answer does not happen yet. The controller reconciles again shortly afterwards, and its write
+//! then finds the answer. Writes that differ only in their timestamps count as the same, and the first one is made.
 
 use std::collections::BTreeMap;
 
@@ -17,12 +17,12 @@ use crate::api::{ApiServer, rbac::User};
 /// How long the answers for a write are kept. The controller may no longer want that write when they arrive.
 const ANSWER_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(2);
 
-/// The exchanges of the controllers' unfinished writes, by the description of the write.
+/// The exchanges and objects of the controllers' unfinished writes, by the description of the write.
 #[derive(Default)]
 pub(super) struct ControllerWrites {
     /// `None` while the calls are queued or in progress.
-    answered: BTreeMap<String, Option<Exchange>>,
-    queued: Vec<(String, Exchange)>,
+    answered: BTreeMap<String, Option<(Exchange, Value)>>,
+    queued: Vec<(String, (Exchange, Value))>,
     has_queued: watch::Sender<()>,
 }
 
@@ -33,28 +33,30 @@ impl ApiServer {
         now: Timestamp,
         controller: &str,
         description: &str,
-        object: Value,
+        mut object: Value,
         attempt: impl FnOnce(&mut Self, Timestamp, Value) -> T,
     ) -> Option<T> {
         let Some(mut exchange) = self.start_exchange(now) else {
             return Some(attempt(self, now, object));
         };
-        let key = format!("{controller} {description} {object}");
+        let key = format!("{controller} {description} {}", without_timestamps(object.clone()));
         let answered = &mut self.webhooks.controller_writes.answered;
-        answered
-            .retain(|_, it| it.as_ref().is_none_or(|it| now < it.now + ANSWER_RETENTION_PERIOD));
+        answered.retain(|_, it| {
+            it.as_ref().is_none_or(|(it, _)| now < it.now + ANSWER_RETENTION_PERIOD)
+        });
         match answered.get_mut(&key) {
-            Some(earlier) => exchange = earlier.take()?,
+            Some(earlier) => (exchange, object) = earlier.take()?,
             None => exchange.user = Some(controller_user(controller)),
         }
-        let (result, exchange) = self.run_attempt(exchange, |api, now| attempt(api, now, object));
+        let (result, exchange) =
+            self.run_attempt(exchange, |api, now| attempt(api, now, object.clone()));
         let writes = &mut self.webhooks.controller_writes;
         if exchange.queued.is_empty() {
             writes.answered.remove(&key);
             return Some(result);
         }
         writes.answered.insert(key.clone(), None);
-        writes.queued.push((key, exchange));
+        writes.queued.push((key, (exchange, object)));
         writes.has_queued.send_replace(());
         None
     }
@@ -67,18 +69,29 @@ impl ApiServer {
         loop {
             tokio::select! {
                 biased;
-                Some((key, exchange)) = in_progress.next() => {
-                    api.lock().webhooks.controller_writes.answered.insert(key, Some(exchange));
+                Some((key, write)) = in_progress.next() => {
+                    api.lock().webhooks.controller_writes.answered.insert(key, Some(write));
                 }
                 _ = has_queued.changed() => {
                     let queued = std::mem::take(&mut api.lock().webhooks.controller_writes.queued);
-                    in_progress.extend(queued.into_iter().map(|(key, mut exchange)| async move {
+                    in_progress.extend(queued.into_iter().map(|(key, (mut exchange, object))| async move {
                         exchange.make_queued_calls().await;
-                        (key, exchange)
+                        (key, (exchange, object))
                     }));
                 }
             }
         }
+    }
+}
+
+fn without_timestamps(value: Value) -> Value {
+    match value {
+        Value::Object(fields) => {
+            fields.into_iter().map(|(name, it)| (name, without_timestamps(it))).collect()
+        }
+        Value::Array(items) => items.into_iter().map(without_timestamps).collect(),
+        Value::String(text) if text.parse::<Timestamp>().is_ok() => Value::Null,
+        other => other,
     }
 }
 

@@ -59,7 +59,7 @@ impl ApiServer {
     ) -> Result<(String, u16), CallFailure> {
         let failed = |why: String| CallFailure::Transport(why);
         let service = self.store.get(&SERVICES.id, namespace, name);
-        let service = service.ok_or_else(|| failed(format!("service {name:?} not found")))?;
+        let service = service.ok_or_else(|| failed(format!("service {name:?} not found in the namespace {namespace:?}, and no handler is registered for it")))?;
         if service["spec"]["type"] == "ExternalName" {
             return Ok((service.text("/spec/externalName").to_owned(), port));
         }
@@ -102,9 +102,13 @@ impl ApiServer {
     }
 }
 
-/// Removes empty path segments, as client-go does. The URLs that envtest registers have one.
+/// Removes empty path segments, as client-go does. The URLs that envtest registers have one. Returns `None` if
+/// the URL or its port is invalid.
 fn normalize_url(url: &str) -> Option<Uri> {
     let url: Uri = url.parse().ok()?;
+    if url.port().is_none() && url.authority()?.as_str() != url.host()? {
+        return None;
+    }
     let segments: Vec<&str> = url.path().split('/').filter(|it| !it.is_empty()).collect();
     format!("https://{}/{}", url.authority()?, segments.join("/")).parse().ok()
 }

@@ -1,6 +1,6 @@
 //! The HTTPS client for webhooks. It uses no proxy, follows no redirect, and trusts only the webhook's `caBundle`.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{Request, header};
@@ -16,11 +16,16 @@ use rustls::{
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
-use tokio::net::TcpStream;
+use tokio::{net::TcpStream, sync::Semaphore};
 use tokio_rustls::TlsConnector;
 use tower::BoxError;
 
 use super::transport::{HttpResult, TIMEOUT_MESSAGE, collect_reply};
+
+const UNKNOWN_AUTHORITY: &str = "x509: certificate signed by unknown authority. Put the CA's PEM certificate in clientConfig.caBundle";
+
+/// Limits the calls of the whole process, because each holds several file descriptors. Other calls wait their turn.
+static CONNECTION_PERMITS: Semaphore = Semaphore::const_new(64);
 
 /// Sends `request` to `address`. The call has its own thread and runtime, because a test's paused clock would jump to
 /// the timeout while the call waits for the network.
@@ -30,7 +35,9 @@ pub(super) async fn post(
     request: Request<Full<Bytes>>,
     timeout: Duration,
 ) -> HttpResult {
+    let permit = CONNECTION_PERMITS.acquire().await?;
     let call = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let reply = runtime.block_on(async {
             tokio::time::timeout(timeout, connect_and_send(address, &ca_bundle, request)).await
@@ -54,7 +61,7 @@ async fn connect_and_send(
     let stream = stream.map_err(|it| format!("dial tcp {host}:{port}: connect: {}", it.kind()))?;
     stream.set_nodelay(true)?;
     let stream = TlsConnector::from(client_config(ca_bundle)?).connect(name, stream).await;
-    let stream = stream.map_err(|it| format!("tls: failed to verify certificate: {it}"))?;
+    let stream = stream.map_err(|it| describe_handshake_error(&it))?;
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
@@ -65,12 +72,25 @@ async fn connect_and_send(
     collect_reply(sender.send_request(request).await?).await
 }
 
+fn describe_handshake_error(error: &io::Error) -> String {
+    match error.get_ref().and_then(|it| it.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            format!("tls: failed to verify certificate: {UNKNOWN_AUTHORITY}")
+        }
+        // Go accepts some of these certificates.
+        Some(rustls::Error::InvalidCertificate(CertificateError::Other(why))) => format!(
+            "tls: failed to verify certificate: {why}. The simulator needs an X.509 v3 certificate, with CA:FALSE \
+             unless it is in clientConfig.caBundle itself"
+        ),
+        _ => format!("tls: handshake failed: {error}"),
+    }
+}
+
 fn client_config(ca_bundle: &[u8]) -> Result<Arc<ClientConfig>, BoxError> {
     let bundle: Vec<CertificateDer> = CertificateDer::pem_slice_iter(ca_bundle).flatten().collect();
     let mut roots = RootCertStore::empty();
     if roots.add_parsable_certificates(bundle.iter().cloned()).0 == 0 {
-        let why = "x509: certificate signed by unknown authority. Put the CA's PEM certificate in clientConfig.caBundle";
-        return Err(why.into());
+        return Err(UNKNOWN_AUTHORITY.into());
     }
     #[allow(
         deprecated,

@@ -38,6 +38,8 @@ use super::{
 
 /// The most attempts of one request. Each mutating webhook needs one, and so does each concurrent change of the object.
 const MAX_ATTEMPTS: usize = 256;
+/// Each warning becomes a header, and some clients reject a response with more than 100.
+const MAX_WARNINGS: usize = 50;
 const MAX_CONCURRENT_CALLS_PER_REQUEST: usize = 16;
 
 /// The `response` of a webhook's review, or the reason why the call failed.
@@ -63,6 +65,8 @@ struct Exchange {
     /// The user of a built-in controller's write.
     user: Option<User>,
     attempts: usize,
+    /// The store's revision after the first attempt. Later attempts read at it, or a busy writer could starve them.
+    revision: Option<u64>,
     /// The answers so far, by caller and review. `None` for a call that is queued.
     answers: BTreeMap<String, Option<WebhookAnswer>>,
     queued: Vec<(String, WebhookCall)>,
@@ -96,8 +100,11 @@ impl Webhooks {
     }
 
     fn add_warning(&self, warning: String) {
-        if let Some(exchange) =
-            self.current.borrow_mut().as_mut().filter(|it| !it.warnings.contains(&warning))
+        if let Some(exchange) = self
+            .current
+            .borrow_mut()
+            .as_mut()
+            .filter(|it| it.warnings.len() < MAX_WARNINGS && !it.warnings.contains(&warning))
         {
             exchange.warnings.push(warning);
         }
@@ -172,6 +179,7 @@ impl ApiServer {
             review_uids: SmallRng::seed_from_u64(self.rng.random()),
             user: None,
             attempts: 0,
+            revision: None,
             answers: BTreeMap::new(),
             queued: Vec::new(),
             warnings: Vec::new(),
@@ -188,7 +196,17 @@ impl ApiServer {
         self.webhooks.current.replace(Some(exchange));
         let result = attempt(self, now);
         self.rng = rng;
-        (result, self.webhooks.current.take().expect("attempts do not nest"))
+        let mut exchange = self.webhooks.current.take().expect("attempts do not nest");
+        exchange.revision.get_or_insert(self.store.revision());
+        (result, exchange)
+    }
+
+    /// Returns the revision at which the running attempt must read, if the store has moved past it.
+    pub(super) fn earlier_read_revision(&self) -> Option<u64> {
+        let revision = self.webhooks.current.borrow().as_ref()?.revision?;
+        (self.store.compacted_revision()..self.store.revision())
+            .contains(&revision)
+            .then_some(revision)
     }
 
     /// Fails if the running attempt has queued a call, and must therefore not change anything.
@@ -233,7 +251,7 @@ impl ApiServer {
 
 /// The error of an attempt that has queued a call. Only a caller that cannot wait gets to see it.
 fn waiting_error() -> ApiError {
-    let why = "a request that waits for a webhook, from a caller that cannot wait. Send the request through a client";
+    let why = "waiting for a webhook that uses a timer or the network. `Cluster::apply` cannot do that, so send the request with a client";
     ApiError::not_modelled(why)
 }
 

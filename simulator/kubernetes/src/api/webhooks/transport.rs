@@ -104,7 +104,13 @@ impl WebhookCall {
                 return Err(CallFailure::NotModelled(why.to_owned()));
             }
         };
-        parse_reply(&review, &reply.map_err(failed)?)
+        let reply = reply.map_err(failed)?;
+        if !reply.status().is_success() {
+            let text: String =
+                String::from_utf8_lossy(reply.body()).trim().chars().take(500).collect();
+            return Err(failed(format!("the server answered {}: {text:?}", reply.status()).into()));
+        }
+        parse_reply(&review, &reply)
     }
 }
 
@@ -117,13 +123,6 @@ pub(crate) async fn collect_reply<B: Body<Error: Into<BoxError>>>(
 }
 
 fn parse_reply(sent: &Value, reply: &Response<Bytes>) -> WebhookAnswer {
-    if !reply.status().is_success() {
-        let text: String = String::from_utf8_lossy(reply.body()).trim().chars().take(500).collect();
-        return Err(CallFailure::Transport(format!(
-            "the server answered {}: {text:?}",
-            reply.status()
-        )));
-    }
     let mut received: Value = serde_json::from_slice(reply.body()).map_err(|it| {
         CallFailure::Transport(format!("couldn't get version/kind; json parse error: {it}"))
     })?;

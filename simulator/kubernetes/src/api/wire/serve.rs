@@ -7,7 +7,7 @@ use std::{convert::Infallible, fmt::Write, io, pin::Pin, sync::Arc};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream::FuturesUnordered};
-use http::Response;
+use http::{Response, StatusCode};
 use http_body_util::{BodyExt, Either, Full, Limited, StreamBody};
 use hyper::{
     body::{Frame, Incoming},
@@ -258,18 +258,18 @@ impl Watch {
 impl Reply {
     pub(crate) fn into_http(self) -> Response<Full<Bytes>> {
         let mut response = Response::builder()
-            .status(self.code)
+            .status(StatusCode::from_u16(self.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR))
             .header("content-type", self.content_type)
             .header("cache-control", "no-cache, private");
         for warning in &self.warnings {
             let text =
                 warning.replace(char::is_control, " ").replace('\\', "\\\\").replace('"', "\\\"");
-            response = response.header("warning", format!("299 - \"{text}\""));
+            // Only a value from bytes may have characters beyond ASCII.
+            response = response.header("warning", format!("299 - \"{text}\"").into_bytes());
         }
         if let Some(seconds) = self.retry_after {
             response = response.header("retry-after", seconds);
         }
-        let body = || Full::new(self.body.clone());
-        response.body(body()).unwrap_or_else(|_| Response::new(body()))
+        response.body(Full::new(self.body)).expect("the headers have no control characters")
     }
 }

@@ -66,7 +66,13 @@ impl Controller for DaemonSetController {
         let template = placement::build_pod(&set, hash);
         let nodes = NodePods::group_by_node(&template, &cluster.list(&NODES, None), &own);
         let rollout = Rollout { set: &set, hash, now };
-        let outcome = apply_plan(cluster, &set, &template, &rollout.plan(&nodes));
+        let outcome = apply_plan(
+            cluster,
+            &set,
+            &template,
+            &rollout.plan(&nodes),
+            workload::count_matching(&own, workload::is_active),
+        );
 
         let mut updated = (*set).clone();
         workload::set_status_counts(&mut updated, &rollout.status_counts(&nodes));
@@ -120,9 +126,10 @@ fn apply_plan(
     set: &Value,
     template: &Value,
     plan: &plan::Plan,
+    active_count: i64,
 ) -> ApiResult {
     plan.delete.iter().try_for_each(|pod| workload::delete_pod(cluster, set, pod))?;
-    plan.create.iter().try_for_each(|node| {
-        workload::create_pods(cluster, set, &placement::pin_to_node(template, node), 0, 1)
+    plan.create.iter().zip(active_count..).try_for_each(|(node, count)| {
+        workload::create_pods(cluster, set, &placement::pin_to_node(template, node), count, 1)
     })
 }

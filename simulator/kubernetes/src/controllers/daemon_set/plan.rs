@@ -103,7 +103,8 @@ impl Rollout<'_> {
                 (None, _) => {}
             }
         }
-        let budget = usize::try_from(max_surge.max(max_unavailable) - in_progress).unwrap_or(0);
+        let budget = usize::try_from(max_surge.max(max_unavailable).saturating_sub(in_progress))
+            .unwrap_or(0);
         outdated.into_iter().take(budget).for_each(|(name, old)| plan.replace(name, old, surges));
         plan
     }

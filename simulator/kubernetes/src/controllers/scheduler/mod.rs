@@ -84,7 +84,7 @@ impl Controller for Scheduler {
         let scheduler = pod["spec"]["schedulerName"].as_str().unwrap_or("default-scheduler");
         let done =
             pods::node_name(&pod).is_some() || pod.is_terminating() || pods::is_finished(&pod);
-        if done || scheduler != "default-scheduler" {
+        if done || scheduler != "default-scheduler" || pod["spec"]["schedulingGates"].is_array() {
             return Ok(Requeue::No);
         }
         if let Some(&(last, times)) = self.backoffs.get(pod.uid()) {
@@ -97,11 +97,13 @@ impl Controller for Scheduler {
         match choose_node(cluster, &pod, &mut self.tie_breaker) {
             Ok(choice) => bind_pod_or_select_pvc_node(cluster, &pod, &choice),
             Err(failure) => {
-                let backoff =
-                    self.backoffs.entry(pod.uid().to_owned()).or_insert((cluster.now(), 0));
-                *backoff = (cluster.now(), backoff.1 + 1);
-                mark_unschedulable(cluster, &pod, &failure)?;
-                Ok(Requeue::No)
+                let marked = mark_unschedulable(cluster, &pod, &failure);
+                if !cluster.is_waiting_for_webhook() {
+                    let backoff =
+                        self.backoffs.entry(pod.uid().to_owned()).or_insert((cluster.now(), 0));
+                    *backoff = (cluster.now(), backoff.1 + 1);
+                }
+                marked.map(|()| Requeue::No)
             }
         }
     }
