@@ -65,6 +65,12 @@ impl Images for EtcdImages {
     }
 }
 
+/// Returns the version in `REGISTRY/etcd:vX.Y.Z`, or in kubeadm's `registry.k8s.io/etcd:X.Y.Z-0`.
+fn parse_etcd_image(image: &str) -> Option<Version> {
+    let kubeadm = image.strip_prefix("registry.k8s.io/etcd:").and_then(|it| it.strip_suffix("-0"));
+    kubeadm.or_else(|| image.rsplit('/').next()?.strip_prefix("etcd:v"))?.parse().ok()
+}
+
 /// Whether `image` names etcd, even with a wrong tag or with one typing error in its name.
 pub(crate) fn is_meant_as_etcd(image: &str) -> bool {
     let name = image.rsplit('/').next().unwrap_or_default();
@@ -94,15 +100,19 @@ impl EtcdImages {
     }
 
     fn image_version(&self, image: &str) -> Result<Version, StartFailed> {
-        let name = image.rsplit('/').next().unwrap_or_default();
-        let version = name.strip_prefix("etcd:v").and_then(|text| text.parse::<Version>().ok());
+        let version = parse_etcd_image(image);
         let exists =
             |version: &Version| self.versions.is_empty() || self.versions.contains(version);
+        let hint = if version.is_none() && is_meant_as_etcd(image) {
+            ". The simulator runs etcd only from images named REGISTRY/etcd:vX.Y.Z"
+        } else {
+            ""
+        };
         version.filter(exists).ok_or_else(|| StartFailed {
             reason: "ErrImagePull".to_owned(),
             message: format!(
                 "failed to pull and unpack image \"{image}\": failed to resolve reference \
-                 \"{image}\": {image}: not found"
+                 \"{image}\": {image}: not found{hint}"
             ),
         })
     }

@@ -9,6 +9,7 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use operator::k8s::shell::quote_for_shell;
 
 use super::tls::GeneratedCertificates;
 
@@ -52,6 +53,11 @@ pub(super) fn write_kubeconfig(
     if !can_overwrite(path).map_err(failed)? {
         return Err(KubeconfigError::SomebodyElses(path.to_owned()));
     }
+    let has_only_copy_of_key =
+        fs::read_to_string(path).is_ok_and(|it| it.contains("client-key-data"));
+    if has_only_copy_of_key && is_used_by_other_server(path, address) {
+        return Err(failed(io::Error::other("another running simulator uses the file")));
+    }
     fs::write(path, render_kubeconfig(address, certificates)).map_err(failed)
 }
 
@@ -90,8 +96,9 @@ impl TemporaryKubeconfig {
 /// this process's API server.
 fn is_used_by_other_server(path: &Path, own_address: SocketAddr) -> bool {
     let text = fs::read_to_string(path).unwrap_or_default();
-    let server =
-        text.lines().find_map(|it| it.trim().strip_prefix("server: http://")?.parse().ok());
+    let server = text
+        .lines()
+        .find_map(|it| it.trim().strip_prefix("server: ")?.split_once("://")?.1.parse().ok());
     server.is_some_and(|it| {
         it != own_address && TcpStream::connect_timeout(&it, SERVER_CONNECT_TIMEOUT).is_ok()
     })
@@ -135,6 +142,11 @@ users:
   user: {{{user}}}
 "
     )
+}
+
+/// Returns `path` as a word for a shell that may be in another directory.
+pub(super) fn path_for_shell(path: &Path) -> io::Result<String> {
+    Ok(quote_for_shell(&std::path::absolute(path)?.to_string_lossy()))
 }
 
 #[cfg(test)]

@@ -209,16 +209,19 @@ fn print_banner(
     options: &ServeOptions,
     clusters: &StandaloneEtcdClusters,
 ) -> io::Result<()> {
-    let (path, nodes) = (options.kubeconfig.display(), options.nodes);
+    let (path, nodes) = (kubeconfig::path_for_shell(&options.kubeconfig)?, options.nodes);
     writeln!(
         out,
         "A simulated Kubernetes cluster with {nodes} nodes listens on {url}.
 Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
 Any other image starts and passes its probes, but runs no program.
-To connect and start the operator, run in another terminal:
+To connect, run in another terminal:
 
   export KUBECONFIG={path}
   kubectl get nodes
+
+To add the etcd operator:
+
   operator crd | kubectl apply --server-side -f -
   operator run
 "

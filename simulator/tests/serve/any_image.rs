@@ -39,11 +39,14 @@ async fn any_image_runs_but_a_mistyped_etcd_does_not() {
     {
         let spec = json!({"containers": [{"name": "a", "image": image}]});
         create_and_wait(&pods, name, spec, |status| {
-            status["containerStatuses"][0]["state"]["waiting"]["reason"] == "ImagePullBackOff"
-                || status.to_string().contains("ErrImagePull")
+            status["containerStatuses"][0]["state"]["waiting"]["message"]
+                .as_str()
+                .is_some_and(|it| it.contains("not found. The simulator runs etcd only from"))
         })
         .await;
     }
+    let spec = json!({"containers": [{"name": "a", "image": "registry.k8s.io/etcd:3.5.21-0"}]});
+    create_and_wait(&pods, "kubeadm", spec, |status| status["phase"] == "Running").await;
 }
 
 #[tokio::test]

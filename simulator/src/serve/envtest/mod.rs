@@ -40,7 +40,7 @@ pub enum EnvtestError {
         "write {0}: the file exists and is not a link to the simulator. Remove it, or choose another folder"
     )]
     ForeignFile(PathBuf),
-    #[error("start kube-apiserver: not modelled: {}. Run this suite without that, or on a real API server", .0.join(", "))]
+    #[error("start kube-apiserver: not modelled: {}. Remove the flag, or use a real kube-apiserver", .0.join(", "))]
     UnsupportedFlags(Vec<String>),
     #[error("read the flag --{flag}: {why}")]
     InvalidFlag { flag: &'static str, why: String },

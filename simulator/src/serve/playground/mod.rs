@@ -10,16 +10,17 @@ mod port_forward;
 use std::{
     io::{self, Write},
     net::SocketAddr,
-    path::{self, Path, PathBuf},
+    path::{Path, PathBuf},
     pin::pin,
 };
-
-use operator::k8s::shell::quote_for_shell;
 
 use self::cluster::{
     BACKUP_BUCKET_NAME, ClusterThread, S3_CREDENTIALS_SECRET_NAME, S3_HOST, S3_PORT,
 };
-use super::{ServeError, kubeconfig::TemporaryKubeconfig};
+use super::{
+    ServeError,
+    kubeconfig::{TemporaryKubeconfig, path_for_shell},
+};
 
 #[derive(Clone, Debug)]
 pub struct PlaygroundOptions {
@@ -60,8 +61,7 @@ pub async fn run_playground_until_stopped(
 }
 
 fn print_banner(out: &mut dyn Write, address: SocketAddr, kubeconfig: &Path) -> io::Result<()> {
-    // The second terminal may be in another directory.
-    let kubeconfig = quote_for_shell(&path::absolute(kubeconfig)?.to_string_lossy());
+    let kubeconfig = path_for_shell(kubeconfig)?;
     writeln!(
         out,
         r#"A simulated Kubernetes cluster with the etcd operator is running at http://{address}.
