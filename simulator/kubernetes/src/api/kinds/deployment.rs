@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{
     KindDefinition, age, below_field, check_not_negative, discovered, ensure_object, format_labels,
-    pod, set_if_empty, warnings, workload,
+    pod, set_if_empty, set_or_remove, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause},
@@ -18,6 +18,13 @@ pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&KindDefinition 
 
     validate,
     validate_update: workload::check_selector_unchanged,
+    prepare_status: |deployment, live| {
+        set_or_remove(
+            ensure_object(&mut deployment["metadata"]),
+            "labels",
+            live["metadata"].get("labels").cloned(),
+        );
+    },
     validate_status: workload::validate_replica_counts,
     warn: warnings::template_warnings,
     columns: &[

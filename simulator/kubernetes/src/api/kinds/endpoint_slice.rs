@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    KindDefinition, age, array_items, array_objects_mut, discovered, ensure_object,
-    non_empty_str_or, set_if_empty,
+    KindDefinition, age, array_items, array_objects_mut, check_unchanged, discovered,
+    ensure_object, non_empty_str_or, set_if_empty,
 };
 use crate::{api::Resource, object::Meta};
 
@@ -17,6 +17,7 @@ pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&KindDefinit
             port.entry("name").or_insert_with(|| "".into());
         }
     },
+    validate_update: |slice, live| check_unchanged(slice, live, &["addressType"]),
     columns: &[("Name", 0), ("AddressType", 0), ("Ports", 0), ("Endpoints", 0), ("Age", 0)],
     cells: table_cells,
     ..discovered::DISCOVERY_V1_ENDPOINTSLICES

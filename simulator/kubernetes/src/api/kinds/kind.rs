@@ -70,6 +70,8 @@ pub(crate) struct KindDefinition {
     /// Copies the fields that an update must preserve (`PrepareForUpdate` in Kubernetes). Called as
     /// `prepare_update(new, live)`.
     pub prepare_update: fn(&mut Value, &Value),
+    /// Like `prepare_update`, for a write to `status`.
+    pub prepare_status: fn(&mut Value, &Value),
     /// Fills in the default values that the API server adds on an update, before validation. For example, a pod gets
     /// its default tolerations.
     pub complete: fn(&mut Value),
@@ -151,6 +153,7 @@ impl KindDefinition {
         record_creator: |_, _| {},
         prepare_create: |_| {},
         prepare_update: |_, _| {},
+        prepare_status: |_, _| {},
         complete: |_| {},
         validate: |_| Vec::new(),
         validate_update: |_, _| Vec::new(),

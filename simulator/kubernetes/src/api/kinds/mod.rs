@@ -181,6 +181,7 @@ pub(super) fn prepare_for_update(
             for name in fixed.cloned().collect::<Vec<_>>() {
                 keep(fields, &name);
             }
+            (resource.rules.prepare_status)(object, live);
         }
         "approval" => signing_request::prepare_approval(object, live),
         "finalize" => keep(fields, "status"),

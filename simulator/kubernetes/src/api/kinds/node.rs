@@ -8,7 +8,7 @@ use super::{
     non_empty_str_or, set_if_empty,
 };
 use crate::{
-    api::{AdmissionPlugin, ApiResult, ApiServer, Resource},
+    api::{AdmissionPlugin, ApiResult, ApiServer, Resource, StatusCause},
     object::Meta,
 };
 
@@ -24,6 +24,7 @@ pub static NODES: Resource = Resource::from_built_in_kind(&KindDefinition {
         }
     },
     admit: taint_as_not_ready,
+    validate_update,
     selectable: &["spec.unschedulable"],
     columns: &[
         ("Name", 0),
@@ -55,6 +56,13 @@ fn taint_as_not_ready(api: &mut ApiServer, node: &mut Value) -> ApiResult {
         node["spec"]["taints"] = taints.into();
     }
     Ok(())
+}
+
+fn validate_update(node: &Value, live: &Value) -> Vec<StatusCause> {
+    let old = &live["spec"]["providerID"];
+    let why = r#"node updates may not change providerID except from "" to valid"#;
+    let has_changed = old.is_string() && node["spec"]["providerID"] != *old;
+    Vec::from_iter(has_changed.then(|| StatusCause::forbidden("spec.providerID", why)))
 }
 
 fn table_cells(now: Timestamp, node: &Value) -> Vec<Value> {

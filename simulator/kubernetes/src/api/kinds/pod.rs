@@ -33,6 +33,9 @@ pub static PODS: Resource = Resource::from_built_in_kind(&KindDefinition {
     },
     admit: admit_pod,
     prepare_create,
+    prepare_status: |pod, live| {
+        set_if_empty(ensure_object(&mut pod["status"]), "qosClass", qos_class(&live["spec"]))
+    },
     validate: |pod| validation::validate(&pod["spec"], "spec"),
     validate_status,
     validate_update: validation::validate_update,

@@ -1,10 +1,16 @@
-//! The StorageClass resource: defaults and table columns.
+//! The StorageClass resource: defaults, validation and table columns.
 
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{KindDefinition, age, discovered, ensure_object, non_empty_str_or, set_if_empty};
-use crate::{api::Resource, object::Meta};
+use super::{
+    KindDefinition, age, check_required, check_unchanged, check_value_is_one_of, discovered,
+    ensure_object, non_empty_str_or, set_if_empty,
+};
+use crate::{
+    api::{Resource, StatusCause},
+    object::Meta,
+};
 
 pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
     returns_deleted: true,
@@ -13,6 +19,8 @@ pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinit
         set_if_empty(class, "reclaimPolicy", "Delete");
         set_if_empty(class, "volumeBindingMode", "Immediate");
     },
+    validate,
+    validate_update,
     columns: &[
         ("Name", 0),
         ("Provisioner", 0),
@@ -27,6 +35,26 @@ pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinit
 
 pub(super) fn is_default_storage_class(class: &Value) -> bool {
     class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true"
+}
+
+fn validate(class: &Value) -> Vec<StatusCause> {
+    let mut causes = check_required(class, &["provisioner"]);
+    check_value_is_one_of(
+        &class["reclaimPolicy"],
+        "reclaimPolicy",
+        &["Delete", "Retain"],
+        &mut causes,
+    );
+    causes
+}
+
+fn validate_update(class: &Value, live: &Value) -> Vec<StatusCause> {
+    let changed = ["parameters", "provisioner", "reclaimPolicy"]
+        .into_iter()
+        .filter(|it| class[it] != live[it]);
+    let forbidden =
+        changed.map(|it| StatusCause::forbidden(it, format!("updates to {it} are forbidden.")));
+    forbidden.chain(check_unchanged(class, live, &["volumeBindingMode"])).collect()
 }
 
 fn table_cells(now: Timestamp, class: &Value) -> Vec<Value> {

@@ -51,7 +51,9 @@ pub(super) static CSI_DRIVERS: Resource = Resource::from_built_in_kind(&KindDefi
         set_if_empty(spec, "fsGroupPolicy", "ReadWriteOnceWithFSType");
         set_if_empty(spec, "volumeLifecycleModes", json!(["Persistent"]));
     },
-    validate_update: |it, live| check_unchanged(it, live, &["spec.attachRequired"]),
+    validate_update: |it, live| {
+        check_unchanged(it, live, &["spec.attachRequired", "spec.volumeLifecycleModes"])
+    },
 
     ..discovered::STORAGE_V1_CSIDRIVERS
 });

@@ -27,6 +27,7 @@ pub(super) fn validate(type_name: &str, value: &Value) -> Causes {
         "ContainerPort" if value["name"].is_string() => {
             check_text(value, "name", find_port_name_problem)
         }
+        "CustomResourceColumnDefinition" => check_printer_column(value),
         "EndpointAddress" => check_text(value, "ip", find_ip_problem),
         "EnvVarSource" if value.as_object().is_some_and(|it| it.is_empty()) => {
             let why = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef` or `secretKeyRef`";
@@ -174,6 +175,13 @@ fn find_field_path_problem(path: &str) -> Option<String> {
     );
     (!is_supported)
         .then(|| format!("error converting fieldPath: field label not supported: {path}"))
+}
+
+fn check_printer_column(column: &Value) -> Causes {
+    let kinds = "boolean,date,integer,number,string";
+    check_text(column, "type", |kind| {
+        (!kinds.split(',').any(|it| it == kind)).then(|| format!("must be one of {kinds}"))
+    })
 }
 
 fn check_one_handler(value: &Value) -> Causes {

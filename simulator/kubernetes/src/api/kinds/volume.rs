@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, age, array_items, check_required, comma_separated_or_fallback, discovered,
-    ensure_object, non_empty_str_or, object_field_mut, set_if_empty,
+    KindDefinition, age, array_items, check_required, check_unchanged, comma_separated_or_fallback,
+    discovered, ensure_object, non_empty_str_or, object_field_mut, set_if_empty,
 };
 use crate::{
     api::{AdmissionPlugin, Resource, StatusCause, jsonpath::json_to_plain_text},
@@ -30,6 +30,7 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefi
     },
     prepare_create: |volume| volume["status"] = json!({"phase": "Pending"}),
     validate,
+    validate_update,
     columns: &[
         ("Name", 0),
         ("Capacity", 0),
@@ -50,10 +51,7 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefi
 fn validate(volume: &Value) -> Vec<StatusCause> {
     let spec = &volume["spec"];
     let mut causes = check_required(volume, &["spec.accessModes", "spec.capacity"]);
-    let is_source = |(name, value): (&String, &Value)| {
-        value.is_object() && !matches!(name.as_str(), "capacity" | "claimRef" | "nodeAffinity")
-    };
-    if !spec.as_object().into_iter().flatten().any(is_source) {
+    if sources(volume).next().is_none() {
         causes.push(StatusCause::required("spec", "must specify a volume type"));
     }
     if spec["local"].is_object() && spec["nodeAffinity"].is_null() {
@@ -63,6 +61,22 @@ fn validate(volume: &Value) -> Vec<StatusCause> {
         ));
     }
     causes
+}
+
+fn validate_update(volume: &Value, live: &Value) -> Vec<StatusCause> {
+    let mut causes = check_unchanged(volume, live, &["spec.volumeMode"]);
+    if !sources(volume).eq(sources(live)) {
+        let why = "spec.persistentvolumesource is immutable after creation";
+        causes.push(StatusCause::forbidden("spec.persistentvolumesource", why));
+    }
+    causes
+}
+
+/// Returns the fields that say where the volume's data is, such as `csi`.
+fn sources(volume: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    volume["spec"].as_object().into_iter().flatten().filter(|(name, value)| {
+        value.is_object() && !matches!(name.as_str(), "capacity" | "claimRef" | "nodeAffinity")
+    })
 }
 
 fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {

@@ -211,7 +211,11 @@ pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<StatusCause> {
     let tolerations = check_tolerations_update(&pod["spec"], &live["spec"]);
     let immutable = (spec_with_mutable_fields_reverted(pod, live) != live["spec"])
         .then(|| immutable_spec_error(pod, live));
-    tolerations.into_iter().chain(immutable).collect()
+    let [new, old] = [pod, live].map(|it| &it["spec"]["activeDeadlineSeconds"]);
+    let is_later = old.as_i64().is_some_and(|old| new.as_i64().is_some_and(|new| new > old));
+    let why = "must be less than or equal to previous value";
+    let deadline = is_later.then(|| StatusCause::invalid("spec.activeDeadlineSeconds", new, why));
+    deadline.into_iter().chain(tolerations).chain(immutable).collect()
 }
 
 /// Checks that an update only adds tolerations or changes their `tolerationSeconds`.

@@ -154,10 +154,15 @@ pub(super) fn validate_status(service: &Value) -> Vec<StatusCause> {
 }
 
 pub(super) fn validate_update(service: &Value, live: &Value) -> Vec<StatusCause> {
+    let types = [service, live].map(|it| it.text("/spec/type"));
     let (new, old) = (service.text("/spec/clusterIP"), live.text("/spec/clusterIP"));
-    let external = [service, live].iter().any(|object| object["spec"]["type"] == "ExternalName");
-    if external || old.is_empty() || new == old {
-        return Vec::new();
+    let (class, why) = (&service["spec"]["loadBalancerClass"], "may not change once set");
+    let mut causes = Vec::new();
+    if !types.contains(&"ExternalName") && !old.is_empty() && new != old {
+        causes.push(StatusCause::invalid("spec.clusterIPs[0]", json!([new]), why));
     }
-    vec![StatusCause::invalid("spec.clusterIPs[0]", json!([new]), "may not change once set")]
+    if types == ["LoadBalancer"; 2] && *class != live["spec"]["loadBalancerClass"] {
+        causes.push(StatusCause::invalid("spec.loadBalancerClass", class, why));
+    }
+    causes
 }

@@ -29,9 +29,11 @@ pub(super) enum UnavailableCelFunction {
 pub(super) fn check_function_supported(function: &str) -> Result<(), UnavailableCelFunction> {
     // Operator names start with a symbol.
     let operator = !function.starts_with(|c: char| c.is_ascii_alphabetic());
-    if operator || SUPPORTED_FUNCTIONS.contains(&function) {
+    // The parser reads the namespace in `math.abs(x)` as a target, so `function` lacks it.
+    let is_in = |names: &[&str]| names.iter().any(|it| it.rsplit('.').next() == Some(function));
+    if operator || is_in(SUPPORTED_FUNCTIONS) {
         Ok(())
-    } else if UNMODELLED_FUNCTIONS.contains(&function) {
+    } else if is_in(UNMODELLED_FUNCTIONS) {
         Err(UnavailableCelFunction::NotModelled)
     } else {
         Err(UnavailableCelFunction::Unknown)
