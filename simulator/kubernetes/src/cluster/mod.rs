@@ -111,7 +111,6 @@ impl Cluster {
         let signals = ControlPlaneTaskSignals { wake, standstill: watch::channel(false).1 };
         let runtime = containers.clone();
         tasks.spawn(run_control_plane(Arc::clone(&api), plane, runtime, signals, clock, trace));
-
         tasks.spawn(async move { ApiServer::run_background_work(&api, clock).await });
         Self { server, containers, wait_timeout: DEFAULT_WAIT_TIMEOUT, _tasks: tasks }
     }

@@ -15,7 +15,6 @@ use crate::{
 pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     annotations_raise_generation: true,
     default: set_defaults,
-
     validate,
     validate_update: workload::check_selector_unchanged,
     prepare_status: |deployment, live| {

@@ -15,7 +15,6 @@ pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&KindDefinition
         set_if_empty(spec, "replicas", 1);
         pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
     },
-
     validate: workload::validate_workload_spec,
     validate_update: workload::check_selector_unchanged,
     validate_status: workload::validate_replica_counts,

@@ -29,7 +29,6 @@ pub static SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     etcd_prefix: "services/specs",
     check_name: names::check_dns_1035_label,
     default: set_defaults,
-
     prepare_update: keep_allocated_addresses,
     validate,
     validate_update,

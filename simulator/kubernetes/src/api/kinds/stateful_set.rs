@@ -14,7 +14,6 @@ use crate::{
 pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&KindDefinition {
     check_name: names::check_dns_label,
     default: set_defaults,
-
     prepare_create: drop_disabled_fields,
     prepare_update: |set, _| drop_disabled_fields(set),
     validate,

@@ -29,7 +29,6 @@ pub(super) static API_SERVICES: Resource = Resource::from_built_in_kind(&KindDef
         }
     },
     validate: |it| check_required(it, &["spec.version"]),
-
     ..discovered::APIREGISTRATION_V1_APISERVICES
 });
 
@@ -54,7 +53,6 @@ pub(super) static CSI_DRIVERS: Resource = Resource::from_built_in_kind(&KindDefi
     validate_update: |it, live| {
         check_unchanged(it, live, &["spec.attachRequired", "spec.volumeLifecycleModes"])
     },
-
     ..discovered::STORAGE_V1_CSIDRIVERS
 });
 
@@ -62,7 +60,6 @@ pub(super) static CSI_NODES: Resource = Resource::from_built_in_kind(&KindDefini
     missing_behavior: Some("apply its volume limits"),
     unconditional_update: false,
     returns_deleted: true,
-
     ..discovered::STORAGE_V1_CSINODES
 });
 
@@ -74,7 +71,6 @@ pub(super) static CSI_STORAGE_CAPACITIES: Resource =
         validate_update: |it, live| {
             check_unchanged(it, live, &["storageClassName", "nodeTopology"])
         },
-
         ..discovered::STORAGE_V1_CSISTORAGECAPACITIES
     });
 
@@ -82,17 +78,14 @@ pub(super) static DEVICE_CLASSES: Resource = Resource::from_built_in_kind(&KindD
     missing_behavior: Some("allocate devices"),
     generation: true,
     returns_deleted: true,
-
     ..discovered::RESOURCE_V1_DEVICECLASSES
 });
 
 pub(super) static FLOW_SCHEMAS: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("apply API Priority and Fairness"),
     generation: true,
-
     default: |it| set_if_zero(ensure_object(&mut it["spec"]), "matchingPrecedence", 1000),
     validate: |it| check_required(it, &["spec.priorityLevelConfiguration.name"]),
-
     ..discovered::FLOWCONTROL_V1_FLOWSCHEMAS
 });
 
@@ -101,7 +94,6 @@ pub(super) static IP_ADDRESSES: Resource = Resource::from_built_in_kind(&KindDef
     check_name: |name| name.parse::<std::net::IpAddr>().err().map(|it| it.to_string()),
     validate: |it| check_required(it, &["spec.parentRef"]),
     validate_update: |it, live| check_unchanged(it, live, &["spec.parentRef"]),
-
     ..discovered::NETWORKING_V1_IPADDRESSES
 });
 
@@ -109,10 +101,8 @@ pub(super) static PRIORITY_LEVEL_CONFIGURATIONS: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some("apply API Priority and Fairness"),
         generation: true,
-
         default: set_priority_level_defaults,
         validate: |it| check_required(it, &["spec.type"]),
-
         ..discovered::FLOWCONTROL_V1_PRIORITYLEVELCONFIGURATIONS
     });
 
@@ -121,7 +111,6 @@ pub(super) static RESOURCE_CLAIMS: Resource = Resource::from_built_in_kind(&Kind
     returns_deleted: true,
     default: |claim| set_device_request_defaults(&mut claim["spec"]),
     validate_update: |it, live| check_unchanged(it, live, &["spec"]),
-
     ..discovered::RESOURCE_V1_RESOURCECLAIMS
 });
 
@@ -131,7 +120,6 @@ pub(super) static RESOURCE_CLAIM_TEMPLATES: Resource =
         returns_deleted: true,
         default: |template| set_device_request_defaults(&mut template["spec"]["spec"]),
         validate_update: |it, live| check_unchanged(it, live, &["spec"]),
-
         ..discovered::RESOURCE_V1_RESOURCECLAIMTEMPLATES
     });
 
@@ -144,7 +132,6 @@ pub(super) static RESOURCE_SLICES: Resource = Resource::from_built_in_kind(&Kind
         check_unchanged(it, live, &["spec.driver", "spec.pool.name", "spec.nodeName"])
     },
     selectable: &["spec.nodeName", "spec.driver"],
-
     ..discovered::RESOURCE_V1_RESOURCESLICES
 });
 
@@ -154,14 +141,12 @@ pub(super) static RUNTIME_CLASSES: Resource = Resource::from_built_in_kind(&Kind
     created_by_update: true,
     validate: |it| check_required(it, &["handler"]),
     validate_update: |it, live| check_unchanged(it, live, &["handler"]),
-
     ..discovered::NODE_V1_RUNTIMECLASSES
 });
 
 pub(super) static SERVICE_CIDRS: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("allocate cluster IPs from it"),
     validate: |it| check_required(it, &["spec.cidrs"]),
-
     ..discovered::NETWORKING_V1_SERVICECIDRS
 });
 
@@ -175,7 +160,6 @@ pub(super) static VALIDATING_ADMISSION_POLICIES: Resource =
             set_match_defaults(policy, "matchConstraints");
         },
         validate: |it| check_required(it, &["spec.matchConstraints"]),
-
         ..discovered::ADMISSIONREGISTRATION_V1_VALIDATINGADMISSIONPOLICIES
     });
 
@@ -186,7 +170,6 @@ pub(super) static VALIDATING_ADMISSION_POLICY_BINDINGS: Resource =
         unconditional_update: false,
         default: |binding| set_match_defaults(binding, "matchResources"),
         validate: |it| check_required(it, &["spec.policyName", "spec.validationActions"]),
-
         ..discovered::ADMISSIONREGISTRATION_V1_VALIDATINGADMISSIONPOLICYBINDINGS
     });
 
@@ -196,7 +179,6 @@ pub(super) static VOLUME_ATTACHMENTS: Resource = Resource::from_built_in_kind(&K
     returns_deleted: true,
     validate: |it| check_required(it, &["spec.attacher", "spec.nodeName"]),
     validate_update: |it, live| check_unchanged(it, live, &["spec"]),
-
     ..discovered::STORAGE_V1_VOLUMEATTACHMENTS
 });
 
@@ -206,7 +188,6 @@ pub(super) static VOLUME_ATTRIBUTES_CLASSES: Resource =
         returns_deleted: true,
         validate: |it| check_required(it, &["driverName", "parameters"]),
         validate_update: |it, live| check_unchanged(it, live, &["driverName", "parameters"]),
-
         ..discovered::STORAGE_V1_VOLUMEATTRIBUTESCLASSES
     });
 

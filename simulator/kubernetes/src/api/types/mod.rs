@@ -104,7 +104,6 @@ impl GoTypeTable {
 
 fn go_struct_from_schema(name: &str, properties: &Map<String, Value>) -> GoStructDefinition {
     let mut parts = name.rsplitn(4, '.');
-
     let mut part = || parts.next().unwrap_or_default();
     let (name, package, group) = (part(), part(), part());
     let declared = json_fields(&format!("{group}.{package}.{name}"));
@@ -113,7 +112,6 @@ fn go_struct_from_schema(name: &str, properties: &Map<String, Value>) -> GoStruc
         let allowed = schema.get("enum").unwrap_or(&schema["items"]["enum"]);
         let field = GoField {
             of: go_type_from_schema(schema),
-
             keeps_zero: index.is_some_and(|index| declared[index].keeps_zero),
             // The inlined `TypeMeta` comes first, and has no protobuf fields.
             position: index.map_or(usize::from(name != "kind"), |index| index + 2),

@@ -8,13 +8,13 @@ mod score;
 mod spread;
 pub mod tolerations;
 
-pub(super) use affinity::matches_node_affinity;
 use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
 use rand::{SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
+pub(super) use self::affinity::matches_node_affinity;
 use self::{
     affinity::PodWithNode,
     fit::{NodeFilterFailure, ScheduledPods},
