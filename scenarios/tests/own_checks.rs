@@ -41,6 +41,21 @@ fn requests_before_the_cluster_serves_do_not_count() {
 }
 
 #[test]
+fn a_storage_class_in_the_header_replaces_the_default_by_name_or_by_annotation() {
+    let unusable_class = |metadata: &str| {
+        let class = "apiVersion: storage.k8s.io/v1, kind: StorageClass, provisioner: example.com/a, \
+            volumeBindingMode: WaitForFirstConsumer, \
+            allowedTopologies: [{matchLabelExpressions: [{key: rack, values: [none]}]}]";
+        run(&format!("apply {{{class}, metadata: {{{metadata}}}}}"), "wait 1s")
+    };
+    let default = "annotations: {storageclass.kubernetes.io/is-default-class: 'true'}";
+    unusable_class("name: other").expect(0, &[]);
+    for name in ["standard", "zonal"] {
+        unusable_class(&format!("name: {name}, {default}")).expect(2, &["Unschedulable"]);
+    }
+}
+
+#[test]
 fn a_condition_must_hold_for_the_whole_time() {
     run("", "expect available is true for 30s").expect(0, &[]);
     run("", "in 5s: partition all members for 1m\nexpect available is true for 40s").expect(2, &[]);

@@ -9,12 +9,10 @@ use super::{
     Notes,
     names::{is_name, is_zone_key},
 };
-use crate::scenario::kubernetes_setup::ZONE_LABEL;
+use crate::scenario::kubernetes_setup::{DEFAULT_CLASS_ANNOTATION, ZONE_LABEL};
 
 /// The stand-in class of a volume that every node can mount.
 pub(super) const SHARED_CLASS: &str = "stand-in-shared";
-
-const DEFAULT_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// Parts of the names of provisioners whose volumes stay on one node.
 const LOCAL_PROVISIONERS: [&str; 9] = [

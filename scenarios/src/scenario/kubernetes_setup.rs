@@ -36,6 +36,7 @@ impl KubernetesSetup {
     }
 }
 
+pub(crate) const DEFAULT_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
 pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// Returns the scenario line that declares `topology`, or `None` for the default, which needs no line.

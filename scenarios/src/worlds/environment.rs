@@ -8,12 +8,17 @@ use simulator::{
         api::{AdmissionPolicy, DeleteOptions, resource::STORAGE_CLASSES},
         control_plane::WorkerNodeOptions,
         controllers::timings::Timings,
+        object::Meta,
     },
     net::Latency,
     world::{World, WorldOptions},
 };
 
-use crate::scenario::{KubernetesSetup, ScenarioInfrastructure, Span};
+use crate::scenario::{
+    KubernetesSetup, ScenarioInfrastructure, Span, kubernetes_setup::DEFAULT_CLASS_ANNOTATION,
+};
+
+const BUILT_IN_CLASS: &str = "standard";
 
 pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions {
     let environment = &setup.environment;
@@ -53,15 +58,34 @@ pub(super) fn configure_kubernetes(kubernetes: &World, setup: &KubernetesSetup) 
     }
 }
 
-/// Adds the Nodes of the scenario's header. Deletes the default StorageClass if the header has its own.
-pub(super) fn replace_default_objects(kubernetes: &World, setup: &KubernetesSetup) {
+/// Adds the Nodes of the scenario's header, and makes way for its StorageClasses.
+pub(super) async fn replace_default_objects(kubernetes: &World, setup: &KubernetesSetup) {
     setup.applied("Node").for_each(|node| kubernetes.add_node(node));
-    if setup.applied("StorageClass").next().is_some() {
-        let (now, options) = (kubernetes.clock().now(), DeleteOptions::default());
-        kubernetes.with_api_server_state(|api| {
-            drop(api.delete(now, "kubectl", &STORAGE_CLASSES, "", "standard", &options));
-        });
+    let has_same_name = setup.applied("StorageClass").any(|it| it.name() == BUILT_IN_CLASS);
+    let has_default = setup
+        .applied("StorageClass")
+        .any(|it| it.annotation(DEFAULT_CLASS_ANNOTATION) == Some("true"));
+    if !has_same_name && !has_default {
+        return;
     }
+    // The control plane creates the class in its first step.
+    let mut changed = kubernetes.with_api_server_state(|api| api.subscribe_to_resource_version());
+    let find =
+        || kubernetes.with_api_server_state(|api| api.get(&STORAGE_CLASSES, "", BUILT_IN_CLASS));
+    while find().is_none() && changed.changed().await.is_ok() {}
+    let Some(class) = find() else { return };
+    let (now, options) = (kubernetes.clock().now(), DeleteOptions::default());
+    kubernetes.with_api_server_state(|api| {
+        if has_same_name {
+            // Most fields of a class are immutable.
+            drop(api.delete(now, "kubectl", &STORAGE_CLASSES, "", BUILT_IN_CLASS, &options));
+        } else {
+            // Steps may still name the class.
+            let mut class = (*class).clone();
+            class["metadata"]["annotations"][DEFAULT_CLASS_ANNOTATION] = "false".into();
+            drop(api.update(now, "kubectl", &STORAGE_CLASSES, "", class));
+        }
+    });
 }
 
 /// Removes a worker node if one joins late, and returns the task that adds it.

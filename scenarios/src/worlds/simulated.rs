@@ -142,7 +142,7 @@ impl SimulatedWorld {
         let kube = kubernetes.start_extra_api_server_and_connect(host, "user", &counter).await;
         let kube =
             kube.map_err(|error| world_setup_error("create the test's Kubernetes client", error))?;
-        super::environment::replace_default_objects(&kubernetes, setup);
+        super::environment::replace_default_objects(&kubernetes, setup).await;
         if let Some(add_node) = super::environment::delay_late_node(&kubernetes, &setup.environment)
         {
             tokio::spawn(add_node);

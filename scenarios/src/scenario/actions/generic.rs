@@ -107,7 +107,8 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
     meaning: "the user applies this manifest, as with `kubectl apply --server-side \
         --force-conflicts`. The object can be of any kind. In the header, Nodes replace the \
-        default nodes, and StorageClasses replace the default class",
+        default nodes, and a StorageClass replaces the default class if it is named `standard` or \
+        marked as the default",
     tell: track_manifest,
     needs: &[Ability::OwnNamespace],
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
