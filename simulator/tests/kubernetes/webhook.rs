@@ -26,6 +26,7 @@ use simulator::{
     net::{Listener, RealListener},
     trace::Trace,
 };
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsAcceptor;
 
 use crate::real::Server;
@@ -37,24 +38,27 @@ pub(crate) fn is_used_by(script: &[String]) -> bool {
 /// Starts the webhook server on first use, and returns the placeholders that describe it.
 pub(crate) fn placeholders() -> [(String, String); 2] {
     static PLACEHOLDERS: LazyLock<[(String, String); 2]> = LazyLock::new(|| {
-        // A certificate that is its own CA, as `openssl req -x509` makes it.
-        let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
-        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-        let key = rcgen::KeyPair::generate().expect("a key");
-        let certificate = params.self_signed(&key).expect("a certificate");
-        let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-        #[expect(deprecated, reason = "the build has only one provider")]
-        let config = ServerConfig::builder()
-            .with_no_client_auth()
-            .with_single_cert(vec![certificate.der().clone()], key);
-        let tls = TlsAcceptor::from(Arc::new(config.expect("a valid certificate")));
+        let (tls, ca_bundle) = self_signed_acceptor();
         let address = serve_on_own_thread(|listener| serve_webhook(listener, tls));
-        [
-            ("webhook".to_owned(), format!("https://{address}")),
-            ("webhook-ca".to_owned(), STANDARD.encode(certificate.pem())),
-        ]
+        [("webhook".to_owned(), format!("https://{address}")), ("webhook-ca".to_owned(), ca_bundle)]
     });
     PLACEHOLDERS.clone()
+}
+
+/// Returns a TLS server and its `caBundle`.
+fn self_signed_acceptor() -> (TlsAcceptor, String) {
+    // A certificate that is its own CA, as `openssl req -x509` makes it.
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let key = rcgen::KeyPair::generate().expect("a key");
+    let certificate = params.self_signed(&key).expect("a certificate");
+    let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
+    #[expect(deprecated, reason = "the build has only one provider")]
+    let config = ServerConfig::builder()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate.der().clone()], key);
+    let tls = TlsAcceptor::from(Arc::new(config.expect("a valid certificate")));
+    (tls, STANDARD.encode(certificate.pem()))
 }
 
 /// Starts a simulated API server in real time, because it has to wait for the webhook.
@@ -176,4 +180,31 @@ fn convert(request: &Value) -> Value {
         }
     }
     json!({"result": {"status": "Success"}, "convertedObjects": objects})
+}
+
+#[test]
+fn a_reply_may_end_with_the_connection() {
+    let (tls, ca_bundle) = self_signed_acceptor();
+    let address = serve_on_own_thread(async move |mut listener| {
+        let mut stream =
+            tls.accept(listener.accept().await.expect("a call").0).await.expect("a handshake");
+        let mut request = Vec::new();
+        while !request.ends_with(b"}}") {
+            assert_ne!(stream.read_buf(&mut request).await.expect("a request"), 0);
+        }
+        let reply = b"HTTP/1.0 200 OK\r\n\r\n{\"response\":{\"allowed\":true}}";
+        stream.write_all(reply).await.expect("a reply");
+        stream.flush().await.expect("a reply");
+    });
+    let webhook = json!({
+        "name": "a.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1beta1"],
+        "clientConfig": {"url": format!("https://{address}"), "caBundle": ca_bundle},
+        "rules": [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["secrets"]}],
+    });
+    let configuration = json!({"metadata": {"name": "a"}, "webhooks": [webhook]});
+    let answers = simulated_server().play(&[
+        format!("POST /apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations {configuration}"),
+        r#"POST secrets {"metadata":{"name":"a"}}"#.to_owned(),
+    ]);
+    assert!(answers.iter().all(|it| it.starts_with("201")), "{answers:?}");
 }

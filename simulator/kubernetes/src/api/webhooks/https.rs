@@ -1,10 +1,11 @@
 //! The HTTPS client for webhooks. It uses no proxy, follows no redirect, and trusts only the webhook's `caBundle`.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{future::ready, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::StreamExt;
 use http::{Request, header};
-use http_body_util::Full;
+use http_body_util::{BodyStream, Full, StreamBody};
 use hyper_util::rt::TokioIo;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
@@ -69,7 +70,10 @@ async fn connect_and_send(
         .headers_mut()
         .insert(header::HOST, url.authority().map_or("", |it| it.as_str()).parse()?);
     *request.uri_mut() = url.path_and_query().map_or("/", |it| it.as_str()).parse()?;
-    collect_reply(sender.send_request(request).await?).await
+    // Like Go, accept a body that ends without TLS's close_notify, as Python's does. A truncated body is not valid JSON.
+    let until_error =
+        |body| StreamBody::new(BodyStream::new(body).take_while(|it| ready(it.is_ok())));
+    collect_reply(sender.send_request(request).await?.map(until_error)).await
 }
 
 fn describe_handshake_error(error: &io::Error) -> String {
