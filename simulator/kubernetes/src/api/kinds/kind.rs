@@ -38,8 +38,8 @@ pub(crate) struct KindDefinition {
 
     /// Subresources other than `status` and `scale`.
     pub subresources: &'static [SubresourceDefinition],
-    /// What Kubernetes does with an object of this kind and the simulator does not, to complete the sentence "The
-    /// simulator stores this object, but does not".
+    /// The behavior that the simulator lacks for this kind, as the end of the sentence "The simulator stores this
+    /// object, but does not".
     pub missing_behavior: Option<&'static str>,
     /// Whether a client may set `status` when it creates an object.
     pub keeps_initial_status: bool,

@@ -21,7 +21,7 @@ pub(crate) struct FieldDefinition {
     pub(crate) when_unset: UnsetEncoding,
 }
 
-/// What Go's JSON encoder writes for a field that is not set.
+/// How Go encodes an unset field in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnsetEncoding {
     Nothing,

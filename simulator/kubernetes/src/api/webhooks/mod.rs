@@ -56,7 +56,7 @@ pub(super) struct Webhooks {
     controller_writes: ControllerWrites,
 }
 
-/// What one request has asked webhooks and heard from them.
+/// The webhook calls of one request, and their answers.
 struct Exchange {
     now: Timestamp,
     /// The state of the random number generator at the start of each attempt.
