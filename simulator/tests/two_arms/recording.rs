@@ -113,7 +113,10 @@ pub(crate) fn hold_real(version: &str, case: &Case, answers: &[String]) -> Optio
         record(version, case, answers);
         return None;
     }
-    match recorded(version, case) {
+    // Without a recording of its own, a release must answer as another patch of its minor version did.
+    let minor = |it: &str| it.rsplit_once('.').map(|(minor, _)| minor.to_owned());
+    let mut patches = recorded_versions().into_iter().filter(|it| minor(it) == minor(version));
+    match recorded(version, case).or_else(|| patches.find_map(|it| recorded(&it, case))) {
         None => Some(format!("{} {version} was never recorded", case.name)),
         Some(expected) => held(version, case, &expected, answers, "real"),
     }
