@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, Client, Config, config::Kubeconfig, runtime::wait::await_condition};
+use k8s_openapi::api::core::v1::{Event, Pod};
+use kube::{
+    Api, Client, Config, api::ListParams, config::Kubeconfig, runtime::wait::await_condition,
+};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -47,6 +49,23 @@ async fn any_image_runs_but_a_mistyped_etcd_does_not() {
     }
     let spec = json!({"containers": [{"name": "a", "image": "registry.k8s.io/etcd:3.5.21-0"}]});
     create_and_wait(&pods, "kubeadm", spec, |status| status["phase"] == "Running").await;
+}
+
+#[tokio::test]
+async fn a_pod_that_can_never_complete_gets_a_warning() {
+    let serving = Serving::start("endless", &[]);
+    let client = serving.client().await;
+    let pods = Api::default_namespaced(client.clone());
+    for (name, policy) in [("hook", "Never"), ("web", "Always")] {
+        let spec =
+            json!({"restartPolicy": policy, "containers": [{"name": "a", "image": "busybox"}]});
+        create_and_wait(&pods, name, spec, |status| status["phase"] == "Running").await;
+    }
+    let not_modelled = ListParams::default().fields("reason=NotModelled");
+    let events =
+        Api::<Event>::default_namespaced(client).list(&not_modelled).await.expect("a list");
+    let warned: Vec<_> = events.iter().map(|it| it.involved_object.name.as_deref()).collect();
+    assert_eq!(warned, [Some("hook")]);
 }
 
 #[tokio::test]

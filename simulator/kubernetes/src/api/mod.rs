@@ -30,6 +30,7 @@ mod wire;
 
 pub use crate::compat::api::*;
 pub(crate) use admission::namespace_quota_usage;
+pub(crate) use admission::usage::effective_pod_resources;
 pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
     outage::WriteOutageCause,

@@ -19,6 +19,13 @@ pub(super) fn find_dns_subdomain_problem(name: &str) -> Option<String> {
     (!name.split('.').all(is_dns_label_syntax)).then(|| INVALID_SUBDOMAIN_MESSAGE.to_owned())
 }
 
+pub(super) fn find_host_name_problem(name: &str) -> Option<String> {
+    match name.parse::<std::net::IpAddr>() {
+        Ok(_) => Some("must be a DNS name, not an IP address".to_owned()),
+        Err(_) => find_dns_subdomain_problem(name),
+    }
+}
+
 pub(super) fn check_dns_label(name: &str) -> Option<String> {
     if name.len() > 63 {
         return Some("must be no more than 63 characters".to_owned());

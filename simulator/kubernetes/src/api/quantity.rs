@@ -79,6 +79,10 @@ impl ParsedQuantity {
         Self { nanos: number * NANOS_PER_UNIT, binary: false }
     }
 
+    pub(crate) fn nanos(self) -> i128 {
+        self.nanos
+    }
+
     pub(super) fn plus(self, other: Self) -> Self {
         let like = if self.nanos == 0 { other } else { self };
         Self { nanos: self.nanos + other.nanos, ..like }

@@ -14,7 +14,7 @@ use super::{
     environment::PodAddresses,
     pod_context::PodSyncContext,
     probe::UnsupportedPodSpecError,
-    programless::simplify_for_stub_runtime,
+    programless::{explain_endless_pod, simplify_for_stub_runtime},
     status::{self, PodView},
     volumes,
 };
@@ -212,6 +212,9 @@ impl PodWorker {
                 context.cluster.trace(format_args!(
                     "created the sandbox of pod {namespace}/{name} with IP {ip}"
                 ));
+                if let Some(warning) = explain_endless_pod(&self.pod, context.runtime) {
+                    self.warn_not_modelled(&warning, context);
+                }
                 self.schedule_container_starts(context);
                 self.relist_at = Some(context.next_relist_time());
             }

@@ -23,21 +23,32 @@ pub(crate) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
     lists.into_iter().filter_map(Value::as_array).flatten()
 }
 
-/// Returns a pod's effective requests or limits. `requests_or_limits` is `"requests"` or `"limits"`. Each resource is
-/// summed over the regular containers. If a single init container needs more than that sum, its amount is used instead.
+/// Returns a pod's effective requests or limits. `requests_or_limits` is `"requests"` or `"limits"`. An amount for the whole
+/// pod takes precedence over those of its containers.
 pub(crate) fn effective_pod_resources(spec: &Value, requests_or_limits: &str) -> ResourceAmounts {
-    let of = |list: &str| {
-        let containers = spec[list].as_array().into_iter().flatten();
-        containers
-            .map(move |container| parse_resource_list(&container["resources"][requests_or_limits]))
-    };
-    let mut total = ResourceAmounts::new();
-    add_amounts(&mut total, of("containers").flatten());
-    for (name, amount) in of("initContainers").flatten() {
-        let known = total.entry(name).or_default();
-        *known = (*known).max(amount);
-    }
+    let mut total = container_totals(spec, requests_or_limits);
+    total.extend(parse_resource_list(&spec["resources"][requests_or_limits]));
     total
+}
+
+/// Returns the most that a pod's containers need at one time. Native sidecars run beside all later containers, and
+/// other init containers run one by one.
+pub(crate) fn container_totals(spec: &Value, requests_or_limits: &str) -> ResourceAmounts {
+    let (mut running, mut peak) = (ResourceAmounts::new(), ResourceAmounts::new());
+    for list in ["initContainers", "containers"] {
+        for container in spec[list].as_array().into_iter().flatten() {
+            let keeps_running = list == "containers" || container["restartPolicy"] == "Always";
+            for (name, amount) in parse_resource_list(&container["resources"][requests_or_limits]) {
+                let needed = running.get(&name).copied().unwrap_or_default().plus(amount);
+                if keeps_running {
+                    running.insert(name.clone(), needed);
+                }
+                let most = peak.entry(name).or_default();
+                *most = needed.max(*most);
+            }
+        }
+    }
+    peak
 }
 
 fn add_amounts(total: &mut ResourceAmounts, more: impl Iterator<Item = (String, ParsedQuantity)>) {

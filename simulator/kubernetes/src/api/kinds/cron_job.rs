@@ -1,5 +1,8 @@
 //! The CronJob kind: defaults and validation.
 
+mod schedule;
+
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::{
@@ -12,7 +15,7 @@ use crate::{
 };
 
 pub(super) static CRON_JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    missing_behavior: Some("fully validate its schedule or create Jobs from it"),
+    missing_behavior: Some("create Jobs from it"),
     generation: true,
     default: set_defaults,
     validate,
@@ -34,12 +37,16 @@ fn set_defaults(cron_job: &mut Value) {
 fn validate(cron_job: &Value) -> Vec<StatusCause> {
     let spec = &cron_job["spec"];
     let mut causes = check_required(cron_job, &["spec.schedule"]);
-    let schedule = spec.text("/schedule");
-    let fields: Vec<&str> = schedule.split_whitespace().collect();
-    if !schedule.is_empty() && !schedule.starts_with('@') && fields.len() != 5 {
-        let why =
-            format!("expected exactly 5 fields, found {}: [{}]", fields.len(), fields.join(" "));
-        causes.push(StatusCause::invalid_string_value("spec.schedule", schedule, why));
+    if let Some(Err(why)) =
+        spec["schedule"].as_str().filter(|it| !it.is_empty()).map(schedule::check)
+    {
+        causes.push(StatusCause::invalid("spec.schedule", &spec["schedule"], why));
+    }
+    if let Some(zone) = spec["timeZone"].as_str()
+        && !TimeZone::get(zone).is_ok_and(|it| it.iana_name() == Some(zone))
+    {
+        let why = format!("unknown time zone {zone}");
+        causes.push(StatusCause::invalid_string_value("spec.timeZone", zone, why));
     }
     let job = job::validate_spec_without_selector(&spec["jobTemplate"]["spec"]);
     causes.extend(below_field("spec.jobTemplate", job));

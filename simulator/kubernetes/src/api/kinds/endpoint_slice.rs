@@ -1,13 +1,18 @@
 //! The EndpointSlice kind, which lists the backends of a Service.
 
+use std::net::IpAddr;
+
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    KindDefinition, age, array_items, array_objects_mut, check_unchanged, discovered,
-    ensure_object, non_empty_str_or, set_if_empty,
+    KindDefinition, age, array_items, array_objects_mut, below_field, check_unchanged, discovered,
+    ensure_object, non_empty_str_or, set_if_empty, type_rules,
 };
-use crate::{api::Resource, object::Meta};
+use crate::{
+    api::{Resource, StatusCause},
+    object::Meta,
+};
 
 pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     generation: true,
@@ -17,11 +22,36 @@ pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&KindDefinit
             port.entry("name").or_insert_with(|| "".into());
         }
     },
+    validate,
     validate_update: |slice, live| check_unchanged(slice, live, &["addressType"]),
     columns: &[("Name", 0), ("AddressType", 0), ("Ports", 0), ("Endpoints", 0), ("Age", 0)],
     cells: table_cells,
     ..discovered::DISCOVERY_V1_ENDPOINTSLICES
 });
+
+fn validate(slice: &Value) -> Vec<StatusCause> {
+    let family = slice.text("/addressType");
+    let mut causes = super::check_required(slice, &["addressType"]);
+    for (index, endpoint) in slice.items("/endpoints").iter().enumerate() {
+        let mut found = match endpoint.items("/addresses") {
+            [] => vec![StatusCause::required("addresses", "must contain at least 1 address")],
+            _ if family == "FQDN" => Vec::new(),
+            _ => type_rules::check_each_text(endpoint, "addresses", type_rules::find_ip_problem),
+        };
+        let other = if family == "IPv4" { IpAddr::is_ipv6 } else { IpAddr::is_ipv4 };
+        for address in endpoint.items("/addresses").iter().filter(|_| family != "FQDN") {
+            if address.text("").parse().is_ok_and(|it| other(&it)) {
+                found.push(StatusCause::invalid(
+                    "addresses",
+                    address,
+                    format!("must be an {family} address"),
+                ));
+            }
+        }
+        causes.extend(below_field(&format!("endpoints[{index}]"), found));
+    }
+    causes
+}
 
 fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {
     let ports: Vec<String> =

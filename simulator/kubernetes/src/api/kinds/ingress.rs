@@ -34,13 +34,15 @@ pub(super) static INGRESS_CLASSES: Resource = Resource::from_built_in_kind(&Kind
     ..discovered::NETWORKING_V1_INGRESSCLASSES
 });
 
+const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
+
 /// Gives an Ingress without a class the newest default class, as the DefaultIngressClass admission plugin does.
 fn assign_default_class(api: &mut ApiServer, ingress: &mut Value) -> ApiResult {
     let mut classes = api.list(&INGRESS_CLASSES, None);
     classes
         .retain(|it| it.annotation("ingressclass.kubernetes.io/is-default-class") == Some("true"));
     let newest = classes.iter().rev().max_by_key(|it| it.created_at());
-    if let (Some(class), None) = (newest, ingress.annotation("kubernetes.io/ingress.class")) {
+    if let (Some(class), None) = (newest, ingress.annotation(CLASS_ANNOTATION)) {
         set_if_empty(ensure_object(&mut ingress["spec"]), "ingressClassName", class.name());
     }
     Ok(())
@@ -58,16 +60,25 @@ fn validate(ingress: &Value) -> Vec<StatusCause> {
     for (index, rule) in spec.items("/rules").iter().enumerate() {
         causes.extend(below_field(&format!("spec.rules[{index}]"), validate_rule(rule)));
     }
+    // Only a new Ingress must not name two classes.
+    if let Some(class) = ingress.annotation(CLASS_ANNOTATION)
+        && spec["ingressClassName"].as_str().is_some_and(|it| it != class)
+        && ingress.resource_version().is_empty()
+    {
+        let why = "must match `ingressClassName` when both are specified";
+        causes.push(StatusCause::invalid_string_value(
+            format!("annotations.{CLASS_ANNOTATION}"),
+            class,
+            why,
+        ));
+    }
     causes
 }
 
 fn validate_rule(rule: &Value) -> Vec<StatusCause> {
     let (host, mut causes) = (rule.text("/host"), Vec::new());
-    let problem = match host.parse::<std::net::IpAddr>() {
-        Ok(_) => Some("must be a DNS name, not an IP address".to_owned()),
-        Err(_) if host.is_empty() => None,
-        Err(_) => names::find_dns_subdomain_problem(host.strip_prefix("*.").unwrap_or(host)),
-    };
+    let problem = names::find_host_name_problem(host.strip_prefix("*.").unwrap_or(host))
+        .filter(|_| !host.is_empty());
     causes.extend(problem.map(|why| StatusCause::invalid_string_value("host", host, why)));
     if rule["http"].is_object() {
         causes.extend(check_required(rule, &["http.paths"]));

@@ -121,6 +121,10 @@ pub(super) fn validate_spec_without_selector(spec: &Value) -> Vec<StatusCause> {
     for field in numbers {
         check_not_negative(&spec[field], &format!("spec.{field}"), &mut causes);
     }
+    if spec["managedBy"].as_str().is_some_and(|it| !it.contains('/')) {
+        let why = r#"must be a domain-prefixed path (such as "acme.io/foo")"#;
+        causes.push(StatusCause::invalid("spec.managedBy", &spec["managedBy"], why));
+    }
     if spec["completionMode"].is_string() {
         let modes = ["NonIndexed", "Indexed"];
         check_value_is_one_of(&spec["completionMode"], "spec.completionMode", &modes, &mut causes);

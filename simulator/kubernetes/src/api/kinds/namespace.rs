@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{KindDefinition, age, array_items, discovered, ensure_object, non_empty_str_or};
 use crate::{
-    api::{Resource, metadata, names},
+    api::{Resource, StatusCause, metadata, names},
     object::Meta,
 };
 
@@ -23,6 +23,7 @@ pub static NAMESPACES: Resource = Resource::from_built_in_kind(&KindDefinition {
     prepare_update: |namespace, live| {
         metadata::set_or_remove(ensure_object(namespace), "spec", live.get("spec").cloned())
     },
+    validate_status,
     mark: Some(|_, namespace| namespace["status"]["phase"] = "Terminating".into()),
     is_held: |namespace| array_items(&namespace["spec"]["finalizers"]).next().is_some(),
     selectable: &["status.phase"],
@@ -33,3 +34,13 @@ pub static NAMESPACES: Resource = Resource::from_built_in_kind(&KindDefinition {
     },
     ..discovered::CORE_V1_NAMESPACES
 });
+
+fn validate_status(namespace: &Value) -> Vec<StatusCause> {
+    let (expected, when) =
+        if namespace.is_terminating() { ("Terminating", "not empty") } else { ("Active", "empty") };
+    let phase = namespace["status"]["phase"].as_str().unwrap_or("Active");
+    let why = format!("may only be '{expected}' if `deletionTimestamp` is {when}");
+    Vec::from_iter(
+        (phase != expected).then(|| StatusCause::invalid_string_value("status.Phase", phase, why)),
+    )
+}

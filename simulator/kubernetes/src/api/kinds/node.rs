@@ -1,5 +1,7 @@
 //! The Node kind: defaults, the initial taint and table columns.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -24,6 +26,7 @@ pub static NODES: Resource = Resource::from_built_in_kind(&KindDefinition {
         }
     },
     admit: taint_as_not_ready,
+    validate,
     validate_update,
     selectable: &["spec.unschedulable"],
     columns: &[
@@ -56,6 +59,21 @@ fn taint_as_not_ready(api: &mut ApiServer, node: &mut Value) -> ApiResult {
         node["spec"]["taints"] = taints.into();
     }
     Ok(())
+}
+
+fn validate(node: &Value) -> Vec<StatusCause> {
+    let mut seen = BTreeSet::new();
+    let taints = node.items("/spec/taints").iter().enumerate();
+    let repeated = taints.filter(|(_, it)| !seen.insert((it.text("/key"), it.text("/effect"))));
+    let cause = |(index, taint): (usize, &Value)| {
+        let [key, value, effect] = ["/key", "/value", "/effect"].map(|it| taint.text(it));
+        let value = format!(
+            r#"{{"Key":{key:?},"Value":{value:?},"Effect":{effect:?},"TimeAdded":{}}}: taints must be unique by key and effect pair"#,
+            taint["timeAdded"]
+        );
+        StatusCause::duplicate(format!("metadata.taints[{index}]"), value)
+    };
+    repeated.map(cause).collect()
 }
 
 fn validate_update(node: &Value, live: &Value) -> Vec<StatusCause> {

@@ -2,6 +2,7 @@
 
 mod columns;
 pub(super) mod defaults;
+pub(super) mod placement;
 mod token;
 pub(super) mod validation;
 
@@ -36,7 +37,7 @@ pub static PODS: Resource = Resource::from_built_in_kind(&KindDefinition {
     prepare_status: |pod, live| {
         set_if_empty(ensure_object(&mut pod["status"]), "qosClass", qos_class(&live["spec"]))
     },
-    validate: |pod| validation::validate(&pod["spec"], "spec"),
+    validate: validation::validate_pod,
     validate_status,
     validate_update: validation::validate_update,
     complete: |pod| add_default_tolerations(ensure_object(&mut pod["spec"])),
@@ -65,6 +66,7 @@ const NODE_FAILURE_TAINTS: [&str; 2] =
 const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 
 fn prepare_create(pod: &mut Value) {
+    placement::merge_label_keys(pod);
     pod["status"] = json!({"phase": "Pending", "qosClass": qos_class(&pod["spec"])});
     if pod["spec"]["schedulingGates"].is_array() {
         pod["status"]["conditions"] = json!([{
@@ -159,7 +161,9 @@ fn sync_pod_ips(pod: &mut Value) {
 fn qos_class(spec: &Value) -> &'static str {
     let mut any = false;
     let mut guaranteed = true;
-    for container in all_containers(spec) {
+    // The resources of the whole pod take precedence.
+    let has_own = spec["resources"].is_object();
+    for container in all_containers(spec).filter(|_| !has_own).chain(has_own.then_some(spec)) {
         for name in ["cpu", "memory"] {
             let amount = |list: &str| {
                 let text = container["resources"][list][name].as_str();

@@ -2,6 +2,7 @@
 //!
 //! Invariants: a cluster IP or node port that is in use is never allocated to another Service.
 
+mod node_ports;
 mod validation;
 
 use std::{collections::BTreeSet, ops::Range};
@@ -49,8 +50,6 @@ pub static SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     ..discovered::CORE_V1_SERVICES
 });
 
-const NODE_PORTS: Range<i64> = 30000..32768;
-
 fn set_defaults(service: &mut Value) {
     let is_external = is_reachable_from_outside(&service["spec"]);
     if service["spec"]["type"] == "LoadBalancer" {
@@ -92,6 +91,8 @@ fn set_defaults(service: &mut Value) {
 fn keep_allocated_addresses(service: &mut Value, live: &Value) {
     drop_type_dependent_fields(&mut service["spec"], &live["spec"]);
     let has_node_ports = has_node_ports(&service["spec"]);
+    let check_port =
+        live["spec"].get("healthCheckNodePort").filter(|_| needs_health_check(&service["spec"]));
     let spec = ensure_object(&mut service["spec"]);
     if spec.get("type").is_some_and(|kind| *kind == "ExternalName") {
         return;
@@ -103,6 +104,9 @@ fn keep_allocated_addresses(service: &mut Value, live: &Value) {
     }
     if !has_node_ports {
         return;
+    }
+    if let Some(port) = check_port {
+        set_if_empty(spec, "healthCheckNodePort", port.clone());
     }
     for port in array_objects_mut(spec, "ports") {
         let same = |old: &&Value| old.get("port") == port.get("port");
@@ -118,6 +122,10 @@ fn is_reachable_from_outside(spec: &Value) -> bool {
     has_node_ports(spec) || (spec["type"] != "ExternalName" && spec["externalIPs"].is_array())
 }
 
+fn needs_health_check(spec: &Value) -> bool {
+    spec["type"] == "LoadBalancer" && spec["externalTrafficPolicy"] == "Local"
+}
+
 fn has_node_ports(spec: &Value) -> bool {
     spec["type"] == "NodePort" || spec["type"] == "LoadBalancer"
 }
@@ -128,11 +136,13 @@ fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
     let loses_balancer = live["type"] == "LoadBalancer" && spec["type"] != "LoadBalancer";
     let loses_node_ports = has_node_ports(live) && !has_node_ports(spec);
     let becomes_internal = is_reachable_from_outside(live) && !is_reachable_from_outside(spec);
+    let loses_health_check = needs_health_check(live) && !needs_health_check(spec);
     let becomes_name = spec["type"] == "ExternalName";
     let spec = ensure_object(spec);
     for (field, is_lost) in [
         ("allocateLoadBalancerNodePorts", loses_balancer),
         ("loadBalancerClass", loses_balancer),
+        ("healthCheckNodePort", loses_health_check),
         ("externalTrafficPolicy", becomes_internal),
         ("internalTrafficPolicy", becomes_name),
     ] {
@@ -184,22 +194,8 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     };
     spec.entry("ipFamilies").or_insert(families);
     spec.entry("ipFamilyPolicy").or_insert_with(|| policy.into());
-    let allocates = spec.get("allocateLoadBalancerNodePorts").is_none_or(|it| *it == true);
-    if allocates && ["NodePort", "LoadBalancer"].iter().any(|kind| spec["type"] == *kind) {
-        let ports = others().flat_map(|other| array_items(&other["spec"]["ports"]));
-        let mut taken: BTreeSet<i64> = ports.filter_map(|port| port["nodePort"].as_i64()).collect();
-        for port in array_objects_mut(spec, "ports") {
-            if port.get("nodePort").is_none_or(|number| *number == 0) {
-                let is_free = |port: &i64| !taken.contains(port);
-                let Some(number) = pick_free(&mut api.rng, NODE_PORTS, is_free) else {
-                    return vec![range_is_full_error("spec.ports", "nodePort")];
-                };
-                taken.insert(number);
-                port.insert("nodePort".to_owned(), number.into());
-            }
-        }
-    }
-    Vec::new()
+    let taken = others().flat_map(|other| node_ports::ports_in_use(&other["spec"])).collect();
+    Vec::from_iter(node_ports::allocate(&mut api.rng, &mut service["spec"], taken).err())
 }
 
 fn pick_free_ip(

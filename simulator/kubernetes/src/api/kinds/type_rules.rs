@@ -6,7 +6,9 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use serde_json::Value;
 
-use super::{check_required, claim, metadata_validation::check_labels};
+use super::{
+    array_items, check_required, claim, metadata_validation::check_labels, pod::placement,
+};
 use crate::{
     api::{StatusCause, names},
     object::Meta,
@@ -33,27 +35,24 @@ pub(super) fn validate(type_name: &str, value: &Value) -> Causes {
             let why = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef` or `secretKeyRef`";
             vec![StatusCause::invalid_string_value("", "", why)]
         }
+        "HostAlias" => [
+            check_text(value, "ip", find_ip_problem),
+            check_each_text(value, "hostnames", names::find_dns_subdomain_problem),
+        ]
+        .concat(),
         "HTTPGetAction" | "TCPSocketAction" => check_port(value, "port"),
         "IPBlock" => check_text(value, "cidr", find_cidr_problem),
+        "IngressTLS" => check_each_text(value, "hosts", |host| {
+            names::find_dns_subdomain_problem(host.strip_prefix("*.").unwrap_or(host))
+        }),
         "LifecycleHandler" | "Probe" => check_one_handler(value),
         "NetworkPolicyPeer" if value.as_object().is_some_and(|it| it.is_empty()) => {
             vec![StatusCause::required("", "must specify a peer")]
         }
-        "NodeSelector" if value["nodeSelectorTerms"].is_null() => {
-            vec![StatusCause::required(
-                "nodeSelectorTerms",
-                "must have at least one node selector term",
-            )]
-        }
         "ObjectFieldSelector" => check_text(value, "fieldPath", find_field_path_problem),
-        "PodAffinityTerm" if value["topologyKey"] == "" => {
-            vec![StatusCause::required("topologyKey", "can not be empty")]
-        }
+        "PodDNSConfig" => check_each_text(value, "nameservers", find_ip_problem),
         "PodSecurityContext" | "SecurityContext" => check_security_context(value),
         "PodSpec" => check_pod_spec(value),
-        "PreferredSchedulingTerm" | "WeightedPodAffinityTerm" => {
-            check_range(value, "weight", 1..=100, "must be in the range 1-100")
-        }
         "ResourceRequirements" => check_resource_names(value),
         "SeccompProfile" if value["type"] == "Localhost" && value["localhostProfile"].is_null() => {
             vec![StatusCause::required(
@@ -62,13 +61,40 @@ pub(super) fn validate(type_name: &str, value: &Value) -> Causes {
             )]
         }
         "ServicePort" => check_port(value, "targetPort"),
+        _ => [validate_placement_type(type_name, value), validate_volume_type(type_name, value)]
+            .concat(),
+    }
+}
+
+fn validate_placement_type(type_name: &str, value: &Value) -> Causes {
+    let required = |fields: &[&str]| check_required(value, fields);
+    match type_name {
+        "NodeSelector" if value["nodeSelectorTerms"].is_null() => {
+            vec![StatusCause::required(
+                "nodeSelectorTerms",
+                "must have at least one node selector term",
+            )]
+        }
+        "NodeSelectorRequirement" => placement::check_node_requirement(value),
+        "PodAffinityTerm" if value["topologyKey"] == "" => {
+            vec![StatusCause::required("topologyKey", "can not be empty")]
+        }
+        "PodAffinityTerm" => placement::check_label_keys(value),
+        "PreferredSchedulingTerm" | "WeightedPodAffinityTerm" => {
+            check_range(value, "weight", 1..=100, "must be in the range 1-100")
+        }
         "Taint" => required(&["key", "effect"]),
         "Toleration" => check_toleration(value),
         "TopologySpreadConstraint" => {
             let skew = check_range(value, "maxSkew", 1..=i64::MAX, "must be greater than zero");
-            [skew, required(&["topologyKey", "whenUnsatisfiable"])].concat()
+            [
+                skew,
+                required(&["topologyKey", "whenUnsatisfiable"]),
+                placement::check_label_keys(value),
+            ]
+            .concat()
         }
-        _ => validate_volume_type(type_name, value),
+        _ => Vec::new(),
     }
 }
 
@@ -76,6 +102,21 @@ fn validate_volume_type(type_name: &str, value: &Value) -> Causes {
     let required = |fields: &[&str]| check_required(value, fields);
     match type_name {
         "CSIPersistentVolumeSource" => required(&["driver", "volumeHandle"]),
+        "CSIVolumeSource" => [
+            required(&["driver"]),
+            check_text(value, "driver", |it| {
+                names::find_dns_subdomain_problem(&it.to_ascii_lowercase())
+            }),
+        ]
+        .concat(),
+        "EphemeralVolumeSource" => required(&["volumeClaimTemplate"]),
+        "NFSVolumeSource" => required(&["server", "path"]),
+        "ServiceAccountTokenProjection" => check_range(
+            value,
+            "expirationSeconds",
+            600..=i64::MAX,
+            "may not specify a duration less than 10 minutes",
+        ),
         "ConfigMapVolumeSource" => {
             [required(&["name"]), check_file_mode(value, "defaultMode")].concat()
         }
@@ -91,6 +132,10 @@ fn validate_volume_type(type_name: &str, value: &Value) -> Causes {
         "SecretVolumeSource" => {
             [required(&["secretName"]), check_file_mode(value, "defaultMode")].concat()
         }
+        "VolumeMount" if value["subPath"].is_string() && value["subPathExpr"].is_string() => {
+            let why = "subPathExpr and subPath are mutually exclusive";
+            vec![StatusCause::invalid("subPathExpr", &value["subPathExpr"], why)]
+        }
         "VolumeMount" => check_relative_path(value, "subPath"),
         _ => Vec::new(),
     }
@@ -101,6 +146,17 @@ fn check_text(value: &Value, field: &str, find_problem: impl Fn(&str) -> Option<
     Vec::from_iter(
         find_problem(text).map(|why| StatusCause::invalid_string_value(field, text, why)),
     )
+}
+
+pub(super) fn check_each_text(
+    value: &Value,
+    field: &str,
+    find_problem: impl Fn(&str) -> Option<String>,
+) -> Causes {
+    let check = |(index, item): (usize, &Value)| {
+        Some(StatusCause::invalid(format!("{field}[{index}]"), item, find_problem(item.text(""))?))
+    };
+    array_items(&value[field]).enumerate().filter_map(check).collect()
 }
 
 fn check_range(
@@ -288,18 +344,25 @@ fn check_pod_spec(spec: &Value) -> Causes {
             }),
         );
     }
-    let mut host_ports = BTreeSet::new();
+    causes.extend(placement::check_spread_constraints_differ(spec));
+    causes.extend(check_host_ports(spec));
+    causes
+}
+
+fn check_host_ports(spec: &Value) -> Causes {
+    let (mut host_ports, mut causes) = (BTreeSet::new(), Vec::new());
     for (container, ports) in
         spec.items("/containers").iter().map(|it| it.items("/ports")).enumerate()
     {
         for (index, port) in ports.iter().enumerate().filter(|(_, it)| it["hostPort"].is_number()) {
             let key =
                 format!("{}/{}/{}", port.text("/protocol"), port.text("/hostIP"), port["hostPort"]);
+            let at = format!("containers[{container}].ports[{index}].hostPort");
             if !host_ports.insert(key.clone()) {
-                causes.push(StatusCause::duplicate(
-                    format!("containers[{container}].ports[{index}].hostPort"),
-                    format!("{key:?}"),
-                ));
+                causes.push(StatusCause::duplicate(at, format!("{key:?}")));
+            } else if spec["hostNetwork"] == true && port["hostPort"] != port["containerPort"] {
+                let why = "must match `containerPort` when `hostNetwork` is true";
+                causes.push(StatusCause::invalid(at, &port["hostPort"], why));
             }
         }
     }

@@ -85,9 +85,7 @@ fn validate_webhook(webhook: &Value) -> Vec<StatusCause> {
         names::find_dns_subdomain_problem(name).or(too_short).filter(|_| !name.is_empty());
     causes.extend(problem.map(|why| StatusCause::invalid_string_value("name", name, why)));
     for (index, rule) in webhook.items("/rules").iter().enumerate() {
-        let missing =
-            check_required(rule, &["operations", "apiGroups", "apiVersions", "resources"]);
-        causes.extend(below_field(&format!("rules[{index}]"), missing));
+        causes.extend(below_field(&format!("rules[{index}]"), validate_rule(rule)));
     }
     match webhook["sideEffects"].as_str() {
         None => causes
@@ -103,14 +101,7 @@ fn validate_webhook(webhook: &Value) -> Vec<StatusCause> {
         causes.push(StatusCause::invalid("timeoutSeconds", timeout, why));
     }
     causes.extend(validate_client_config(webhook));
-    let path = webhook.text("/clientConfig/service/path");
-    if !path.is_empty() && !path.starts_with('/') {
-        causes.push(StatusCause::invalid_string_value(
-            "clientConfig.service.path",
-            path,
-            "must start with a '/'",
-        ));
-    }
+    causes.extend(validate_path(webhook.text("/clientConfig/service/path")));
     for (index, condition) in webhook.items("/matchConditions").iter().enumerate() {
         if let Err(why) = CelCondition::compile(condition.text("/expression")) {
             let at = format!("matchConditions[{index}].expression");
@@ -119,6 +110,35 @@ fn validate_webhook(webhook: &Value) -> Vec<StatusCause> {
     }
     causes.extend(validate_review_versions(webhook, "admissionReviewVersions"));
     causes
+}
+
+fn validate_rule(rule: &Value) -> Vec<StatusCause> {
+    let mut causes = check_required(rule, &["operations", "apiGroups", "apiVersions", "resources"]);
+    for (field, what) in
+        [("operations", "operations"), ("apiGroups", "API groups"), ("apiVersions", "API versions")]
+    {
+        if rule[field].as_array().is_some_and(|it| it.len() > 1 && it.contains(&"*".into())) {
+            let why = format!("if '*' is present, must not specify other {what}");
+            causes.push(StatusCause::invalid(field, &rule[field], why));
+        }
+    }
+    causes
+}
+
+fn validate_path(path: &str) -> Vec<StatusCause> {
+    let segment_problem = |(index, segment)| match segment {
+        "" => Some(format!("segment[{index}] may not be empty")),
+        _ => {
+            names::find_dns_subdomain_problem(segment).map(|why| format!("segment[{index}]: {why}"))
+        }
+    };
+    let problems = match path.strip_prefix('/') {
+        _ if path.is_empty() => Vec::new(),
+        None => vec!["must start with a '/'".to_owned()],
+        Some(rest) => rest.split_terminator('/').enumerate().filter_map(segment_problem).collect(),
+    };
+    let cause = |why| StatusCause::invalid_string_value("clientConfig.service.path", path, why);
+    problems.into_iter().map(cause).collect()
 }
 
 pub(super) fn validate_review_versions(webhook: &Value, field: &str) -> Option<StatusCause> {

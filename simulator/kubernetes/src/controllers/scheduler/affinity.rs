@@ -124,15 +124,8 @@ pub(super) fn term_selects_pod(term: &Value, declared_by: &Value, other: &Value)
     let all = term["namespaceSelector"].as_object().is_some_and(serde_json::Map::is_empty);
     let namespace = other.namespace();
     let here = listed.is_empty() && !all && namespace == declared_by.namespace();
-    // A key that the declaring pod lacks is ignored.
-    let compare = |field| {
-        let keys = term.items(field).iter().filter_map(Value::as_str);
-        keys.filter_map(|key| Some(other.label(key) == Some(declared_by.label(key)?)))
-    };
     (here || all || listed.iter().any(|name| name == namespace))
         && selects(&term["labelSelector"], &other["metadata"]["labels"])
-        && compare("/matchLabelKeys").all(|is_same| is_same)
-        && compare("/mismatchLabelKeys").all(|is_same| !is_same)
 }
 
 fn in_same_topology_domain(term: &Value, node: &Value, other_node: &Value) -> bool {

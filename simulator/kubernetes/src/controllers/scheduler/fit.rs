@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     api::{
-        quantity,
+        effective_pod_resources, quantity,
         resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
     },
     controllers::{client::ControllerClient, object::Meta, pods},
@@ -224,11 +224,5 @@ fn check_resources(
 }
 
 pub(super) fn total_resource_request(pod: &Value, resource_name: &str) -> i128 {
-    let amount = |container: &Value| {
-        let resources = &container["resources"];
-        let amounts = [&resources["requests"][resource_name], &resources["limits"][resource_name]];
-        let text = amounts.into_iter().find_map(Value::as_str)?;
-        quantity::parse_quantity_as_nanos(text)
-    };
-    pod.items("/spec/containers").iter().filter_map(amount).sum()
+    effective_pod_resources(&pod["spec"], "requests").get(resource_name).map_or(0, |it| it.nanos())
 }

@@ -10,6 +10,7 @@ mod condition;
 mod conversions;
 mod fields;
 mod library;
+mod program;
 mod rule;
 
 use std::cell::OnceCell;
@@ -19,7 +20,7 @@ use serde_json::Value;
 pub(crate) use condition::CelCondition;
 pub(super) use rule::Rule;
 
-use self::rule::CelRuleInput;
+use self::rule::{CelRuleInput, RuleResults};
 use super::{
     correlation,
     field_error::{FieldError, FieldPath},
@@ -35,11 +36,11 @@ pub(super) fn evaluate_cel_rules(
     old: Option<&Value>,
     root: &Schema,
 ) -> Vec<FieldError> {
-    let mut errors = Vec::new();
+    let mut results = RuleResults::default();
     let path = FieldPath::root();
     let context = RuleEvaluationContext { rules: root, types: root, is_object: true, path };
-    evaluate_rules_recursively(object, old, &context, &mut errors);
-    errors
+    evaluate_rules_recursively(object, old, &context, &mut results);
+    results.errors
 }
 
 struct RuleEvaluationContext<'a> {
@@ -57,7 +58,7 @@ fn evaluate_rules_recursively(
     value: &Value,
     old: Option<&Value>,
     context: &RuleEvaluationContext,
-    errors: &mut Vec<FieldError>,
+    results: &mut RuleResults,
 ) {
     if value.is_null() {
         return;
@@ -71,17 +72,17 @@ fn evaluate_rules_recursively(
         path: &context.path,
         converted: OnceCell::new(),
     };
-    errors.extend(context.rules.rules.iter().filter_map(|rule| rule.evaluate(&subject)));
+    context.rules.rules.iter().for_each(|rule| rule.evaluate(&subject, results));
     for rules in &context.rules.all_of {
         let branch = RuleEvaluationContext { rules, path: context.path.clone(), ..*context };
-        evaluate_rules_recursively(value, old, &branch, errors);
+        evaluate_rules_recursively(value, old, &branch, results);
     }
     match value {
         Value::Array(items) => {
             for (i, item) in items.iter().enumerate() {
                 let old = correlation::find_old_list_item(old, item, context.types);
                 let items = context.rules.items.as_deref().zip(context.types.items.as_deref());
-                evaluate_rules_on_child(item, old, items, context.path.child_index(i), errors);
+                evaluate_rules_on_child(item, old, items, context.path.child_index(i), results);
             }
         }
         Value::Object(fields) => {
@@ -94,7 +95,7 @@ fn evaluate_rules_recursively(
                     Some(_) => context.path.child_field(name),
                     None => context.path.child_key(name),
                 };
-                evaluate_rules_on_child(value, old, property.or(entry), path, errors);
+                evaluate_rules_on_child(value, old, property.or(entry), path, results);
             }
         }
         _ => {}
@@ -106,11 +107,11 @@ fn evaluate_rules_on_child(
     old: Option<&Value>,
     schemas: Option<(&Schema, &Schema)>,
     path: FieldPath,
-    errors: &mut Vec<FieldError>,
+    results: &mut RuleResults,
 ) {
     if let Some((rules, types)) = schemas {
         let is_object = types.embedded_resource;
         let context = RuleEvaluationContext { rules, types, is_object, path };
-        evaluate_rules_recursively(value, old, &context, errors);
+        evaluate_rules_recursively(value, old, &context, results);
     }
 }

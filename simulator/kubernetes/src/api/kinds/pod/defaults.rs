@@ -2,8 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::api::kinds::{
-    JsonFields, array_objects_mut, ensure_object, object_field_mut, set_if_empty, set_if_zero,
+use crate::api::{
+    admission::usage::container_totals,
+    kinds::{
+        JsonFields, array_objects_mut, ensure_object, object_field_mut, set_if_empty, set_if_zero,
+    },
 };
 
 pub(super) fn set_pod_defaults(object: &mut Value) {
@@ -17,14 +20,30 @@ pub(super) fn set_pod_defaults(object: &mut Value) {
                 let number = port.get("containerPort").cloned().unwrap_or_default();
                 set_if_empty(port, "hostPort", number);
             }
-            let Some(resources) = object_field_mut(container, "resources") else { continue };
-            let limits = resources.get("limits").and_then(Value::as_object).cloned();
-            let Some(limits) = limits else { continue };
-            let requests = ensure_object(resources.entry("requests").or_insert(Value::Null));
-            for (name, amount) in limits {
-                requests.entry(name).or_insert(amount);
-            }
+            object_field_mut(container, "resources").into_iter().for_each(request_the_limits);
         }
+    }
+    if spec["terminationGracePeriodSeconds"].as_i64().is_some_and(i64::is_negative) {
+        spec["terminationGracePeriodSeconds"] = 1.into();
+    }
+    if object["spec"]["resources"]["limits"].is_object() {
+        let totals = container_totals(&object["spec"], "requests");
+        let resources = &mut object["spec"]["resources"];
+        for (name, total) in
+            totals.iter().filter(|(name, _)| ["cpu", "memory"].contains(&name.as_str()))
+        {
+            set_if_empty(ensure_object(&mut resources["requests"]), name, total.to_string());
+        }
+        request_the_limits(ensure_object(resources));
+    }
+}
+
+/// Sets each missing request to its limit.
+fn request_the_limits(resources: &mut JsonFields) {
+    let Some(limits) = resources.get("limits").and_then(Value::as_object).cloned() else { return };
+    let requests = ensure_object(resources.entry("requests").or_insert(Value::Null));
+    for (name, amount) in limits {
+        requests.entry(name).or_insert(amount);
     }
 }
 
@@ -77,12 +96,14 @@ fn set_container_defaults(container: &mut JsonFields) {
     }
 }
 
+/// Whether `image` has the tag `latest`, or neither a tag nor a digest. An invalid reference has no tag.
 fn uses_latest_tag(image: &str) -> bool {
-    if image.contains('@') {
-        return false;
-    }
-    let name = image.rsplit('/').next().unwrap_or_default();
-    name.split_once(':').is_none_or(|(_, tag)| tag == "latest")
+    let (tagged, digest) = image.split_once('@').unwrap_or((image, ""));
+    let last = tagged.rsplit('/').next().unwrap_or_default();
+    let (name, tag) = last.split_once(':').unwrap_or((last, ""));
+    let is_valid = !name.is_empty()
+        && name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-'));
+    is_valid && (tag == "latest" || (tag.is_empty() && digest.is_empty()))
 }
 
 fn set_probe_defaults(probe: &mut JsonFields) {

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::placement;
 use crate::api::{
     StatusCause,
+    admission::usage::{container_totals, parse_resource_list},
     kinds::{array_items, check_not_negative, check_value_is_one_of},
     names, quantity,
 };
@@ -13,6 +15,24 @@ use crate::api::{
 const VALID_PORTS: std::ops::RangeInclusive<i64> = 1..=65535;
 const PROBE_HANDLERS: [&str; 4] = ["exec", "httpGet", "tcpSocket", "grpc"];
 const IMMUTABLE_SPEC_MESSAGE: &str = "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
+
+/// Validates a pod. Unlike a template, a pod may not have spaces around an image.
+pub(super) fn validate_pod(pod: &Value) -> Vec<StatusCause> {
+    let mut causes = validate(&pod["spec"], "spec");
+    for list in ["containers", "initContainers"] {
+        for (index, container) in array_items(&pod["spec"][list]).enumerate() {
+            if let Some(image) = container["image"].as_str().filter(|it| it.trim() != *it) {
+                let why = "must not have leading or trailing whitespace";
+                causes.push(StatusCause::invalid_string_value(
+                    format!("spec.{list}[{index}].image"),
+                    image,
+                    why,
+                ));
+            }
+        }
+    }
+    causes
+}
 
 /// Validates a pod spec. Errors name their fields under `field_path`, such as `spec.template.spec`.
 pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
@@ -29,6 +49,7 @@ pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
             check_container(container, &field_path, &volumes, &mut seen, &mut causes);
         }
     }
+    check_pod_resources(spec, field_path, &mut causes);
     let policies = ["Always", "OnFailure", "Never"];
     check_value_is_one_of(&spec["restartPolicy"], &at("restartPolicy"), &policies, &mut causes);
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
@@ -95,6 +116,20 @@ fn check_container<'a>(
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
         if container[name].is_object() {
             check_probe(&container[name], &format!("{field_path}.{name}"), name, causes);
+        }
+    }
+}
+
+fn check_pod_resources(spec: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
+    check_resources(&spec["resources"], field_path, causes);
+    for (name, request) in parse_resource_list(&spec["resources"]["requests"]) {
+        if let Some(total) =
+            container_totals(spec, "requests").get(&name).filter(|it| **it > request)
+        {
+            let why =
+                format!("must be greater than or equal to aggregate container requests of {total}");
+            let at = format!("{field_path}.resources.requests[{name}]");
+            causes.push(StatusCause::invalid_string_value(at, &request.to_string(), why));
         }
     }
 }
@@ -215,7 +250,14 @@ pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<StatusCause> {
     let is_later = old.as_i64().is_some_and(|old| new.as_i64().is_some_and(|new| new > old));
     let why = "must be less than or equal to previous value";
     let deadline = is_later.then(|| StatusCause::invalid("spec.activeDeadlineSeconds", new, why));
-    deadline.into_iter().chain(tolerations).chain(immutable).collect()
+    let is_gated = live["spec"]["schedulingGates"].is_array();
+    let gated = is_gated.then(|| placement::check_gated_update(&pod["spec"], &live["spec"]));
+    deadline
+        .into_iter()
+        .chain(tolerations)
+        .chain(gated.into_iter().flatten())
+        .chain(immutable)
+        .collect()
 }
 
 /// Checks that an update only adds tolerations or changes their `tolerationSeconds`.
@@ -261,11 +303,12 @@ fn spec_with_mutable_fields_reverted(pod: &Value, live: &Value) -> Value {
     }
     if let Some(spec) = spec.as_object_mut() {
         let live = &live["spec"];
-        // Until its last scheduling gate is removed, a pod may also lose gates and narrow its choice of nodes.
-        let gated: &[&str] = if live["schedulingGates"].is_array() {
-            &["schedulingGates", "nodeSelector", "affinity"]
-        } else {
-            &[]
+        // `check_gated_update` checks these fields, until the pod's last scheduling gate is removed.
+        let is_gated = live["schedulingGates"].is_array();
+        let keeps = |it: &str| pod["spec"]["affinity"][it] == live["affinity"][it];
+        let gated: &[&str] = match is_gated && keeps("podAffinity") && keeps("podAntiAffinity") {
+            true => &["schedulingGates", "nodeSelector", "affinity"],
+            false => &[],
         };
         for field in ["activeDeadlineSeconds", "tolerations"].iter().chain(gated).copied() {
             crate::api::metadata::set_or_remove(spec, field, live.get(field).cloned());

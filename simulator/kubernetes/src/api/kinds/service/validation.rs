@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::is_reachable_from_outside;
+use super::{is_reachable_from_outside, needs_health_check};
 use crate::{
     api::{
         StatusCause,
         kinds::{
-            array_items, check_value_is_one_of,
+            array_items, below_field, check_value_is_one_of,
             metadata_validation::check_labels,
-            type_rules::{find_cidr_problem, find_ip_problem},
+            type_rules::{check_each_text, find_cidr_problem, find_ip_problem},
         },
         names,
     },
@@ -105,6 +105,15 @@ fn check_fields_fit_type(spec: &Value, causes: &mut Vec<StatusCause>) {
             ));
         }
     }
+    if spec["healthCheckNodePort"].is_number() && !needs_health_check(spec) {
+        let why =
+            "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'";
+        causes.push(StatusCause::invalid(
+            "spec.healthCheckNodePort",
+            &spec["healthCheckNodePort"],
+            why,
+        ));
+    }
     if spec["externalTrafficPolicy"].is_string() && !is_reachable_from_outside(spec) {
         let why = "may only be set for externally-accessible services";
         causes.push(StatusCause::invalid(
@@ -116,12 +125,7 @@ fn check_fields_fit_type(spec: &Value, causes: &mut Vec<StatusCause>) {
 }
 
 fn check_addresses(spec: &Value, causes: &mut Vec<StatusCause>) {
-    for (index, ip) in array_items(&spec["externalIPs"]).enumerate() {
-        causes.extend(
-            find_ip_problem(ip.text(""))
-                .map(|why| StatusCause::invalid(format!("spec.externalIPs[{index}]"), ip, why)),
-        );
-    }
+    causes.extend(below_field("spec", check_each_text(spec, "externalIPs", find_ip_problem)));
     for (index, range) in array_items(&spec["loadBalancerSourceRanges"]).enumerate() {
         let at = format!("spec.LoadBalancerSourceRanges[{index}]");
         causes.extend(
@@ -150,7 +154,21 @@ pub(super) fn validate_status(service: &Value) -> Vec<StatusCause> {
     let is_misused = service["spec"]["type"] != "LoadBalancer"
         && service["status"]["loadBalancer"]["ingress"].is_array();
     let why = "may only be used when `spec.type` is 'LoadBalancer'";
-    Vec::from_iter(is_misused.then(|| StatusCause::forbidden("status.loadBalancer.ingress", why)))
+    if is_misused {
+        return vec![StatusCause::forbidden("status.loadBalancer.ingress", why)];
+    }
+    let mut causes = Vec::new();
+    for (index, address) in service.items("/status/loadBalancer/ingress").iter().enumerate() {
+        let problems = [
+            ("ip", address["ip"].as_str().and_then(find_ip_problem)),
+            ("hostname", address["hostname"].as_str().and_then(names::find_host_name_problem)),
+        ];
+        causes.extend(problems.into_iter().filter_map(|(field, why)| {
+            let at = format!("status.loadBalancer.ingress[{index}].{field}");
+            Some(StatusCause::invalid(at, &address[field], why?))
+        }));
+    }
+    causes
 }
 
 pub(super) fn validate_update(service: &Value, live: &Value) -> Vec<StatusCause> {

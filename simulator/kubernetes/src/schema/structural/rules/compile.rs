@@ -1,8 +1,11 @@
 //! Compiles the CEL expressions of CRDs and webhooks, and rejects what the simulator cannot evaluate.
 
-use kube_cel::cel::{Program, parser::Parser};
+use kube_cel::cel::parser::Parser;
 
-use super::library::{self, UnavailableCelFunction};
+use super::{
+    library::{self, UnavailableCelFunction},
+    program::CelProgram,
+};
 
 /// The CEL library recurses for each bracket and each chained operator, so these limits protect the stack.
 const MAX_BRACKET_DEPTH: usize = 20;
@@ -16,16 +19,12 @@ pub(crate) enum CelCompileError {
     NotModelled(String),
 }
 
-pub(super) fn compile(source: &str) -> Result<Program, CelCompileError> {
+pub(super) fn compile(source: &str) -> Result<CelProgram, CelCompileError> {
     use CelCompileError::{Invalid, NotModelled};
     check_size(source).map_err(NotModelled)?;
-    let program = Program::compile(source).map_err(|error| {
-        match Parser::default().enable_optional_syntax(true).parse(source) {
-            Ok(_) => NotModelled("CEL's optional syntax, such as `.?`".to_owned()),
-            Err(_) => Invalid(error.to_string()),
-        }
-    })?;
-    let references = program.references();
+    let parser = Parser::default().enable_optional_syntax(true);
+    let parsed = parser.parse(source).map_err(|error| Invalid(error.to_string()))?;
+    let references = parsed.references();
     let mut called = references.functions();
     called.sort_unstable();
     for name in called {
@@ -36,7 +35,7 @@ pub(super) fn compile(source: &str) -> Result<Program, CelCompileError> {
             UnavailableCelFunction::Unknown => Invalid(format!("undeclared reference to '{name}'")),
         })?;
     }
-    Ok(program)
+    CelProgram::new(parsed)
 }
 
 fn check_size(source: &str) -> Result<(), String> {
@@ -68,10 +67,14 @@ mod tests {
     #[test]
     fn what_the_library_cannot_evaluate_is_not_modelled() {
         let deep = format!("{}true{}", "(".repeat(90), ")".repeat(90));
-        for source in [deep, format!("{}1 > 0", "1+".repeat(500)), "self.?a.hasValue()".to_owned()]
-        {
+        for source in [deep, format!("{}1 > 0", "1+".repeat(500))] {
             assert!(matches!(compile(&source), Err(CelCompileError::NotModelled(_))), "{source}");
         }
         assert!(compile(&format!("self == '{}'", "(-".repeat(500))).is_ok());
+    }
+
+    #[test]
+    fn a_message_literal_is_invalid() {
+        assert!(matches!(compile("self == Size{a: 1}"), Err(CelCompileError::Invalid(_))));
     }
 }

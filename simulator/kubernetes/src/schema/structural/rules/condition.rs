@@ -1,11 +1,11 @@
 //! A CEL expression over JSON values without a schema, such as one of a webhook's `matchConditions`.
 
-use kube_cel::cel::{Program, Value as CelValue};
+use kube_cel::cel::Value as CelValue;
 use serde_json::Value;
 
-use super::{cel_value::json_to_cel, library::CEL_FUNCTIONS_CONTEXT};
+use super::{cel_value::json_to_cel, library::CEL_FUNCTIONS_CONTEXT, program::CelProgram};
 
-pub(crate) struct CelCondition(Program);
+pub(crate) struct CelCondition(CelProgram);
 
 impl CelCondition {
     pub(crate) fn compile(source: &str) -> Result<Self, String> {
@@ -17,10 +17,10 @@ impl CelCondition {
         for (name, value) in variables {
             context.add_variable_from_value(*name, json_to_cel(value, None));
         }
-        match self.0.execute(&context) {
+        match self.0.evaluate(&context, &mut 0) {
             Ok(CelValue::Bool(result)) => Ok(result),
             Ok(_) => Err("the result is not a bool".to_owned()),
-            Err(error) => Err(super::rule::api_server_error_message(&error)),
+            Err(error) => Err(error.to_string()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Implements CEL's type names and its functions `type`, `dyn`, `bool`, `int`, `duration` and `timestamp`.
+//! Implements CEL's type names and its functions `type`, `dyn`, `bool`, `int`, `size`, `duration` and `timestamp`.
 //!
 //! As CEL specifies, a value can be converted to its own type, as in `int(1)`. Type names can be compared with the
 //! result of `type`, as in `type(1) == int`.
@@ -8,9 +8,9 @@
 use std::{collections::HashMap, sync::Arc};
 
 use kube_cel::cel::{
-    Context, ExecutionError, Value,
+    Context, ExecutionError, FunctionContext, Value,
     extractors::This,
-    functions::time,
+    functions::{self, time},
     objects::{Key, Map, ValueType},
 };
 
@@ -45,6 +45,11 @@ pub(super) fn register_types_and_conversions(context: &mut Context<'_>) {
         other => Err(conversion_error("timestamp", &other)),
     });
     context.add_function("int", |This(value): This<Value>| to_int(value));
+    // The library counts the bytes of a string, and CEL its code points.
+    context.add_function("size", |call: &FunctionContext, This(value): This<Value>| match value {
+        Value::String(text) => Ok(text.chars().count() as i64),
+        other => functions::size(call, This(other)),
+    });
 }
 
 fn cel_type_value(name: &str) -> Value {

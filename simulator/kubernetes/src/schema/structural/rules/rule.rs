@@ -1,11 +1,11 @@
 //! Compiles and evaluates one CEL validation rule.
 //!
 //! If evaluating a rule raises an error, the rule counts as violated. Type errors are found only during evaluation, not
-//! during compilation. Kubernetes' limit on the cost of a rule is not modelled.
+//! during compilation.
 
 use std::cell::OnceCell;
 
-use kube_cel::cel::{Context, ExecutionError, Program, Value as CelValue};
+use kube_cel::cel::{Context, Value as CelValue};
 use serde_json::Value;
 
 use super::{
@@ -13,6 +13,7 @@ use super::{
     compile::{CelCompileError, compile},
     fields,
     library::CEL_FUNCTIONS_CONTEXT,
+    program::{CelEvaluationError, CelProgram},
 };
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
@@ -20,15 +21,25 @@ use crate::schema::structural::{
     schema::Schema,
 };
 
+/// Kubernetes' limit on the cost of all rules for one object.
+const MAX_OBJECT_COST: u32 = 10_000_000;
+
+/// The results so far of the rules for one object.
+#[derive(Default)]
+pub(super) struct RuleResults {
+    pub(super) errors: Vec<FieldError>,
+    cost: u32,
+}
+
 #[derive(Debug)]
 pub(crate) struct Rule {
     rule: String,
     message: String,
-    message_expression: Option<Program>,
+    message_expression: Option<CelProgram>,
     kind: ErrorKind,
     field_path: String,
     optional_old_self: bool,
-    program: Program,
+    program: CelProgram,
     uses_old_self: bool,
     /// The JSON entry of `x-kubernetes-validations` from which this rule was parsed.
     source: Value,
@@ -81,7 +92,7 @@ impl Rule {
             kind: parse_reason(text("reason"), path)?,
             field_path: field_path_for_errors(text("fieldPath")),
             optional_old_self: rule.get("optionalOldSelf") == Some(&Value::Bool(true)),
-            uses_old_self: program.references().has_variable("oldSelf"),
+            uses_old_self: program.parsed.references().has_variable("oldSelf"),
             program,
             source: rule.clone(),
         })
@@ -97,36 +108,43 @@ impl Rule {
             // `oldSelf` is an optional here, so its selections cannot be checked against the schema.
             return Ok(());
         }
-        let checked = fields::type_check_cel_rule(self.program.expression(), schema, is_object);
+        let checked = fields::type_check_cel_rule(&self.program.parsed, schema, is_object);
         let path = path.child_field("rule");
         checked.map_err(|why| path.invalid_unquoted_value_error(format_rule(&self.source), why))
     }
 
-    pub(super) fn evaluate(&self, input: &CelRuleInput<'_>) -> Option<FieldError> {
-        if self.uses_old_self && input.old.is_none() && !self.optional_old_self {
-            return None;
+    pub(super) fn evaluate(&self, input: &CelRuleInput<'_>, results: &mut RuleResults) {
+        let lacks_old_self = self.uses_old_self && input.old.is_none() && !self.optional_old_self;
+        if lacks_old_self || results.cost > MAX_OBJECT_COST {
+            return;
         }
         let kind = input.schema.kind.map_or("", |kind| kind.name());
+        let invalid = |detail| FieldError::new(input.path, ErrorKind::Invalid, kind, detail);
+        let name = if self.message.is_empty() { &self.rule } else { &self.message };
         let context = self.bind_self_and_old_self(input);
-        let path = input.path;
-        match self.program.execute(&context) {
-            Ok(CelValue::Bool(true)) => None,
+        let error = match self.program.evaluate(&context, &mut results.cost) {
+            Err(error @ CelEvaluationError::TooCostly) => {
+                results.cost = u32::MAX;
+                invalid(format!(
+                    "'{error}': no further validation rules will be run due to call cost exceeds limit for rule: {name}"
+                ))
+            }
+            _ if results.cost > MAX_OBJECT_COST => invalid(
+                "validation failed due to running out of cost budget, no further validation rules will be run".to_owned(),
+            ),
+            Ok(CelValue::Bool(true)) => return,
             // Ratcheting: an unchanged value is accepted, unless this is a transition rule.
-            Ok(_) if !self.uses_old_self && input.old == Some(input.value) => None,
+            Ok(_) if !self.uses_old_self && input.old == Some(input.value) => return,
             Ok(_) => {
                 let path = match self.field_path.as_str() {
-                    "" => path.clone(),
-                    below => path.child_field(below),
+                    "" => input.path.clone(),
+                    below => input.path.child_field(below),
                 };
-                Some(FieldError::new(&path, self.kind, kind, self.failure_message(&context)))
+                FieldError::new(&path, self.kind, kind, self.failure_message(&context, &mut results.cost))
             }
-            Err(error) => {
-                let name = if self.message.is_empty() { &self.rule } else { &self.message };
-                let detail =
-                    format!("{} evaluating rule: {name}", api_server_error_message(&error));
-                Some(FieldError::new(path, ErrorKind::Invalid, kind, detail))
-            }
-        }
+            Err(error) => invalid(format!("{error} evaluating rule: {name}")),
+        };
+        results.errors.push(error);
     }
 
     fn bind_self_and_old_self(&self, input: &CelRuleInput<'_>) -> Context<'static> {
@@ -141,9 +159,11 @@ impl Rule {
         context
     }
 
-    fn failure_message(&self, context: &Context<'_>) -> String {
+    fn failure_message(&self, context: &Context<'_>, cost: &mut u32) -> String {
         let computed = self.message_expression.as_ref().and_then(|expression| {
-            let Ok(CelValue::String(text)) = expression.execute(context) else { return None };
+            let Ok(CelValue::String(text)) = expression.evaluate(context, cost) else {
+                return None;
+            };
             let text = text.trim();
             let usable = !text.is_empty() && !text.contains('\n') && text.len() <= 5 * 1024;
             usable.then(|| text.to_owned())
@@ -156,7 +176,7 @@ impl Rule {
     }
 }
 
-fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<Program> {
+fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<CelProgram> {
     compile(source).map_err(|error| match error {
         CelCompileError::NotModelled(what) => path.not_modelled_error(what),
         CelCompileError::Invalid(_) => {
@@ -194,17 +214,4 @@ fn parse_reason(reason: &str, path: &SchemaPath) -> SchemaResult<ErrorKind> {
 fn field_path_for_errors(path: &str) -> String {
     let path = path.strip_prefix('.').unwrap_or(path);
     path.replace("['", "[").replace("']", "]")
-}
-
-/// Translates common evaluation errors to the messages of the API server's CEL evaluator.
-pub(super) fn api_server_error_message(error: &ExecutionError) -> String {
-    use ExecutionError::{DivisionByZero, IndexOutOfBounds, NoSuchKey, Overflow, RemainderByZero};
-    match error {
-        NoSuchKey(key) => format!("no such key: {key}"),
-        IndexOutOfBounds(CelValue::Int(index)) => format!("index out of bounds: {index}"),
-        DivisionByZero(_) => "division by zero".to_owned(),
-        RemainderByZero(_) => "modulus by zero".to_owned(),
-        Overflow(..) => "integer overflow".to_owned(),
-        other => other.to_string(),
-    }
 }

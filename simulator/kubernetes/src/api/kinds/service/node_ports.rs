@@ -1,0 +1,57 @@
+//! Allocates the node ports of a Service, and checks those that it requests.
+
+use std::{collections::BTreeSet, ops::Range};
+
+use rand::rngs::SmallRng;
+use serde_json::Value;
+
+use super::{has_node_ports, needs_health_check, pick_free, range_is_full_error};
+use crate::{api::StatusCause, object::Meta};
+
+const NODE_PORTS: Range<i64> = 30000..32768;
+
+pub(super) fn ports_in_use(spec: &Value) -> impl Iterator<Item = i64> {
+    let ports = spec.items("/ports").iter().map(|port| &port["nodePort"]);
+    ports.chain([&spec["healthCheckNodePort"]]).filter_map(Value::as_i64)
+}
+
+/// Fills in the missing node ports. `taken` has those of the other Services.
+pub(super) fn allocate(
+    rng: &mut SmallRng,
+    spec: &mut Value,
+    mut taken: BTreeSet<i64>,
+) -> Result<(), StatusCause> {
+    for (index, port) in spec.items("/ports").iter().enumerate() {
+        check_requested(&port["nodePort"], format!("spec.ports[{index}].nodePort"), &taken)?;
+    }
+    check_requested(&spec["healthCheckNodePort"], "spec.healthCheckNodePort".to_owned(), &taken)?;
+    taken.extend(ports_in_use(spec));
+    let mut fill = |port: &mut Value| {
+        if port.as_i64().unwrap_or(0) == 0 {
+            let free = pick_free(rng, NODE_PORTS, |it| !taken.contains(it));
+            let number = free.ok_or_else(|| range_is_full_error("spec.ports", "nodePort"))?;
+            taken.insert(number);
+            *port = number.into();
+        }
+        Ok(())
+    };
+    if has_node_ports(spec) && spec["allocateLoadBalancerNodePorts"] != false {
+        let mut ports = spec.get_mut("ports").and_then(Value::as_array_mut).into_iter().flatten();
+        ports.try_for_each(|port| fill(&mut port["nodePort"]))?;
+    }
+    if needs_health_check(spec) { fill(&mut spec["healthCheckNodePort"]) } else { Ok(()) }
+}
+
+fn check_requested(port: &Value, field: String, taken: &BTreeSet<i64>) -> Result<(), StatusCause> {
+    let why = match port.as_i64() {
+        None | Some(0) => return Ok(()),
+        Some(number) if taken.contains(&number) => "provided port is already allocated".to_owned(),
+        Some(number) if NODE_PORTS.contains(&number) => return Ok(()),
+        Some(_) => format!(
+            "provided port is not in the valid range. The range of valid ports is {}-{}",
+            NODE_PORTS.start,
+            NODE_PORTS.end - 1
+        ),
+    };
+    Err(StatusCause::invalid(field, port, why))
+}
