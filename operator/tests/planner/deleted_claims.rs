@@ -412,6 +412,20 @@ fn scaling_to_zero_retains_the_volume_of_a_removed_member_if_no_voter_responds()
 }
 
 #[test]
+fn scaling_to_zero_retains_the_deleted_volume_of_the_only_voter_before_its_pod_has_run() {
+    let (desired, mut observed) =
+        read("want 0 on 3.5.21 bootstrapped\n membership unknown\n demo-0 voter down");
+    observed.pods.insert(0, PodView { node: Some("node-1".into()), ..PodView::default() });
+    observed.status = planned_status(&desired, &observed);
+    let member = &observed.status.members[0].id;
+    let claim = observed.claims.get_mut(&0).expect("a claim");
+    (claim.terminating, claim.data_of) = (true, format!("c/{member}/u/3.5.21").parse().ok());
+    let plan = plan(&desired, &observed, NOW);
+    assert!(matches!(plan.action, Some(Action::KeepVolume { ordinal: 0, .. })), "{plan:?}");
+    assert_eq!(plan.replicas, None);
+}
+
+#[test]
 fn the_old_volume_of_a_learner_is_released_only_while_a_voter_has_its_pvc() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped

@@ -1,7 +1,7 @@
-//! Protects the volume of a removed member while it may hold the last durable copy of the data.
+//! Protects the volume of a deleted PVC while it may hold the last durable copy of the data.
 //!
-//! The operator deletes that member's PVC at once, but Kubernetes keeps the volume until the member's pod is gone. The
-//! voters can lose their volumes in between.
+//! The operator deletes a removed member's PVC at once, and a user can delete any. Kubernetes keeps the volume until the
+//! member's pod is gone. The voters can lose their volumes in between.
 
 use super::deleted_claim::{has_member_lost_volume, is_deleted_without_retaining_volume, is_voter};
 use crate::{
@@ -24,7 +24,7 @@ pub(in crate::plan) fn retain_last_copy_before_pod_deletion(
     let mut claims = observed.claims.iter();
     let released = claims.find(|(ordinal, claim)| {
         deletes_pod(**ordinal)
-            && (is_terminating_pvc_of_removed_member(observed, claim)
+            && (is_terminating_pvc_with_data(observed, claim)
                 || may_be_unannotated_pvc_of_removed_member(desired, observed, **ordinal, claim))
     });
     match released.filter(|_| !has_voter_with_durable_data(observed)) {
@@ -36,32 +36,26 @@ pub(in crate::plan) fn retain_last_copy_before_pod_deletion(
 }
 
 /// Returns the ordinal of a voter with a durable copy of the data, if deleting the pod at `ordinal` would release a
-/// removed member's volume. The deletion is safe only while that voter keeps its PVC.
+/// deleted PVC's volume. The deletion is safe only while that voter keeps its PVC.
 pub(in crate::plan) fn voter_making_pod_deletion_safe(
     observed: &Observed,
     ordinal: u32,
 ) -> Option<u32> {
     observed.claims.get(&ordinal).filter(|it| {
-        is_terminating_pvc_of_removed_member(observed, it)
+        is_terminating_pvc_with_data(observed, it)
             || !observed.membership.is_quorum_confirmed() && is_terminating_and_unannotated(it)
     })?;
     ordinal_of_voter_with_intact_pvc(observed)
 }
 
-/// Whether `claim` is a terminating PVC that holds the data of a former member of this cluster, and the operator has
-/// not yet retained its volume.
-fn is_terminating_pvc_of_removed_member(observed: &Observed, claim: &ClaimView) -> bool {
+/// Whether `claim` is a terminating PVC that holds data of this cluster, and the operator has not yet retained its volume.
+fn is_terminating_pvc_with_data(observed: &Observed, claim: &ClaimView) -> bool {
     let Some(data) = &claim.data_of else { return false };
-    let is_member = || match observed.membership.members() {
-        Some(members) => members.iter().any(|it| format!("{:x}", it.id) == data.member),
-        None => observed.status.members.iter().any(|it| it.id == data.member),
-    };
     is_deleted_without_retaining_volume(claim)
         && observed.status.cluster_id.as_ref() == Some(&data.cluster)
-        && !is_member()
 }
 
-/// Like [`is_terminating_pvc_of_removed_member`], for a PVC that was deleted before the operator could annotate it.
+/// Like [`is_terminating_pvc_with_data`], for a PVC that was deleted before the operator could annotate it.
 ///
 /// False while the cluster has quorum, or else a learner that cannot join would leave a retained volume after each
 /// attempt.
