@@ -66,10 +66,10 @@ fn assert_violates(bug: &str, invariant: &str, lines: &str) {
 fn members_with_damaged_data_directories_are_replaced() {
     assert_passes(
         "wipe the data of member 1
-         expect degraded within 1m
+         expect ready is false within 1m
          expect 3 members within 3m
          corrupt the data of member 2
-         expect degraded within 1m
+         expect ready is false within 1m
          expect 3 members within 3m
          expect every acknowledged write is readable",
     );
