@@ -29,16 +29,15 @@ pub(crate) mod webhooks;
 mod wire;
 
 pub use crate::compat::api::*;
-pub(crate) use admission::namespace_quota_usage;
-pub(crate) use admission::usage::effective_pod_resources;
 pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
     outage::WriteOutageCause,
     policies::AdmissionPolicy,
 };
+pub(crate) use admission::{namespace_quota_usage, usage::effective_pod_resources};
 pub(crate) use error::ApiResult;
 pub use error::{ApiError, StatusCause};
-pub(crate) use kinds::{NOT_READY_TAINT, decode_base64};
+pub(crate) use kinds::{NOT_READY_TAINT, decode_base64, pod_qos_class};
 pub use options::{AdmissionPlugin, ApiServerOptions, InvalidServiceIpRange, ServiceIpRange};
 pub use rbac::ClientIdentity;
 pub use resource::Resource;

@@ -8,7 +8,10 @@ use serde_json::{Value, json};
 
 use super::container_status::{ReportedContainerState, ReportedContainerStatus, container_status};
 pub use crate::compat::kubelet_status::*;
-use crate::controllers::object::{Meta, set_condition, timestamp_to_json};
+use crate::{
+    api::pod_qos_class,
+    controllers::object::{Meta, set_condition, timestamp_to_json},
+};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodView {
@@ -217,30 +220,7 @@ fn container_statuses(containers: &[Value], views: &[ReportedContainerStatus]) -
 
 /// Returns the pod's QoS class, derived from its containers' requests and limits unless already set.
 fn qos_class(pod: &Value) -> Value {
-    let given = &pod["status"]["qosClass"];
-    if given.is_string() {
-        return given.clone();
-    }
-    let containers = pod.items("/spec/containers");
-    let amount =
-        |container: &Value, kind: &str, what: &str| container["resources"][kind][what].clone();
-    let guaranteed = containers.iter().all(|container| {
-        ["cpu", "memory"].into_iter().all(|what| {
-            let limit = amount(container, "limits", what);
-            let request = amount(container, "requests", what);
-            !limit.is_null() && (request.is_null() || request == limit)
-        })
-    });
-    let nothing = containers.iter().all(|container| {
-        ["limits", "requests"].into_iter().all(|kind| {
-            ["cpu", "memory"].into_iter().all(|what| amount(container, kind, what).is_null())
-        })
-    });
-    match (nothing, guaranteed) {
-        (true, _) => "BestEffort".into(),
-        (_, true) => "Guaranteed".into(),
-        _ => "Burstable".into(),
-    }
+    pod["status"]["qosClass"].as_str().unwrap_or_else(|| pod_qos_class(&pod["spec"])).into()
 }
 
 #[cfg(test)]

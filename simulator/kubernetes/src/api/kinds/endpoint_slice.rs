@@ -33,22 +33,30 @@ fn validate(slice: &Value) -> Vec<StatusCause> {
     let family = slice.text("/addressType");
     let mut causes = super::check_required(slice, &["addressType"]);
     for (index, endpoint) in slice.items("/endpoints").iter().enumerate() {
-        let mut found = match endpoint.items("/addresses") {
-            [] => vec![StatusCause::required("addresses", "must contain at least 1 address")],
-            _ if family == "FQDN" => Vec::new(),
-            _ => type_rules::check_each_text(endpoint, "addresses", type_rules::find_ip_problem),
-        };
-        let other = if family == "IPv4" { IpAddr::is_ipv6 } else { IpAddr::is_ipv4 };
-        for address in endpoint.items("/addresses").iter().filter(|_| family != "FQDN") {
-            if address.text("").parse().is_ok_and(|it| other(&it)) {
-                found.push(StatusCause::invalid(
-                    "addresses",
-                    address,
-                    format!("must be an {family} address"),
-                ));
-            }
+        causes
+            .extend(below_field(&format!("endpoints[{index}]"), check_addresses(endpoint, family)));
+    }
+    causes
+}
+
+fn check_addresses(endpoint: &Value, family: &str) -> Vec<StatusCause> {
+    let addresses = endpoint.items("/addresses");
+    if addresses.is_empty() {
+        return vec![StatusCause::required("addresses", "must contain at least 1 address")];
+    }
+    if family == "FQDN" {
+        return Vec::new();
+    }
+    let mut causes =
+        type_rules::check_each_text(endpoint, "addresses", type_rules::find_ip_problem);
+    for address in addresses {
+        if address.text("").parse::<IpAddr>().is_ok_and(|it| it.is_ipv4() != (family == "IPv4")) {
+            causes.push(StatusCause::invalid(
+                "addresses",
+                address,
+                format!("must be an {family} address"),
+            ));
         }
-        causes.extend(below_field(&format!("endpoints[{index}]"), found));
     }
     causes
 }

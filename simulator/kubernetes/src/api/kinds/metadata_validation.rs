@@ -46,27 +46,34 @@ pub(super) fn check_labels(labels: &Value, field_path: &str, causes: &mut Vec<St
     }
 }
 
+/// Applies the rules that the requirements of label selectors and node selectors share.
+pub(super) fn validate_requirement(requirement: &Value) -> Vec<StatusCause> {
+    let mut causes = match (requirement.text("/operator"), requirement.items("/values")) {
+        ("In" | "NotIn", []) => {
+            let why = "must be specified when `operator` is 'In' or 'NotIn'";
+            vec![StatusCause::required("values", why)]
+        }
+        ("Exists" | "DoesNotExist", [_, ..]) => {
+            let why = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'";
+            vec![StatusCause::forbidden("values", why)]
+        }
+        _ => Vec::new(),
+    };
+    check_qualified_name(requirement.text("/key"), "key", &mut causes);
+    causes
+}
+
 pub(super) fn validate_label_selector(selector: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
     check_labels(&selector["matchLabels"], "matchLabels", &mut causes);
     for (index, expression) in array_items(&selector["matchExpressions"]).enumerate() {
-        let at = |field: &str| format!("matchExpressions[{index}].{field}");
-        causes.extend(match (expression.text("/operator"), expression.items("/values")) {
-            ("In" | "NotIn", []) => {
-                let why = "must be specified when `operator` is 'In' or 'NotIn'";
-                Some(StatusCause::required(at("values"), why))
-            }
-            ("Exists" | "DoesNotExist", [_, ..]) => {
-                let why = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'";
-                Some(StatusCause::forbidden(at("values"), why))
-            }
-            ("In" | "NotIn" | "Exists" | "DoesNotExist", _) => None,
-            (other, _) => {
-                let why = "not a valid selector operator";
-                Some(StatusCause::invalid_string_value(at("operator"), other, why))
-            }
-        });
-        check_qualified_name(expression.text("/key"), &at("key"), &mut causes);
+        let mut found = validate_requirement(expression);
+        let operator = expression.text("/operator");
+        if !["In", "NotIn", "Exists", "DoesNotExist"].contains(&operator) {
+            let why = "not a valid selector operator";
+            found.insert(0, StatusCause::invalid_string_value("operator", operator, why));
+        }
+        causes.extend(super::below_field(&format!("matchExpressions[{index}]"), found));
     }
     causes
 }
@@ -154,7 +161,7 @@ fn check_finalizers(resource: &Resource, object: &Value, causes: &mut Vec<Status
 }
 
 /// Validates a qualified name: an optional DNS subdomain prefix and `/`, then a name.
-pub(super) fn check_qualified_name(key: &str, field_path: &str, causes: &mut Vec<StatusCause>) {
+fn check_qualified_name(key: &str, field_path: &str, causes: &mut Vec<StatusCause>) {
     let (prefix, name) = key.split_once('/').map_or((None, key), |(left, name)| (Some(left), name));
     let mut reject =
         |why: String| causes.push(StatusCause::invalid_string_value(field_path, key, why));

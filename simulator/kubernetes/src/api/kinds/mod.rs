@@ -60,6 +60,7 @@ pub(crate) use data::decode_base64;
 pub(super) use data::encode_base64;
 pub(super) use kind::{KindDefinition, SubresourceDefinition, TableColumn};
 pub(crate) use node::NOT_READY_TAINT;
+pub(crate) use pod::qos_class as pod_qos_class;
 pub(super) use priority_class::system_priority_classes;
 
 type JsonFields = Map<String, Value>;

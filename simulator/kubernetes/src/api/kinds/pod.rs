@@ -158,7 +158,7 @@ fn sync_pod_ips(pod: &mut Value) {
     }
 }
 
-fn qos_class(spec: &Value) -> &'static str {
+pub(crate) fn qos_class(spec: &Value) -> &'static str {
     let mut any = false;
     let mut guaranteed = true;
     // The resources of the whole pod take precedence.

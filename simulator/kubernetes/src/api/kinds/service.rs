@@ -194,6 +194,9 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     };
     spec.entry("ipFamilies").or_insert(families);
     spec.entry("ipFamilyPolicy").or_insert_with(|| policy.into());
+    if !has_node_ports(&service["spec"]) {
+        return Vec::new();
+    }
     let taken = others().flat_map(|other| node_ports::ports_in_use(&other["spec"])).collect();
     Vec::from_iter(node_ports::allocate(&mut api.rng, &mut service["spec"], taken).err())
 }

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::{
-    api::{StatusCause, kinds::metadata_validation::check_qualified_name},
+    api::{
+        StatusCause,
+        kinds::{array_items, metadata_validation::validate_requirement},
+    },
     object::Meta,
 };
 
@@ -28,7 +31,7 @@ fn merge_label_keys_below(value: &mut Value, labels: &Value) {
     if value["labelSelector"].is_object() {
         let mut expressions = value.items("/labelSelector/matchExpressions").to_vec();
         for (field, operator) in LABEL_KEY_FIELDS {
-            let keys = value[field].as_array().into_iter().flatten();
+            let keys = array_items(&value[field]);
             let known = keys.filter_map(|key| Some((key, labels.get(key.as_str()?)?)));
             expressions.extend(
                 known.map(|(key, own)| json!({"key": key, "operator": operator, "values": [own]})),
@@ -53,23 +56,13 @@ pub(crate) fn check_label_keys(term: &Value) -> Vec<StatusCause> {
 }
 
 pub(crate) fn check_node_requirement(requirement: &Value) -> Vec<StatusCause> {
-    let mut causes =
-        Vec::from_iter(match (requirement.text("/operator"), requirement.items("/values")) {
-            ("In" | "NotIn", []) => Some(StatusCause::required(
-                "values",
-                "must be specified when `operator` is 'In' or 'NotIn'",
-            )),
-            ("Exists" | "DoesNotExist", [_, ..]) => {
-                let why = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'";
-                Some(StatusCause::forbidden("values", why))
-            }
-            ("Gt" | "Lt", [] | [_, _, ..]) => {
-                let why = "must be specified single value when `operator` is 'Lt' or 'Gt'";
-                Some(StatusCause::required("values", why))
-            }
-            _ => None,
-        });
-    check_qualified_name(requirement.text("/key"), "key", &mut causes);
+    let mut causes = validate_requirement(requirement);
+    if matches!(requirement.text("/operator"), "Gt" | "Lt")
+        && requirement.items("/values").len() != 1
+    {
+        let why = "must be specified single value when `operator` is 'Lt' or 'Gt'";
+        causes.insert(0, StatusCause::required("values", why));
+    }
     causes
 }
 

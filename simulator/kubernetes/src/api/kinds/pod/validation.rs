@@ -49,7 +49,9 @@ pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
             check_container(container, &field_path, &volumes, &mut seen, &mut causes);
         }
     }
-    check_pod_resources(spec, field_path, &mut causes);
+    if spec["resources"].is_object() {
+        check_pod_resources(spec, field_path, &mut causes);
+    }
     let policies = ["Always", "OnFailure", "Never"];
     check_value_is_one_of(&spec["restartPolicy"], &at("restartPolicy"), &policies, &mut causes);
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
@@ -122,10 +124,9 @@ fn check_container<'a>(
 
 fn check_pod_resources(spec: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
     check_resources(&spec["resources"], field_path, causes);
+    let totals = container_totals(spec, "requests");
     for (name, request) in parse_resource_list(&spec["resources"]["requests"]) {
-        if let Some(total) =
-            container_totals(spec, "requests").get(&name).filter(|it| **it > request)
-        {
+        if let Some(total) = totals.get(&name).filter(|it| **it > request) {
             let why =
                 format!("must be greater than or equal to aggregate container requests of {total}");
             let at = format!("{field_path}.resources.requests[{name}]");

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::Range};
 use rand::rngs::SmallRng;
 use serde_json::Value;
 
-use super::{has_node_ports, needs_health_check, pick_free, range_is_full_error};
+use super::{needs_health_check, pick_free, range_is_full_error};
 use crate::{api::StatusCause, object::Meta};
 
 const NODE_PORTS: Range<i64> = 30000..32768;
@@ -15,7 +15,7 @@ pub(super) fn ports_in_use(spec: &Value) -> impl Iterator<Item = i64> {
     ports.chain([&spec["healthCheckNodePort"]]).filter_map(Value::as_i64)
 }
 
-/// Fills in the missing node ports. `taken` has those of the other Services.
+/// Fills in the missing node ports of a NodePort or LoadBalancer Service. `taken` has those of the other Services.
 pub(super) fn allocate(
     rng: &mut SmallRng,
     spec: &mut Value,
@@ -35,7 +35,7 @@ pub(super) fn allocate(
         }
         Ok(())
     };
-    if has_node_ports(spec) && spec["allocateLoadBalancerNodePorts"] != false {
+    if spec["allocateLoadBalancerNodePorts"] != false {
         let mut ports = spec.get_mut("ports").and_then(Value::as_array_mut).into_iter().flatten();
         ports.try_for_each(|port| fill(&mut port["nodePort"]))?;
     }
