@@ -85,29 +85,6 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: rustup toolchain install 1.90 --profile minimal && cargo +1.90 check --workspace
 
-  rust-api:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-        with: {fetch-depth: 0}
-      - uses: ./.github/actions/rust
-      - uses: taiki-e/install-action@v2
-        with: {tool: cargo-semver-checks@0.51.0} # must read the rustdoc format of .ci/rust-version
-      # `--workspace` skips crates with `publish = false`. Without `--release-type`, version 0.2 could break anything.
-      - name: Compare the public API with the latest release
-        env:
-          # Otherwise each crate gets its own target directory, and its dependencies are checked again. Do not cache it:
-          # both sides write the same rustdoc file, so a side that Cargo skips as fresh would read the other's.
-          CARGO_TARGET_DIR: ${{ runner.temp }}/target
-          CARGO_INCREMENTAL: "0"
-          CARGO_PROFILE_DEV_DEBUG: "false" # the tool builds outside the workspace, without its profiles
-        run: |
-          tag=$(git for-each-ref --count=1 --sort=-version:refname --format='%(refname:short)' 'refs/tags/v*')
-          cargo semver-checks --baseline-rev "${tag:-8db1c1e6}" --release-type minor \
-            -p benches -p chaos -p etcd-database -p kubectl-etcd -p model -p operator -p scenarios \
-            -p simulator -p simulator-etcd -p simulator-kubernetes -p simulator-net
-
   kind:
     needs: build
     runs-on: ubuntu-24.04

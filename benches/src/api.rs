@@ -1,6 +1,5 @@
 //! Calls the simulated API server directly, without a socket. A rejected request panics.
 
-pub use crate::compat::api::*;
 use jiff::Timestamp;
 use serde_json::json;
 use simulator::kubernetes::api::{ApiResponse, ApiServer, Reply, Request, Watch};

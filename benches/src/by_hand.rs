@@ -3,7 +3,6 @@
 //! With the operator, a scaling step ends when the EtcdCluster's status and all members report the new membership, and
 //! the pods of removed members are gone. With the script, a step ends when `etcdctl` reports every member as healthy.
 
-pub use crate::compat::by_hand::*;
 use std::{
     error::Error,
     path::PathBuf,

@@ -2,7 +2,6 @@
 
 use std::{fs, io, time::Duration};
 
-pub use crate::compat::cost::*;
 use scenarios::cli::memory_usage::memory_kib;
 
 /// The unit of the CPU times in `/proc` (`USER_HZ`), which is 10 ms on all supported platforms.

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-pub use crate::compat::fleet::*;
 use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{

@@ -7,7 +7,6 @@ use std::{env, error::Error, fs, path::Path, process::Command};
 use clap::ValueEnum;
 use serde_json::json;
 
-pub use crate::compat::growth::*;
 use crate::idle::{IdleBenchmarkMeasurements, IdleBenchmarkOptions};
 
 /// The quantity that the `growth` benchmark increases from one measurement to the next.

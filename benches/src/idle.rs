@@ -15,7 +15,6 @@ use simulator::{
 };
 use tokio::time::{Instant, sleep};
 
-pub use crate::compat::idle::*;
 use crate::{
     cost::{memory_mib, process_cpu_time},
     fleet::Fleet,

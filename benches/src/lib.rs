@@ -2,7 +2,6 @@
 
 pub mod api;
 pub mod by_hand;
-mod compat;
 pub mod cost;
 pub mod fleet;
 pub mod growth;
@@ -13,7 +12,6 @@ pub mod scale;
 pub mod served;
 pub mod targets;
 
-pub use crate::compat::root::*;
 use operator::{
     api::version::EtcdVersion,
     cluster::identity::ClusterIdentity,

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
-pub use crate::compat::members::*;
 use etcd_client::{Channel, Client};
 use hyper_util::rt::TokioIo;
 use simulator::{

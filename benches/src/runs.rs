@@ -1,6 +1,5 @@
 //! Builds and runs benchmark scenarios. A failed run panics; otherwise its early end would look like a fast result.
 
-pub use crate::compat::runs::*;
 use scenarios::{
     scenario::{Scenario, parse},
     sim,

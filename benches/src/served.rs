@@ -26,7 +26,6 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-pub use crate::compat::served::*;
 use crate::{cost::memory_mib, fleet::Fleet, idle::IdleBenchmarkOptions};
 
 /// The binaries to measure.

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use benches::idle::Took;
+use benches::idle::IdleBenchmarkMeasurements;
 use scenarios::scenario::parse;
 
 #[test]
@@ -13,7 +13,8 @@ fn clusters_that_idle_cost_the_api_server_nothing() {
         .output()
         .expect("it starts");
     let told = String::from_utf8_lossy(&output.stderr);
-    let took: Took = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{told}"));
+    let took: IdleBenchmarkMeasurements =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{told}"));
     assert_eq!(took.writes, 0, "{took:?}");
     assert!(took.etcd_calls > 0, "it looks at them: {took:?}");
     assert_eq!(took.answers_ms.len(), 4, "{took:?}");

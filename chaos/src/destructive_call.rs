@@ -4,7 +4,6 @@
 //! A call is recorded only if it took effect. The location of the data is read from Kubernetes objects and disks, not
 //! from the cluster's status.
 
-pub use crate::compat::destructive_call::*;
 use std::{collections::BTreeSet, time::Duration};
 
 /// An operator call that took effect and can destroy data or disrupt a cluster.

@@ -7,7 +7,6 @@
 //! (clients), [`observation`], [`recorder`] and [`invariants`] (the cluster), [`violation`], and [`mutants`].
 
 pub mod adapter;
-mod compat;
 pub mod destructive_call;
 pub mod faults;
 pub mod history;
@@ -26,7 +25,6 @@ pub mod traffic;
 pub mod violation;
 pub mod world;
 
-pub use crate::compat::root::*;
 pub use observation::Observation;
 pub use span::Span;
 pub use violation::Violation;

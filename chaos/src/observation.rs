@@ -10,7 +10,6 @@ use std::{
 
 use jiff::Timestamp;
 
-pub use crate::compat::observation::*;
 use crate::destructive_call::DestructiveCall;
 
 /// One snapshot of an EtcdCluster, its pods and its etcd members.
@@ -22,11 +21,11 @@ pub struct Observation {
     /// The cluster's pods, sorted by name.
     pub pods: Vec<ObservedPod>,
     /// The pods of external members, which the operator does not manage.
-    pub others: Vec<ObservedPod>,
+    pub external_pods: Vec<ObservedPod>,
     /// Whether the etcd members were queried. If `false`, a pod without a member status may still be healthy.
-    pub asked: bool,
+    pub were_members_queried: bool,
     /// Whether the status cannot be judged: a fault keeps the operator from working, or etcd refuses the test's queries.
-    pub hindered: bool,
+    pub is_status_unreliable: bool,
     pub is_operator_suspended: bool,
     /// The forbidden operator behaviour detected so far.
     pub forbidden_acts: Vec<ForbiddenBehavior>,
@@ -40,7 +39,7 @@ pub struct Observation {
     /// When the user last changed the cluster's size, and the size before that change.
     pub resized: Option<(Duration, u32)>,
     /// The number of in-place restores that the user has requested.
-    pub went_back: u32,
+    pub in_place_restores: u32,
     /// IDs of the former voters that were seen to leave the cluster. Their data may still be on a volume.
     pub removed_voters: BTreeSet<u64>,
     /// The newest member list so far, with its applied index. It may come from an earlier observation.
@@ -260,7 +259,7 @@ impl Observation {
 
     /// Returns the pods of both managed and external members.
     pub fn all_pods(&self) -> impl Iterator<Item = &ObservedPod> {
-        self.pods.iter().chain(&self.others)
+        self.pods.iter().chain(&self.external_pods)
     }
 
     /// Whether an in-place restore had already replaced `member` when `call` was sent. This is assumed if the user has
@@ -269,7 +268,7 @@ impl Observation {
     pub fn was_member_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
         // Prefer the voters at the time of the call, and fall back to the current ones.
         let voters = call.before.voters.clone().or_else(|| self.newest_voter_ids());
-        self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
+        self.in_place_restores > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
 
     /// Sets `removed_voters` by comparing the membership with the last one known to the `previous` observation.
@@ -372,7 +371,7 @@ pub(crate) mod example {
             at: Duration::from_secs(at),
             resource: Some(resource),
             pods: pods.collect(),
-            asked: true,
+            were_members_queried: true,
             ..Observation::default()
         }
     }

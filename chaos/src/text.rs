@@ -3,7 +3,6 @@
 //! Invariants: the encoding must be UTF-8 (with or without a BOM) or UTF-16, and is never guessed. Any other encoding
 //! causes an error with a line number. Text inside straight quotes is never changed.
 
-pub use crate::compat::text::*;
 use std::{fs, io, path::Path};
 
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,7 @@ use std::{
 
 use chaos::{
     history::{History, read_back::read_back},
-    traffic::{Door, Rates, Traffic},
+    traffic::{Connector, Traffic, TrafficRates},
 };
 use etcd_client::{Channel, Client};
 use simulator::{clock::Clock, net::BoxFuture};
@@ -66,7 +66,7 @@ fn ports() -> [u16; 2] {
 
 struct Loopback(u16);
 
-impl Door for Loopback {
+impl Connector for Loopback {
     fn open(&self, _: u32) -> BoxFuture<Result<Client, String>> {
         let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", self.0));
         Box::pin(async move {
@@ -79,12 +79,13 @@ impl Door for Loopback {
 }
 
 /// Clients at work for a while, from before the server is up.
-async fn traffic(door: &Arc<dyn Door>, lasting: Duration) -> History {
+async fn traffic(door: &Arc<dyn Connector>, lasting: Duration) -> History {
     let clock = Clock::starting_at("2026-01-01T00:00:00Z".parse().expect("a time"));
-    let rates = Rates { puts: 40, reads: 40, per: Duration::from_secs(1), keys: 10, history: 0 };
+    let rates =
+        TrafficRates { puts: 40, reads: 40, per: Duration::from_secs(1), keys: 10, history: 0 };
     let mut traffic = Traffic::start(rates, door, clock, |task| drop(tokio::spawn(task)));
     let began = clock.elapsed();
-    while traffic.history().acknowledged().count() < 20 {
+    while traffic.history().acknowledged_puts().count() < 20 {
         assert!(clock.elapsed() - began < Duration::from_secs(30), "etcd does not answer");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -104,12 +105,12 @@ fn a_healthy_cluster_passes_every_check() {
     let data = tempfile::tempdir().expect("a folder");
     let server = Server::start(&program, data.path(), ports());
     run(async {
-        let door: Arc<dyn Door> = Arc::new(Loopback(server.port));
+        let door: Arc<dyn Connector> = Arc::new(Loopback(server.port));
         let history = traffic(&door, Duration::from_secs(1)).await;
         assert_eq!(history.check(), []);
         assert!(history.reads.iter().any(|read| read.found.is_some()), "reads find something");
         let back = read_back(&history, &*door).await.expect("readable");
-        assert_eq!(back.found, history.acknowledged().count() as u64);
+        assert_eq!(back.found, history.acknowledged_puts().count() as u64);
         assert_eq!((back.lost, back.compacted), (vec![], 0));
     });
 }
@@ -120,9 +121,9 @@ fn what_is_compacted_is_counted_and_not_lost() {
     let data = tempfile::tempdir().expect("a folder");
     let server = Server::start(&program, data.path(), ports());
     run(async {
-        let door: Arc<dyn Door> = Arc::new(Loopback(server.port));
+        let door: Arc<dyn Connector> = Arc::new(Loopback(server.port));
         let history = traffic(&door, Duration::from_millis(300)).await;
-        let last = history.acknowledged().map(|(_, revision)| revision).max().expect("writes");
+        let last = history.acknowledged_puts().map(|(_, revision)| revision).max().expect("writes");
         let mut client = door.open(0).await.expect("reachable");
         client.compact(last, None).await.expect("compacted");
         let back = read_back(&history, &*door).await.expect("readable");
@@ -137,12 +138,12 @@ fn a_wiped_data_dir_is_noticed_as_lost_writes() {
     let (data, ports) = (tempfile::tempdir().expect("a folder"), ports());
     let server = Server::start(&program, &data.path().join("before"), ports);
     run(async {
-        let door: Arc<dyn Door> = Arc::new(Loopback(server.port));
+        let door: Arc<dyn Connector> = Arc::new(Loopback(server.port));
         let history = traffic(&door, Duration::from_millis(100)).await;
         drop(server);
         let _wiped = Server::start(&program, &data.path().join("after"), ports);
         let back = read_back(&history, &*door).await.expect("readable");
-        assert_eq!(back.lost.len(), history.acknowledged().count());
+        assert_eq!(back.lost.len(), history.acknowledged_puts().count());
         assert!(back.lost[0].evidence.contains("but reading it back returned nothing"), "{back:?}");
     });
 }
@@ -153,15 +154,15 @@ fn compaction_does_not_hide_a_lost_write() {
     let data = tempfile::tempdir().expect("a folder");
     let server = Server::start(&program, data.path(), ports());
     run(async {
-        let door: Arc<dyn Door> = Arc::new(Loopback(server.port));
+        let door: Arc<dyn Connector> = Arc::new(Loopback(server.port));
         let history = traffic(&door, Duration::ZERO).await;
-        let (put, _) = history.acknowledged().next().expect("a write");
+        let (put, _) = history.acknowledged_puts().next().expect("a write");
         let mut client = door.open(0).await.expect("reachable");
         let deleted = client.delete(put.key.as_str(), None).await.expect("deleted");
         let revision = deleted.header().expect("a header").revision();
         client.compact(revision, None).await.expect("compacted");
         let back = read_back(&history, &*door).await.expect("readable");
-        let of_that_key = history.acknowledged().filter(|(it, _)| it.key == put.key);
+        let of_that_key = history.acknowledged_puts().filter(|(it, _)| it.key == put.key);
         assert_eq!(back.lost.len(), of_that_key.count(), "{back:?}");
     });
 }
@@ -172,10 +173,10 @@ fn the_model_of_shared_keys_matches_real_etcd() {
     let data = tempfile::tempdir().expect("a folder");
     let server = Server::start(&program, data.path(), ports());
     run(async {
-        let door: Arc<dyn Door> = Arc::new(Loopback(server.port));
+        let door: Arc<dyn Connector> = Arc::new(Loopback(server.port));
         let clock = Clock::starting_at("2026-01-01T00:00:00Z".parse().expect("a time"));
         let rates =
-            Rates { puts: 6, reads: 0, per: Duration::from_millis(20), keys: 4, history: 0 };
+            TrafficRates { puts: 6, reads: 0, per: Duration::from_millis(20), keys: 4, history: 0 };
         let mut traffic = Traffic::start(rates, &door, clock, |task| drop(tokio::spawn(task)));
         while traffic.history().summary(clock.elapsed()).shared < 300 {
             assert!(clock.elapsed() < Duration::from_secs(60), "etcd does not answer");

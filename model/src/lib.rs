@@ -20,7 +20,6 @@
 //! - Changes between an observation and the resulting action.
 //! - Objects of different ages. The planner never sees an old pod beside a new one.
 
-mod compat;
 mod convergence;
 mod decision;
 mod display;
@@ -38,7 +37,6 @@ mod translate;
 pub mod trust;
 mod world;
 
-pub use crate::compat::root::*;
 pub use decision::Planner;
 pub use safety::OperatorRuleViolation;
 pub use search::{SearchBounds, SearchProgress, SearchReport, ViolationWithTrace, search};

@@ -334,7 +334,7 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
         created: Some(last_change_time(view)),
         terminating: seen.pod == Pod::Ending,
         running,
-        trouble: last_exit.as_ref().map(|_| "CrashLoopBackOff: back-off".into()),
+        not_running_reason: last_exit.as_ref().map(|_| "CrashLoopBackOff: back-off".into()),
         ready: running && view.leader.is_some(),
         refreshed: true,
         started: running.then(|| last_change_time(view)),

@@ -9,7 +9,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use crate::compat::trust::*;
 use jiff::{SignedDuration, Timestamp};
 use operator::tls::{
     ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates, ExternalCertificate,

@@ -1,16 +1,16 @@
 //! The planner passes within small bounds, and planners with a planted fault do not.
 
 use jiff::Timestamp;
-use model::{Bounds, Broken, Planner, Report, search};
+use model::{OperatorRuleViolation, Planner, SearchBounds, SearchReport, search};
 use operator::{
     etcd::Member,
     observe::Observed,
-    plan::{Action, Damage, Plan, Removal, Restart, plan},
+    plan::{Action, DataLossEvidence, Plan, RemovalReason, RestartReason, plan},
     validate::Desired,
 };
 
-fn check(planner: Planner<'_>, largest: u8, edits: u8, faults: u8, version: &str) -> Report {
-    let bounds = Bounds {
+fn check(planner: Planner<'_>, largest: u8, edits: u8, faults: u8, version: &str) -> SearchReport {
+    let bounds = SearchBounds {
         largest,
         edits,
         faults,
@@ -49,7 +49,7 @@ fn the_same_bounds_give_the_same_states() {
 }
 
 /// The rule that a planner breaks first.
-fn caught(planner: Planner<'_>, largest: u8, edits: u8, faults: u8) -> Broken {
+fn caught(planner: Planner<'_>, largest: u8, edits: u8, faults: u8) -> OperatorRuleViolation {
     let report = check(planner, largest, edits, faults, "3.5.21");
     let violation = report.violation.expect("a violation");
     // None of these faults needs a long story.
@@ -85,16 +85,17 @@ fn a_planner_that_takes_silence_for_a_loss_is_caught() {
     let faulty = |desired: &Desired, observed: &Observed, now| {
         instead(desired, observed, now, |_| {
             let mut voters = members(observed).iter().filter(|member| !member.learner);
-            let silent = voters.find(|member| observed.report_of(member.id).is_none())?;
+            let silent =
+                voters.find(|member| observed.status_response_by_member_id(member.id).is_none())?;
             Some(Action::RemoveMember {
                 ordinal: ordinal(desired, silent),
                 id: silent.id,
-                why: Removal::DataLost(Damage::VolumeReplaced),
+                why: RemovalReason::DataLost(DataLossEvidence::VolumeReplaced),
             })
         })
     };
     let broken = caught(&faulty, 3, 0, 1);
-    assert!(matches!(broken, Broken::RemovedWithData(_)), "{broken}");
+    assert!(matches!(broken, OperatorRuleViolation::RemovedWithData(_)), "{broken}");
 }
 
 #[test]
@@ -106,12 +107,12 @@ fn a_planner_that_removes_one_too_many_is_caught() {
             Some(Action::RemoveMember {
                 ordinal: ordinal(desired, last),
                 id: last.id,
-                why: Removal::ScaleDown,
+                why: RemovalReason::ScaleDown,
             })
         })
     };
     let broken = caught(&faulty, 3, 0, 0);
-    assert_eq!(broken, Broken::RemovedUnasked(2));
+    assert_eq!(broken, OperatorRuleViolation::RemovedUnasked(2));
 }
 
 #[test]
@@ -124,7 +125,7 @@ fn a_planner_that_promotes_at_once_is_caught() {
     };
     // Of one voter the audit knows already; beside two healthy ones only the model sees it.
     let broken = caught(&faulty, 2, 1, 0);
-    assert!(matches!(broken, Broken::Audit(_)), "{broken}");
+    assert!(matches!(broken, OperatorRuleViolation::Audit(_)), "{broken}");
     let patient = |desired: &Desired, observed: &Observed, now| {
         if members(observed).len() > 2 {
             faulty(desired, observed, now)
@@ -133,7 +134,7 @@ fn a_planner_that_promotes_at_once_is_caught() {
         }
     };
     let broken = caught(&patient, 3, 1, 0);
-    assert_eq!(broken, Broken::PromotedAsleep(2));
+    assert_eq!(broken, OperatorRuleViolation::PromotedAsleep(2));
 }
 
 #[test]
@@ -148,12 +149,12 @@ fn a_planner_that_restarts_beside_a_sick_member_is_caught() {
             Some(Action::RestartPod {
                 ordinal: *ordinal,
                 uid: pod.uid.clone(),
-                why: Restart::Outdated,
+                why: RestartReason::Outdated,
             })
         })
     };
     let broken = caught(&faulty, 3, 1, 0);
-    assert!(matches!(broken, Broken::Audit(_)), "{broken}");
+    assert!(matches!(broken, OperatorRuleViolation::Audit(_)), "{broken}");
 }
 
 #[test]
@@ -164,7 +165,7 @@ fn a_planner_whose_pods_follow_the_spec_is_caught() {
         Plan { replicas: once_known.or(plan.replicas), ..plan }
     };
     let broken = caught(&faulty, 2, 1, 0);
-    assert!(matches!(broken, Broken::Audit(_)), "{broken}");
+    assert!(matches!(broken, OperatorRuleViolation::Audit(_)), "{broken}");
 }
 
 #[test]
@@ -178,7 +179,10 @@ fn a_planner_that_deletes_a_silent_members_volume_is_caught() {
         })
     };
     let broken = caught(&faulty, 3, 0, 1);
-    assert!(matches!(broken, Broken::Audit(_) | Broken::MembersVolume(_)), "{broken}");
+    assert!(
+        matches!(broken, OperatorRuleViolation::Audit(_) | OperatorRuleViolation::MembersVolume(_)),
+        "{broken}"
+    );
 }
 
 #[test]
@@ -192,5 +196,5 @@ fn a_planner_that_never_adds_does_not_reach_the_spec() {
         }
     };
     let broken = caught(&faulty, 2, 1, 0);
-    assert!(matches!(broken, Broken::Stuck(_)), "{broken}");
+    assert!(matches!(broken, OperatorRuleViolation::Stuck(_)), "{broken}");
 }

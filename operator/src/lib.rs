@@ -12,7 +12,6 @@ pub mod api;
 pub mod backend;
 pub mod backup;
 pub mod cluster;
-mod compat;
 pub mod controller;
 pub mod error;
 pub mod etcd;
@@ -30,7 +29,6 @@ mod restorable;
 pub mod tls;
 pub mod validate;
 
-pub use crate::compat::root::*;
 pub use crate::controller::leader_election::LeaderElectionConfig;
 pub use api::{EtcdCluster, cluster_crd};
 pub use backend::{Backend, Clock, Dial};

@@ -1,6 +1,6 @@
 //! The operator's own HTTP server, over real sockets.
 
-use operator::{Metrics, http};
+use operator::{Metrics, manager::http};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},

@@ -8,7 +8,6 @@ mod docs;
 mod examples;
 mod helm;
 mod http;
-#[allow(deprecated)]
 mod last_words;
 mod objects;
 mod platforms;

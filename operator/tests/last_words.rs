@@ -1,6 +1,6 @@
 //! The last words of real members, as the kubelet keeps them, and what they are taken to mean.
 
-use operator::last_words::LastWords;
+use operator::etcd::exit_cause::ExitCause;
 
 /// Last 2048 bytes of real etcd's log on damaged data.
 macro_rules! words {
@@ -15,21 +15,21 @@ macro_rules! words {
 #[test]
 fn the_words_of_3_5_and_3_6_are_understood() {
     for (words, meaning) in [
-        (words!("no-data"), Some(LastWords::NoData)),
-        (words!("no-log"), Some(LastWords::NoData)),
-        (words!("log-lost"), Some(LastWords::LogLost)),
-        (words!("log-garbled"), Some(LastWords::LogCorrupt)),
-        (words!("log-crc"), Some(LastWords::LogCorrupt)),
-        (words!("database-garbled"), Some(LastWords::DatabaseCorrupt)),
-        (words!("snapshot-database-missing"), Some(LastWords::DatabaseCorrupt)),
-        (words!("no-configuration"), Some(LastWords::NoConfiguration)),
-        (words!("fenced"), Some(LastWords::Fenced)),
-        (words!("left-behind"), Some(LastWords::LeftBehind)),
+        (words!("no-data"), Some(ExitCause::NoData)),
+        (words!("no-log"), Some(ExitCause::NoData)),
+        (words!("log-lost"), Some(ExitCause::LogLost)),
+        (words!("log-garbled"), Some(ExitCause::LogCorrupt)),
+        (words!("log-crc"), Some(ExitCause::LogCorrupt)),
+        (words!("database-garbled"), Some(ExitCause::DatabaseCorrupt)),
+        (words!("snapshot-database-missing"), Some(ExitCause::DatabaseCorrupt)),
+        (words!("no-configuration"), Some(ExitCause::NoConfiguration)),
+        (words!("fenced"), Some(ExitCause::Fenced)),
+        (words!("left-behind"), Some(ExitCause::LeftBehind)),
         // A bus error: its cause has scrolled out of what the kubelet keeps.
         (words!("database-cut-short"), None),
     ] {
         for text in words {
-            assert_eq!(LastWords::of(text), meaning, "{text}");
+            assert_eq!(ExitCause::from_message(text), meaning, "{text}");
         }
     }
 }
@@ -40,7 +40,7 @@ fn who_is_fenced_is_known_by_the_words_of_older_builds_too() {
     for text in words!("fenced") {
         let older = text.replace("configYAML.Config.", "configYAML.");
         assert_ne!(older, text);
-        assert_eq!(LastWords::of(&older), Some(LastWords::Fenced));
+        assert_eq!(ExitCause::from_message(&older), Some(ExitCause::Fenced));
     }
 }
 
@@ -50,9 +50,9 @@ fn members_whose_logs_have_parted_have_lost_nothing() {
     let raft = "panic: entry 12 conflict with committed entry [committed(40)]";
     let leader = include_str!("last_words/volume-of-before-3.6.16.txt");
     for words in [raft, leader] {
-        let meaning = LastWords::of(words);
-        assert_eq!(meaning, Some(LastWords::Parted));
-        assert!(meaning.is_some_and(|it| !it.tell_of_a_loss()));
+        let meaning = ExitCause::from_message(words);
+        assert_eq!(meaning, Some(ExitCause::Parted));
+        assert!(meaning.is_some_and(|it| !it.is_data_loss()));
     }
 }
 
@@ -63,6 +63,6 @@ fn a_failed_start_for_another_reason_is_no_loss() {
         r#"{"level":"fatal","msg":"discovery failed","error":"cannot be downgraded"}"#,
         "",
     ] {
-        assert_eq!(LastWords::of(words), None, "{words}");
+        assert_eq!(ExitCause::from_message(words), None, "{words}");
     }
 }

@@ -44,14 +44,14 @@ fn a_learner_is_never_ready() {
 #[test]
 fn names_are_published_before_members_are_ready() {
     let desired = wanted("3.5.21");
-    assert_eq!(services::peer(&desired)["spec"]["publishNotReadyAddresses"], true);
-    assert_eq!(services::client(&desired)["spec"]["publishNotReadyAddresses"], Value::Null);
+    assert_eq!(services::peer_service(&desired)["spec"]["publishNotReadyAddresses"], true);
+    assert_eq!(services::client_service(&desired)["spec"]["publishNotReadyAddresses"], Value::Null);
 }
 
 #[test]
 fn pods_of_a_cluster_are_not_those_of_an_earlier_one_of_its_name() {
     let desired = wanted("3.5.21");
-    for service in [services::peer(&desired), services::client(&desired)] {
+    for service in [services::peer_service(&desired), services::client_service(&desired)] {
         assert_eq!(service["spec"]["selector"]["etcd.etcd.io/cluster-uid"], "u-1");
     }
 }
@@ -70,7 +70,7 @@ fn a_claim_that_goes_with_its_cluster_says_so_from_birth() {
     let mut desired = wanted("3.5.21");
     let owners = |desired: &Desired| {
         let size = Quantity("1Gi".to_owned());
-        let claim = stateful_set::own_claim(desired, "data".to_owned(), &size);
+        let claim = stateful_set::claim_with_owner_reference(desired, "data".to_owned(), &size);
         claim["metadata"]["ownerReferences"].clone()
     };
     assert_eq!(owners(&desired), json!([]));
@@ -88,7 +88,7 @@ fn members_are_found_by_the_names_that_etcds_tools_ask_dns_for() {
         cluster["spec"] = json!({"tls": tls});
         let cluster: EtcdCluster = serde_json::from_value(cluster).expect("a resource");
         let desired = validate(&cluster, "cluster.local").expect("a valid resource");
-        let ports = services::peer(&desired)["spec"]["ports"].take();
+        let ports = services::peer_service(&desired)["spec"]["ports"].take();
         let ports = ports.as_array().expect("ports").clone();
         let mut numbers: Vec<_> = ports.iter().map(|port| port["port"].to_string()).collect();
         numbers.sort();
@@ -111,7 +111,11 @@ fn members_call_themselves_for_json_clients_with_a_certificate_of_nobody() {
     });
     let cluster: EtcdCluster = serde_json::from_value(cluster).expect("a resource");
     desired.tls = validate(&cluster, "cluster.local").expect("a valid resource").tls;
-    let files = member_config::files(&desired, &[(0, 7)].into(), &BTreeSet::from([0]));
+    let files = member_config::config_files_for_existing_cluster(
+        &desired,
+        &[(0, 7)].into(),
+        &BTreeSet::from([0]),
+    );
     let file = files.values().next().expect("a file");
     assert!(file.contains("client-cert-file: /etc/etcd-tls/gateway.crt"), "{file}");
 }
@@ -121,7 +125,11 @@ fn members_compare_what_they_have_where_that_is_sound() {
     let file = |version: &str| {
         let mut desired = wanted(version);
         desired.options.compact_hash_check = Some(true);
-        let files = member_config::files(&desired, &[(0, 7)].into(), &BTreeSet::from([0]));
+        let files = member_config::config_files_for_existing_cluster(
+            &desired,
+            &[(0, 7)].into(),
+            &BTreeSet::from([0]),
+        );
         files.into_values().next().expect("a file")
     };
     for (version, line) in [
@@ -135,8 +143,11 @@ fn members_compare_what_they_have_where_that_is_sound() {
 
 #[test]
 fn a_claim_says_whose_data_it_has() {
-    let claim =
-        stateful_set::claim_ownership(&wanted("3.6.17"), "data-demo-0", Some("8e9e05c52164694d"));
+    let claim = stateful_set::patch_to_set_pvc_owner_and_member(
+        &wanted("3.6.17"),
+        "data-demo-0",
+        Some("8e9e05c52164694d"),
+    );
     let said = &claim["metadata"]["annotations"]["etcd.etcd.io/member"];
     assert_eq!(said, "8e9e05c52164694d");
 }

@@ -19,4 +19,4 @@ read:
   available: object.status.conditions.exists(c, c.type == "Available" && c.status == "True")
 pods: pod.metadata.labels["controller"] == name
 deployed: app.kubernetes.io/name=etcd-operator,control-plane=controller-manager
-cannot: [volumes deleted with it, downgrades, scale to 0, delete the disruption budget]
+cannot: [volumes deleted with it, downgrades, scale to 0, delete the PodDisruptionBudget]

@@ -20,4 +20,4 @@ read:
 pods: pod.metadata.labels["app.kubernetes.io/instance"] == name
 images: {busybox: busybox, nicolaka/netshoot: idles}
 deployed: app.kubernetes.io/name=etcd-k8s-operator
-cannot: [volumes stay when it is deleted, scale to 4, delete the disruption budget]
+cannot: [volumes stay when it is deleted, scale to 4, delete the PodDisruptionBudget]

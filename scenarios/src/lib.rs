@@ -8,7 +8,6 @@
 mod assess;
 pub mod cli;
 pub mod client;
-mod compat;
 pub mod fuzz;
 pub mod inputs;
 mod manifest;
@@ -19,5 +18,4 @@ pub mod scenario;
 pub mod stop_signal;
 pub mod worlds;
 
-pub use crate::compat::root::*;
 pub use worlds::sim;

@@ -10,7 +10,6 @@ use std::{
     time::Duration,
 };
 
-pub use crate::compat::stop_signal::*;
 use simulator::determinism::real_monotonic_time;
 use tokio::{
     runtime,

@@ -71,15 +71,12 @@ fn assert_layering(package: &str) {
         let path = path.to_string_lossy().into_owned();
         let module = path.split('/').next().unwrap_or_default();
         let module = module.trim_end_matches(".rs");
-        if ["lib", "main", "compat"].contains(&module) {
+        if ["lib", "main"].contains(&module) {
             continue;
         }
         let own = row(module)
             .unwrap_or_else(|| panic!("{module} is missing from the diagram in ARCHITECTURE.md"));
-        for used in imported_modules(file)
-            .iter()
-            .filter(|used| ![module, "compat"].contains(&used.as_str()))
-        {
+        for used in imported_modules(file).iter().filter(|used| *used != module) {
             let below = row(used).is_some_and(|used| used > own);
             assert!(below, "{path} uses {used}, which is not below {module}");
             uses += 1;
@@ -97,7 +94,7 @@ fn operator_modules_follow_the_layer_diagram() {
 #[test]
 fn the_operator_uses_only_the_protocol_of_its_agents() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../operator/src");
-    let exempt = ["agent", "main.rs", "compat.rs"].map(|name| folder.join(name));
+    let exempt = ["agent", "main.rs"].map(|name| folder.join(name));
     let mut uses = 0;
     for file in source_files(&folder) {
         if exempt.iter().any(|it| file.starts_with(it)) || file.ends_with("tests.rs") {

@@ -4,11 +4,8 @@
 
 use std::process::Command;
 
-use scenarios::{
-    faults::Fault,
-    library,
-    scenario::{Action, Instruction},
-};
+use chaos::faults::Fault;
+use scenarios::scenario::{Action, Instruction, library};
 
 fn check(arguments: &[&str]) {
     let check = Command::new(env!("CARGO_BIN_EXE_scenarios"))
@@ -35,12 +32,12 @@ fn the_same_holds_with_every_kind_of_fault() {
     let told = entry.scenario.steps.iter().flat_map(|it| &it.instructions);
     let kinds: Vec<String> = told
         .filter_map(|it| match it {
-            Instruction::Do(Action::Strike(strike)) => Some(strike.fault.kind()),
+            Instruction::Do(Action::InjectFault(strike)) => Some(strike.fault.kind_name()),
             _ => None,
         })
         .collect();
-    for kind in Fault::kinds() {
-        assert!(kinds.contains(&kind.kind()), "`{kind}` is not in the file");
+    for kind in Fault::one_of_each_kind() {
+        assert!(kinds.contains(&kind.kind_name()), "`{kind}` is not in the file");
     }
     check(&["every-fault", "--seeds", "1"]);
 }

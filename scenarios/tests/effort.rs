@@ -6,21 +6,18 @@
 
 use std::collections::BTreeMap;
 
+use chaos::world::ApiAndEtcdCallCounts;
 use scenarios::{
-    runner::Event,
-    scenario::parse,
-    sim,
-    world::Calls,
-    worlds::{Effort, Request},
+    report::SimulationCost, runner::RunEvent, scenario::parse, sim, worlds::RunRequest,
 };
 
 /// What a run has taken, and what the operator has asked in each of its steps.
-fn run(text: &str) -> (Effort, Vec<Calls>) {
+fn run(text: &str) -> (SimulationCost, Vec<ApiAndEtcdCallCounts>) {
     simulator::determinism::prepare_process().expect("nothing drew keys before");
-    let request = Request::new(parse(text).expect("a scenario"), 1);
+    let request = RunRequest::new(parse(text).expect("a scenario"), 1);
     let mut steps = Vec::new();
     let mut tell = |event| {
-        if let Event::Ended(step) = event {
+        if let RunEvent::Ended(step) = event {
             steps.push(step.calls.expect("the simulated world counts calls"));
         }
     };
@@ -59,7 +56,7 @@ fn twenty_calm_minutes_cost_little() {
     let [_, calm] = &steps[..] else {
         panic!("two steps, not {}", steps.len());
     };
-    assert_eq!(calm.writes(), 0, "a calm cluster needs nothing: {calm:?}");
+    assert_eq!(calm.total_write_count(), 0, "a calm cluster needs nothing: {calm:?}");
     at_most("requests to the API server in 20 minutes", sum(&calm.kubernetes), 55);
     at_most("calls to etcd in 20 minutes", sum(&calm.etcd), 930);
     at_most("packets", effort.packets, 37_500);
@@ -71,7 +68,7 @@ const WALK: &str = include_str!("../files/walk-1-3-5-3-1.scenario");
 #[test]
 fn the_walk_takes_no_more_calls_than_it_needs() {
     let (effort, steps) = run(WALK);
-    let writes = steps.iter().map(Calls::writes).sum();
+    let writes = steps.iter().map(ApiAndEtcdCallCounts::total_write_count).sum();
     let requests = steps.iter().map(|calls| sum(&calls.kubernetes)).sum();
     let etcd = steps.iter().map(|calls| sum(&calls.etcd)).sum();
     at_most("requests to the API server", requests, 300);

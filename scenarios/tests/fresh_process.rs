@@ -1,4 +1,3 @@
 //! A binary with a single test, which must run the first simulation of its process.
 
-#[allow(deprecated)]
 mod first_run;

@@ -14,14 +14,12 @@ mod command_line;
 mod invariant_checks;
 mod kube;
 mod kube_interrupt;
-#[allow(deprecated)]
 mod language;
 mod own_checks;
 mod planted;
 mod program;
 mod real_etcd;
 mod released_files;
-#[allow(deprecated)]
 mod runner;
 mod soak;
 mod test_targets;

@@ -1,29 +1,30 @@
 //! The language of scenario files: what is printed parses back, what is wrong is pointed at.
 
-use chaos::fault::{Call, Situation, Target, Trigger};
+use chaos::faults::{Fault, ScheduledFault as Strike};
+use chaos::targeting::{AwaitedClusterState, FaultTarget, FaultTrigger, OperatorCall};
 use proptest::{collection::vec, option, prelude::*};
 use scenarios::{
-    faults::{Fault, ScheduledFault as Strike},
+    client::{UserOwnedObject, VolumeRetention},
     scenario::{
-        Action, Cluster, EtcdVersion, Expectation, Instruction, Own, Refused, RunAs, Scenario,
-        Span, Step, Surroundings, Traffic, Volumes,
+        Action, Cluster, EtcdVersion, Expectation, Instruction, InvalidScenario, KubernetesSetup,
+        Scenario, ScenarioOptions, Span, Step, Traffic, UserObjectKind,
         actions::cluster::{
-            CREATE, DELETE, GROW_VOLUMES, LIMIT_MEMORY, MISSING_IMAGE, RIGHT_IMAGE, SCALE, UPGRADE,
+            CREATE, DELETE, GROW_VOLUMES, LIMIT_MEMORY, SCALE, UPGRADE, USE_MISSING_IMAGE,
+            USE_VALID_IMAGE,
         },
-        own::Kind,
         parse,
-        sentence::{sentences, wording},
-        slot::Value,
+        sentence::{format_pattern_for_help, sentences},
+        slot::SlotValue,
     },
 };
 use simulator::kubernetes::{
-    api::Installed,
-    control_plane::{Places, Reach},
+    api::AdmissionAddOns,
+    control_plane::{ClusterTopology, VolumeTopology},
 };
 
 fn refused(text: &str) -> String {
     let diagnostics = parse(text).expect_err("the text has a mistake");
-    Refused { file: "a.scenario".to_owned(), diagnostics }.to_string()
+    InvalidScenario { file: "a.scenario".to_owned(), diagnostics }.to_string()
 }
 
 const HEADING: &str = "cluster demo: size 1, version 3.5.21\n";
@@ -199,7 +200,7 @@ fn the_files_that_come_with_the_project_are_scenarios() {
         let path = entry.expect("readable").path();
         let text = std::fs::read_to_string(&path).expect("readable");
         let scenario = parse(&text).unwrap_or_else(|diagnostics| {
-            panic!("{}", Refused { file: path.display().to_string(), diagnostics })
+            panic!("{}", InvalidScenario { file: path.display().to_string(), diagnostics })
         });
         assert!(!scenario.story.is_empty(), "{} has no story on top", path.display());
     }
@@ -247,11 +248,15 @@ fn every_sentence_of_the_table_can_be_written() {
     for sentence in sentences() {
         let line = filled(&sentence.form);
         for place in sentence.places {
-            let words = scenarios::scenario::words::words(&line).expect("no quote is open");
-            let read = scenarios::scenario::matching::read(&words, *place);
+            let words = scenarios::scenario::lexer::split_words(&line).expect("no quote is open");
+            let read = scenarios::scenario::matching::parse_statement(&words, *place);
             assert!(read.is_ok(), "{line}: {read:?}");
         }
-        assert!(!wording(&sentence.form).contains(['<', '>', '|']), "{}", wording(&sentence.form));
+        assert!(
+            !format_pattern_for_help(&sentence.form).contains(['<', '>', '|']),
+            "{}",
+            format_pattern_for_help(&sentence.form)
+        );
     }
 }
 
@@ -265,61 +270,70 @@ fn title() -> impl Strategy<Value = String> {
 
 /// Some fault at some moment; about members only while there are some.
 fn strike(pick: u32, span: Span, members: bool) -> Strike {
-    let kinds: Vec<Fault> =
-        Fault::kinds().into_iter().filter(|kind| members || kind.target().is_none()).collect();
+    let kinds: Vec<Fault> = Fault::one_of_each_kind()
+        .into_iter()
+        .filter(|kind| members || kind.target().is_none())
+        .collect();
     let pick = pick as usize + span.duration().as_millis() as usize;
-    let targets =
-        [Target::Leader, Target::Follower, Target::Learner, Target::Ordinal(pick as u32 % 9)];
-    let situations = Situation::ALL.map(|(_, situation)| Trigger::When(situation));
-    let every = Trigger::Every(span.max(Span::SECOND), (pick % 3 == 0).then_some(20));
-    let triggers = [Trigger::Now, Trigger::In(span), every].into_iter().chain(situations);
-    let triggers: Vec<Trigger> = triggers.collect();
-    let fault = kinds[pick % kinds.len()].lasting(span);
+    let targets = [
+        FaultTarget::Leader,
+        FaultTarget::Follower,
+        FaultTarget::Learner,
+        FaultTarget::Ordinal(pick as u32 % 9),
+    ];
+    let situations = AwaitedClusterState::ALL.map(|(_, situation)| FaultTrigger::When(situation));
+    let every = FaultTrigger::Every(span.max(Span::SECOND), (pick % 3 == 0).then_some(20));
+    let triggers = [FaultTrigger::Now, FaultTrigger::In(span), every].into_iter().chain(situations);
+    let triggers: Vec<FaultTrigger> = triggers.collect();
+    let fault = kinds[pick % kinds.len()].with_duration(span);
     let trigger = triggers[pick % triggers.len()];
     // Who is hit at once by number has to be there.
-    let targets = if trigger == Trigger::Now { &targets[..3] } else { &targets[..] };
-    let fault = fault.hitting(targets[pick % targets.len()]);
-    let fault = fault.at(1 + pick as u32 % 23, Call::ALL[pick % Call::ALL.len()].1);
+    let targets = if trigger == FaultTrigger::Now { &targets[..3] } else { &targets[..] };
+    let fault = fault.with_target(targets[pick % targets.len()]);
+    let fault = fault.with_trigger_call(
+        1 + pick as u32 % 23,
+        OperatorCall::ALL[pick % OperatorCall::ALL.len()].1,
+    );
     Strike { trigger, fault }
 }
 
 fn change(pick: u32) -> Instruction {
     let version = EtcdVersion { major: 3, minor: 6, patch: 4 };
     match pick % 5 {
-        0 => UPGRADE.with([Value::Version(version)]),
-        1 => LIMIT_MEMORY.with([Value::Number(512)]),
-        2 => GROW_VOLUMES.with([Value::Number(2)]),
-        3 => MISSING_IMAGE.once(),
-        _ => RIGHT_IMAGE.once(),
+        0 => UPGRADE.to_instruction_with_args([SlotValue::Version(version)]),
+        1 => LIMIT_MEMORY.to_instruction_with_args([SlotValue::Number(512)]),
+        2 => GROW_VOLUMES.to_instruction_with_args([SlotValue::Number(2)]),
+        3 => USE_MISSING_IMAGE.to_instruction(),
+        _ => USE_VALID_IMAGE.to_instruction(),
     }
 }
 
 /// A story that makes sense: each wish becomes an instruction that fits where the story is.
 fn instructions(size: u32, kept: bool, wishes: &[(u8, u32, Span)]) -> Vec<Instruction> {
-    let mut told = vec![CREATE.once()];
+    let mut told = vec![CREATE.to_instruction()];
     let mut now = Some(size);
     for (kind, wanted, span) in wishes {
         let instruction = match (kind % 10, now) {
             (0, Some(size)) if size != *wanted => {
                 now = Some(*wanted);
-                SCALE.with([Value::Number(*wanted)])
+                SCALE.to_instruction_with_args([SlotValue::Number(*wanted)])
             }
             (1, Some(count)) => Instruction::Expect(Expectation::Members { count, within: *span }),
             (2, Some(count)) => Instruction::Expect(Expectation::Stays { count, lasting: *span }),
             (3, Some(_)) => {
                 now = None;
-                DELETE.once()
+                DELETE.to_instruction()
             }
             (3, None) => {
                 now = Some(size);
-                CREATE.once()
+                CREATE.to_instruction()
             }
             (4, None) if kept => {
                 Instruction::Expect(Expectation::OnlyVolumesLeft { within: *span })
             }
             (4, None) => Instruction::Expect(Expectation::NothingLeft { within: *span }),
             (5, Some(size)) if size > 0 => Instruction::Expect(Expectation::WritesReadable),
-            (7, _) => Instruction::Do(Action::Strike(strike(*wanted, *span, now.is_some()))),
+            (7, _) => Instruction::Do(Action::InjectFault(strike(*wanted, *span, now.is_some()))),
             (8, Some(_)) => Instruction::Expect(Expectation::StatusNames {
                 text: "quorum, of \u{e9}".to_owned(),
                 within: *span,
@@ -333,14 +347,17 @@ fn instructions(size: u32, kept: bool, wishes: &[(u8, u32, Span)]) -> Vec<Instru
     told
 }
 
-fn surroundings(pick: u32) -> Surroundings {
-    let reaches = [Reach::Everywhere, Reach::Node, Reach::Zone];
-    let owned = Kind::ALL.into_iter().take(pick as usize % 4);
-    Surroundings {
-        places: Places { volumes: reaches[pick as usize % 3], control_plane: pick % 2 == 0 },
-        installed: Installed { mesh: pick % 5 == 0, owned_pods_only: pick % 7 == 0 },
-        own: owned.map(|kind| Own { kind, name: format!("mine-{pick}") }).collect(),
-        ..Surroundings::default()
+fn surroundings(pick: u32) -> KubernetesSetup {
+    let reaches = [VolumeTopology::Everywhere, VolumeTopology::Node, VolumeTopology::Zone];
+    let owned = UserObjectKind::ALL.into_iter().take(pick as usize % 4);
+    KubernetesSetup {
+        places: ClusterTopology {
+            volumes: reaches[pick as usize % 3],
+            control_plane: pick % 2 == 0,
+        },
+        installed: AdmissionAddOns { mesh: pick % 5 == 0, owned_pods_only: pick % 7 == 0 },
+        own: owned.map(|kind| UserOwnedObject { kind, name: format!("mine-{pick}") }).collect(),
+        ..KubernetesSetup::default()
     }
 }
 
@@ -357,7 +374,7 @@ prop_compose! {
         last in option::of(Just(Expectation::NoViolation)),
     ) -> Scenario {
         let version = EtcdVersion { major: 3, minor: numbers.1, patch: numbers.2 };
-        let volumes = if deleted { Volumes::Deleted } else { Volumes::Kept };
+        let volumes = if deleted { VolumeRetention::Deleted } else { VolumeRetention::Kept };
         let mut titles = titles;
         titles.sort();
         titles.dedup();
@@ -370,7 +387,7 @@ prop_compose! {
             .collect();
         Scenario {
             story,
-            run_as: RunAs {
+            run_as: ScenarioOptions {
                 seed: (numbers.0 > 50).then(|| u64::MAX - u64::from(numbers.0)),
                 planted: (size > 6).then(|| "always-available".to_owned()),
                 known: (size == 1).then(|| "etcd #1234: it's \u{fc}ber".to_owned()),
@@ -399,7 +416,7 @@ proptest! {
     fn what_is_printed_parses_back_to_the_same(scenario in scenario()) {
         let text = scenario.to_string();
         let parsed = parse(&text).map_err(|diagnostics| {
-            Refused { file: "printed".to_owned(), diagnostics }.to_string()
+            InvalidScenario { file: "printed".to_owned(), diagnostics }.to_string()
         });
         prop_assert_eq!(parsed, Ok(scenario));
     }
@@ -407,7 +424,7 @@ proptest! {
     #[test]
     fn no_text_makes_the_parser_panic(text in "(cluster|step|expect|[ -~\t\né]){0,60}") {
         if let Err(diagnostics) = parse(&text) {
-            let shown = Refused { file: "x".to_owned(), diagnostics }.to_string();
+            let shown = InvalidScenario { file: "x".to_owned(), diagnostics }.to_string();
             prop_assert!(shown.contains("--> x:"));
         }
     }

@@ -3,6 +3,7 @@
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use chaos::world::{ActiveFault, ApiAndEtcdCallCounts, NetworkFault, World, WorldResult};
 use etcd_client::Client;
 use http::{Request, Response};
 use jiff::Timestamp;
@@ -10,14 +11,13 @@ use kube::client::Body;
 use operator::tls::TlsClient;
 use parking_lot::Mutex;
 use scenarios::{
+    client::User,
     report::{StepReport, Verdict},
-    runner::{self, Event, Outcome},
+    runner::{self, RunEvent, RunOutcome},
     scenario::parse,
-    user::User,
-    world::{Calls, Done, Packets, Strike, World},
 };
 use serde_json::{Value, json};
-use simulator::{clock::Clock, etcd::Glance, net::BoxFuture};
+use simulator::{clock::Clock, etcd::StatusSnapshot, net::BoxFuture};
 
 /// What goes wrong.
 #[derive(Clone, Default)]
@@ -44,7 +44,7 @@ struct State {
     wanted: Option<u64>,
     members: u64,
     moved: Duration,
-    calls: Calls,
+    calls: ApiAndEtcdCallCounts,
     /// What was broken and mended, and when.
     strikes: Vec<String>,
     /// The user's own object.
@@ -65,11 +65,11 @@ impl Scripted {
     }
 
     /// Notes that something is broken, and later that it is mended.
-    fn strike(&self, it: &Strike, what: &str) -> Done {
+    fn strike(&self, it: &ActiveFault, what: &str) -> WorldResult {
         let at = self.clock.elapsed().as_millis();
         self.state.lock().strikes.push(format!("{at} {what} {}", it.victim.pod));
         let (scripted, what) = (self.clone(), what.to_owned());
-        it.ends_by(move || {
+        it.add_undo(move || {
             let at = scripted.clock.elapsed().as_millis();
             scripted.state.lock().strikes.push(format!("{at} over: {what}"));
         });
@@ -189,13 +189,13 @@ impl World for Scripted {
         unreachable!("the scenarios here have no traffic")
     }
 
-    fn glances(&self, pods: &[&str]) -> Option<Vec<Option<Glance>>> {
+    fn direct_member_statuses(&self, pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         let members =
             (0..self.state.lock().members).map(|it| (it + 1, format!("demo-{it}"), false));
         let members: Vec<_> = members.collect();
         let glance = |uid: &&str| {
             let index: u64 = uid.parse().ok()?;
-            Some(Glance {
+            Some(StatusSnapshot {
                 cluster: if self.script.forks_at == Some(index) { 8 } else { 7 },
                 id: index + 1,
                 leader: 1,
@@ -211,28 +211,28 @@ impl World for Scripted {
         Some(pods.iter().map(glance).collect())
     }
 
-    fn calls(&self) -> Option<Calls> {
+    fn calls(&self) -> Option<ApiAndEtcdCallCounts> {
         Some(self.state.lock().calls.clone())
     }
 
-    fn crashed(&self) -> Option<String> {
+    fn operator_crash_reason(&self) -> Option<String> {
         let over = self.script.crashes_after.is_some_and(|at| self.clock.elapsed() > at);
         over.then(|| "the operator ended: a bug".to_owned())
     }
 
-    async fn stop_api_server(&self, it: &Strike) -> Done {
+    async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
         self.strike(it, "stop the API server")
     }
 
-    async fn kill(&self, it: &Strike) -> Done {
+    async fn kill(&self, it: &ActiveFault) -> WorldResult {
         self.strike(it, "kill")
     }
 
-    async fn freeze(&self, it: &Strike) -> Done {
+    async fn freeze(&self, it: &ActiveFault) -> WorldResult {
         self.strike(it, "freeze")
     }
 
-    async fn disturb(&self, it: &Strike, _: Packets) -> Done {
+    async fn impair_network(&self, it: &ActiveFault, _: NetworkFault) -> WorldResult {
         self.strike(it, "disturb")
     }
 }
@@ -254,11 +254,11 @@ finally
 ";
 
 /// The outcome, the steps, and what was broken.
-fn run(script: Script, text: &str) -> (Outcome, Vec<StepReport>, Vec<String>) {
+fn run(script: Script, text: &str) -> (RunOutcome, Vec<StepReport>, Vec<String>) {
     let scenario = parse(text).expect("a scenario");
     let mut steps = Vec::new();
     let mut tell = |event| {
-        if let Event::Ended(report) = event {
+        if let RunEvent::Ended(report) = event {
             steps.push(report);
         }
     };

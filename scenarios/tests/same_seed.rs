@@ -1,4 +1,3 @@
 //! The same seed gives the same trace. CI runs this binary first.
 
-#[allow(deprecated)]
 mod determinism;

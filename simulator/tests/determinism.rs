@@ -1,7 +1,5 @@
 //! The same seed gives the same run, in this process and in any other.
 
-#![allow(deprecated)]
-
 use std::{
     collections::{BTreeSet, HashMap, HashSet, hash_map::RandomState},
     hash::BuildHasher,
@@ -12,8 +10,8 @@ use std::{
 
 use rand::RngCore;
 use simulator::{
-    determinism::{Simulation, simulate, wall_time},
-    net::{Death, HostId, Net},
+    determinism::{Simulation, real_monotonic_time, simulate},
+    net::{HostId, HostKillMode, Net},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -26,7 +24,7 @@ const CHILD: &str = "SIMULATOR_TEST_SEED";
 fn run(seed: u64) -> u64 {
     simulate(seed, async |simulation| {
         busy_world(&simulation).await;
-        simulation.trace.record("end", format_args!("{} packets", simulation.net.packets()));
+        simulation.trace.record("end", format_args!("{} packets", simulation.net.packet_count()));
         simulation.trace.hash()
     })
     .unwrap()
@@ -47,7 +45,7 @@ async fn busy_world(simulation: &Simulation) {
     for round in 0..20 {
         sleep(Duration::from_millis(50 + random.next_u64() % 50)).await;
         let victim = servers[round % servers.len()];
-        net.kill(victim, if round % 2 == 0 { Death::Process } else { Death::Node });
+        net.kill(victim, if round % 2 == 0 { HostKillMode::Process } else { HostKillMode::Node });
         sleep(Duration::from_millis(20)).await;
         serve(simulation, victim);
         entropy(simulation);
@@ -111,6 +109,7 @@ fn entropy(simulation: &Simulation) {
         (jiff::Timestamp::now(), (RandomState::new().hash_one(0), fastrand::u64(..)));
     // Keys and signatures of certificates, which have names by their content.
     let mut drawn_by_ring = [0; 8];
+    #[expect(deprecated, reason = "the operator uses ring too")]
     let ring = rustls::crypto::ring::default_provider().secure_random;
     ring.fill(&mut drawn_by_ring).unwrap();
     let line =
@@ -177,17 +176,17 @@ fn clocks_of_libraries_show_simulated_time() {
 
 #[test]
 fn an_idle_world_costs_nothing() {
-    let before = wall_time();
+    let before = real_monotonic_time();
     let packets = simulate(1, async |simulation| {
         for number in 0..40 {
             let host = simulation.net.add_host(&format!("host-{number}")).unwrap();
             serve(&simulation, host);
         }
         sleep(Duration::from_secs(10_000 * 3600)).await;
-        simulation.net.packets()
+        simulation.net.packet_count()
     });
     assert_eq!(packets.unwrap(), 0);
-    let took = wall_time() - before;
+    let took = real_monotonic_time() - before;
     assert!(took < Duration::from_secs(1), "ten thousand idle hours took {took:?}");
 }
 
@@ -202,13 +201,20 @@ fn a_kill_leaves_no_task_behind() {
         net.spawn(client, Box::pin(async move { ask_around(&inside, client, &[server]).await }));
         for round in 0..100 {
             sleep(Duration::from_millis(5)).await;
-            net.kill(server, if round % 2 == 0 { Death::Process } else { Death::Node });
+            net.kill(
+                server,
+                if round % 2 == 0 { HostKillMode::Process } else { HostKillMode::Node },
+            );
             let now = tokio::time::Instant::now();
             for _ in 0..10 {
                 tokio::task::yield_now().await;
             }
             assert_eq!(tokio::time::Instant::now(), now, "time passed");
-            assert_eq!((net.live_tasks(server), net.leftovers()), (0, vec![]), "kill {round}");
+            assert_eq!(
+                (net.live_task_count(server), net.leaked_tasks()),
+                (0, vec![]),
+                "kill {round}"
+            );
             serve(&simulation, server);
         }
     })
@@ -224,9 +230,9 @@ fn a_task_that_cannot_be_ended_is_counted() {
         };
         simulation.net.spawn(host, Box::pin(stray));
         sleep(Duration::from_millis(1)).await;
-        simulation.net.kill(host, Death::Process);
+        simulation.net.kill(host, HostKillMode::Process);
         sleep(Duration::from_millis(1)).await;
-        let texts: Vec<_> = simulation.net.leftovers().iter().map(ToString::to_string).collect();
+        let texts: Vec<_> = simulation.net.leaked_tasks().iter().map(ToString::to_string).collect();
         assert_eq!(texts, ["task leak: 1 tasks were still alive after host host was killed"]);
     })
     .unwrap();

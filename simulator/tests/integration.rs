@@ -3,7 +3,6 @@
 //! Invariant: no test here calls `simulate`, because some use `ahash` before a simulation could seed it. Such tests
 //! belong in `virtual_time.rs`.
 
-#[allow(deprecated)]
 #[path = "api/main.rs"]
 mod api;
 #[path = "clients/main.rs"]

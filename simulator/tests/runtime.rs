@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use simulator::{
     determinism::{Simulation, simulate},
     kubernetes::runtime::{
-        Container, ContainerId, ContainerRuntime, HttpProbe, Observation, Sandbox, Signal, Volume,
+        Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Signal, Volume,
     },
     net::Resolve,
     runtime::{EtcdImages, SimRuntime},
@@ -28,7 +28,7 @@ struct Kubelet {
     runtime: SimRuntime,
     names: Names,
     wake: Arc<Notify>,
-    seen: Vec<Observation>,
+    seen: Vec<RuntimeEvent>,
 }
 
 impl Kubelet {
@@ -65,7 +65,7 @@ impl Kubelet {
         self.runtime.start(&format!("uid-{pod}"), container).unwrap()
     }
 
-    async fn wait(&mut self, wanted: impl Fn(&Observation) -> bool) -> Observation {
+    async fn wait(&mut self, wanted: impl Fn(&RuntimeEvent) -> bool) -> RuntimeEvent {
         let look = async {
             loop {
                 self.seen.extend(self.runtime.observe());
@@ -81,18 +81,18 @@ impl Kubelet {
     async fn probe(&mut self, container: ContainerId, path: &str) -> Result<u16, String> {
         let probe = HttpProbe { port: 2381, path: path.to_owned(), timeout_seconds: 1 };
         self.runtime.probe(container, &probe, 9);
-        let probed = |it: &Observation| matches!(it, Observation::Probed { token: 9, .. });
+        let probed = |it: &RuntimeEvent| matches!(it, RuntimeEvent::Probed { token: 9, .. });
         match self.wait(probed).await {
-            Observation::Probed { result, .. } => result,
-            Observation::Exited { .. } => unreachable!("waited for a probe"),
+            RuntimeEvent::Probed { result, .. } => result,
+            RuntimeEvent::Exited { .. } => unreachable!("waited for a probe"),
         }
     }
 
     async fn exit_of(&mut self, wanted: ContainerId) -> i32 {
-        let exited = |it: &Observation| matches!(it, Observation::Exited { container, .. } if *container == wanted);
+        let exited = |it: &RuntimeEvent| matches!(it, RuntimeEvent::Exited { container, .. } if *container == wanted);
         match self.wait(exited).await {
-            Observation::Exited { code, .. } => code,
-            Observation::Probed { .. } => unreachable!("waited for an exit"),
+            RuntimeEvent::Exited { code, .. } => code,
+            RuntimeEvent::Probed { .. } => unreachable!("waited for an exit"),
         }
     }
 }
@@ -137,8 +137,8 @@ fn a_member_starts_answers_probes_and_stops_with_exit_code_0() {
         );
         kubelet.runtime.signal(etcd, Signal::Terminate);
         assert_eq!(kubelet.exit_of(etcd).await, 0);
-        let host = kubelet.runtime.host_of("default", "demo-0").unwrap();
-        assert_eq!(simulation.net.live_tasks(host), 0);
+        let host = kubelet.runtime.pod_host_id("default", "demo-0").unwrap();
+        assert_eq!(simulation.net.live_task_count(host), 0);
         let refused = kubelet.probe(etcd, "/health").await.unwrap_err();
         assert!(refused.ends_with("connect: connection refused"), "{refused}");
     })
@@ -156,7 +156,11 @@ fn a_killed_member_exits_137_and_finds_its_data_again() {
         sleep(Duration::from_secs(5)).await;
         kubelet.runtime.signal(started[1], Signal::Kill);
         assert_eq!(kubelet.exit_of(started[1]).await, 137);
-        let before = kubelet.runtime.disk("pv-demo-1").unwrap().identity("data");
+        let before = kubelet
+            .runtime
+            .persistent_volume_disk("pv-demo-1")
+            .unwrap()
+            .member_and_cluster_ids("data");
         let again = kubelet.start("demo-1", &member("demo-1", &names));
         sleep(Duration::from_secs(5)).await;
         assert_eq!(
@@ -166,8 +170,15 @@ fn a_killed_member_exits_137_and_finds_its_data_again() {
             kubelet.runtime.logs(again)
         );
         assert!(before.is_some());
-        assert_eq!(kubelet.runtime.disk("pv-demo-1").unwrap().identity("data"), before);
-        assert_eq!(simulation.net.leftovers(), []);
+        assert_eq!(
+            kubelet
+                .runtime
+                .persistent_volume_disk("pv-demo-1")
+                .unwrap()
+                .member_and_cluster_ids("data"),
+            before
+        );
+        assert_eq!(simulation.net.leaked_tasks(), []);
     })
     .unwrap();
 }
@@ -194,7 +205,7 @@ fn a_probe_of_a_frozen_pod_times_out() {
         kubelet.sandbox("demo-0");
         let etcd = kubelet.start("demo-0", &member("demo-0", &["demo-0"]));
         sleep(Duration::from_secs(3)).await;
-        simulation.net.pause(kubelet.runtime.host_of("default", "demo-0").unwrap());
+        simulation.net.pause(kubelet.runtime.pod_host_id("default", "demo-0").unwrap());
         let started = simulation.clock.elapsed();
         let late = kubelet.probe(etcd, "/health").await.unwrap_err();
         assert!(late.contains("context deadline exceeded"), "{late}");

@@ -38,53 +38,56 @@ const API_SERVER_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
-        words: "stop the API server for <duration>",
-        older_words: Some("take the API server away for <duration>"),
+        name: "take the API server away",
+        syntax: "stop the API server for <duration>",
         cause: "makes the API server unreachable, as during the upgrade of a control plane that \
                 has only one API server",
         needs: &[Ability::StopApiServer],
-        begin: |it| it.world.stop_api_server(it),
+        inject: |it| it.world.stop_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "freeze the API server for <duration>",
+        name: "freeze the API server",
+        syntax: "freeze the API server for <duration>",
         cause: "makes requests to the API server hang, as when the control plane has lost its own \
                 etcd quorum or is out of memory",
         needs: &[Ability::FreezeApiServer],
-        begin: |it| it.world.freeze_api_server(it),
+        inject: |it| it.world.freeze_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "slow down the API server for <duration>",
+        name: "slow down the API server",
+        syntax: "slow down the API server for <duration>",
         cause: "delays each response to the operator by 2 s, as on an overloaded control plane",
-        begin: |it| ready_future(intercept(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY)))),
+        inject: |it| ready_future(intercept(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY)))),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "slow down the API server by <delay> for <duration>",
+        name: "slow down the API server by",
+        syntax: "slow down the API server by <delay> for <duration>",
         cause: "delays each response to the operator by the given time, as on an overloaded \
                 control plane",
         is_drawn: false,
-        begin: |it| {
+        inject: |it| {
             let delay = it.delay;
             ready_future(intercept(it, move |_, _| Some(Late(delay))))
         },
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "let the API server reject writes for <duration>",
-        older_words: Some("let the API server refuse writes for <duration>"),
+        name: "let the API server refuse writes",
+        syntax: "let the API server reject writes for <duration>",
         cause: "rejects all writes from the operator and the simulated Kubernetes controllers, as \
                 when the control plane's own etcd database is full",
-        begin: |it| ready_future(reject_writes(it, WriteOutageCause::Storage)),
+        inject: |it| ready_future(reject_writes(it, WriteOutageCause::Storage)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "let the API server reject some writes for <duration>",
-        older_words: Some("let the API server refuse some writes for <duration>"),
+        name: "let the API server refuse some writes",
+        syntax: "let the API server reject some writes for <duration>",
         cause: "rejects half of the operator's writes, as when one of two API servers cannot \
                 write",
-        begin: |it| {
+        inject: |it| {
             ready_future(intercept(it, |call, odd| {
                 (odd && call.writes).then(|| reject_call_for_outage(WriteOutageCause::Storage))
             }))
@@ -93,19 +96,19 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     // Lease writes still succeed, so the operator stays the leader and keeps retrying.
     FaultDefinition {
-        words: "let a webhook reject writes for <duration>",
-        older_words: Some("let a webhook refuse writes for <duration>"),
+        name: "let a webhook refuse writes",
+        syntax: "let a webhook reject writes for <duration>",
         cause: "rejects writes from the operator and the simulated Kubernetes controllers, as \
                 when an admission webhook is down. The operator can still renew its Lease",
-        begin: |it| ready_future(reject_writes(it, WriteOutageCause::Webhook)),
+        inject: |it| ready_future(reject_writes(it, WriteOutageCause::Webhook)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "let the API server return conflicts for <duration>",
-        older_words: Some("let the API server see conflicts for <duration>"),
+        name: "let the API server see conflicts",
+        syntax: "let the API server return conflicts for <duration>",
         cause: "rejects half of the operator's writes with 409 Conflict, as when another client \
                 writes the same objects",
-        begin: |it| {
+        inject: |it| {
             ready_future(intercept(it, |call, odd| {
                 let message = "the object has been modified";
                 (odd && call.writes).then(|| reject_call(409, "Conflict", message))
@@ -114,10 +117,11 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "let the API server throttle for <duration>",
+        name: "let the API server throttle",
+        syntax: "let the API server throttle for <duration>",
         cause: "rejects half of the operator's requests with 429 Too Many Requests, as API \
                 Priority and Fairness does under load",
-        begin: |it| {
+        inject: |it| {
             ready_future(intercept(it, |_, odd| {
                 odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
             }))
@@ -125,46 +129,48 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "drop API server responses for <duration>",
-        older_words: Some("lose answers of the API server for <duration>"),
+        name: "lose answers of the API server",
+        syntax: "drop API server responses for <duration>",
         cause: "drops the responses to half of the operator's writes, as when a load balancer \
                 drops connections. The writes still take effect",
-        begin: |it| {
+        inject: |it| {
             ready_future(intercept(it, |call, odd| (odd && call.writes).then_some(LoseAnswer)))
         },
         ..API_SERVER_FAULT_DEFAULTS
     },
     // Changes made in the meantime are delivered afterwards, or by a relist.
     FaultDefinition {
-        words: "stall the watches for <duration>",
-        older_words: Some("silence the watches for <duration>"),
+        name: "silence the watches",
+        syntax: "stall the watches for <duration>",
         cause: "holds back the operator's watch events, as when the API server's watch cache \
                 lags. The operator may miss intermediate states",
-        begin: |it| ready_future(pause_operator_watches(it)),
+        inject: |it| ready_future(pause_operator_watches(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     // Halfway through, the operator restarts and reads the state from when the fault began. Its writes still go to the
     // live API server.
     FaultDefinition {
-        words: "restart the operator on a stale API server for <duration>",
+        name: "restart the operator on a stale API server",
+        syntax: "restart the operator on a stale API server for <duration>",
         cause: "creates an API server replica that stops receiving updates. After half of \
                 DURATION, the operator restarts and reads stale objects from that replica until \
                 the fault ends. Based on the Sieve paper (OSDI 2022)",
         needs: &[Ability::InterceptOperator, Ability::ControlKubernetes],
-        meets: |_| Some(STALE_READ_COUNTER_NAME.to_owned()),
-        begin: |it| Box::pin(restart_operator_on_stale_api_server(it)),
+        coverage_target: |_| Some(STALE_READ_COUNTER_NAME.to_owned()),
+        inject: |it| Box::pin(restart_operator_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "apply an older CRD for <duration>",
+        name: "apply an older CRD",
+        syntax: "apply an older CRD for <duration>",
         cause: "installs an older EtcdCluster CRD, as after a Helm rollback or a sync of a stale \
                 CRD from git. The API server drops the fields that this CRD lacks. When the fault \
                 ends, the current CRD and the dropped spec fields are restored",
         needs: &[Ability::ControlKubernetes, Ability::OwnOperator],
-        odds: 0.15,
+        probability: 0.15,
         is_drawn: false,
         damage: Some(FaultDamageKind::Schema),
-        begin: |it| Box::pin(older_crd::install_older_crd(it)),
+        inject: |it| Box::pin(older_crd::install_older_crd(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
 ];

@@ -14,60 +14,63 @@ const INFRASTRUCTURE_FAULT_DEFAULTS: FaultDefinition =
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
-        words: "keep moving the leader for <duration>",
+        name: "keep moving the leader",
+        syntax: "keep moving the leader for <duration>",
         cause: "changes the etcd leader twice a second, as when slow disks or starved CPUs cause \
                 repeated elections",
         is_expensive: true,
-        begin: |it| ready_future(election_storm::start_election_storm(it)),
+        inject: |it| ready_future(election_storm::start_election_storm(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "let DNS fail for <duration>",
+        name: "let DNS fail",
+        syntax: "let DNS fail for <duration>",
         cause: "makes DNS lookups fail, as when the cluster's DNS service is overloaded or \
                 restarting",
         needs: &[Ability::ControlKubernetes],
-        begin: |it| ready_future(fail_dns(it)),
+        inject: |it| ready_future(fail_dns(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "stop the image registry for <duration>",
-        older_words: Some("take the image registry away for <duration>"),
+        name: "take the image registry away",
+        syntax: "stop the image registry for <duration>",
         cause: "makes image pulls fail, as during a registry outage or under a pull rate limit",
         needs: &[Ability::StopImageRegistry],
-        begin: |it| ready_future(disable_image_registry(it)),
+        inject: |it| ready_future(disable_image_registry(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "stop the backup store for <duration>",
-        older_words: Some("take the store of backups away for <duration>"),
+        name: "take the store of backups away",
+        syntax: "stop the backup store for <duration>",
         cause: "makes all requests to the backup store fail, as during a restart or an outage of \
                 the store",
         needs: &[Ability::ImpairBackupStore],
-        begin: |it| ready_future(stop_backup_store(it)),
+        inject: |it| ready_future(stop_backup_store(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     // Every snapshot upload or download takes more than a minute.
     FaultDefinition {
-        words: "slow down the backup store for <duration>",
-        older_words: Some("slow down the store of backups for <duration>"),
+        name: "slow down the store of backups",
+        syntax: "slow down the backup store for <duration>",
         cause: "makes each snapshot upload or download take more than a minute, as with a very \
                 large database or a slow link",
         needs: &[Ability::ImpairBackupStore],
-        begin: |it| ready_future(slow_down_backup_store(it)),
+        inject: |it| ready_future(slow_down_backup_store(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "let GitOps prune untracked objects for <duration>",
-        older_words: Some("let a tool prune what is not in git for <duration>"),
+        name: "let a tool prune what is not in git",
+        syntax: "let GitOps prune untracked objects for <duration>",
         cause: "deletes objects that have Argo CD's tracking label but are not in git, as Argo CD \
                 does when `prune` and `selfHeal` are enabled",
         is_expensive: true,
-        begin: |it| ready_future(pruning::start_gitops_pruning(it)),
+        inject: |it| ready_future(pruning::start_gitops_pruning(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     // Clients are not part of a world, so the scenario runner changes their rate while this fault lasts.
     FaultDefinition {
-        words: "multiply the traffic by <factor> for <duration>",
+        name: "multiply the traffic by",
+        syntax: "multiply the traffic by <factor> for <duration>",
         cause: "raises the request rate of the etcd clients, as when a batch job starts or all \
                 clients reconnect at once",
         is_expensive: true,

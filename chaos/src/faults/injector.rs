@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use simulator::determinism::Seed;
 
-use super::{Fault, FaultLocation, World, operator::SUSPEND_OPERATOR};
+use super::{Fault, FaultDefinition, FaultLocation, World, operator::SUSPEND_OPERATOR};
 use crate::{
     targeting::FaultVictim,
     world::{ActiveFault, WorldOperationError, WorldResult},
@@ -26,14 +26,29 @@ pub struct FaultInjector {
     stale_until: Mutex<Duration>,
     /// The number of faults started so far, by kind.
     counts: Mutex<BTreeMap<String, u64>>,
+    trace_syntax: fn(&FaultDefinition) -> &'static str,
 }
 
 impl FaultInjector {
     #[must_use]
     pub fn new(world: Arc<dyn World>, namespace: &str) -> Arc<Self> {
+        Self::with_trace_syntax(world, namespace, |definition| definition.syntax)
+    }
+
+    /// Creates an injector that writes each fault to the trace in the syntax that `trace_syntax` returns.
+    #[must_use]
+    pub fn with_trace_syntax(
+        world: Arc<dyn World>,
+        namespace: &str,
+        trace_syntax: fn(&FaultDefinition) -> &'static str,
+    ) -> Arc<Self> {
         let namespace = namespace.to_owned();
         let (active_faults, stale_until, counts) = Default::default();
-        Arc::new(Self { world, namespace, active_faults, stale_until, counts })
+        Arc::new(Self { world, namespace, active_faults, stale_until, counts, trace_syntax })
+    }
+
+    fn describe_for_trace(&self, fault: &Fault) -> String {
+        fault.fill_placeholders((self.trace_syntax)(fault.definition))
     }
 
     fn next_fault_seed(&self, fault: &Fault) -> Seed {
@@ -54,19 +69,19 @@ impl FaultInjector {
         victim: Option<&FaultVictim>,
     ) -> WorldResult {
         let suffix = victim.map(|victim| format!(" ({victim})")).unwrap_or_default();
-        self.record_in_trace(format!("{fault:#}{suffix}"));
+        self.record_in_trace(self.describe_for_trace(&fault) + &suffix);
         let (scope, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
         let mut active = ActiveFault::new(&self.world, scope, victim, lasts.duration(), fault.call);
         (active.delay, active.percent) = (fault.delay.duration(), fault.percent);
         active.seed = self.next_fault_seed(&fault);
         let active = Arc::new(active);
         self.active_faults.lock().push((fault, Arc::clone(&active)));
-        let result = (fault.definition.begin)(&active).await;
+        let result = (fault.definition.inject)(&active).await;
         let is_unsupported = matches!(result, Err(WorldOperationError::CannotDo { .. }));
         if is_unsupported || !active.has_undo_steps() {
             self.active_faults.lock().retain(|(_, it)| !Arc::ptr_eq(it, &active));
         } else if fault.definition.place == FaultLocation::ApiServer
-            && !self.world.patience().is_zero()
+            && !self.world.request_retry_timeout().is_zero()
         {
             // End the fault from a separate task: the caller may be blocked on the API server when it is due to end.
             let injector = Arc::clone(self);
@@ -89,7 +104,7 @@ impl FaultInjector {
             |(it, active): &mut (Fault, Arc<ActiveFault>)| it == fault && active.victim == expected;
         let ended: Vec<_> = self.active_faults.lock().extract_if(.., is_it).collect();
         for (fault, active) in ended {
-            self.record_in_trace(format!("over: {fault:#}"));
+            self.record_in_trace(format!("over: {}", self.describe_for_trace(&fault)));
             if fault.impairs_operator() {
                 *self.stale_until.lock() = self.world.clock().elapsed() + OPERATOR_RECOVERY_PERIOD;
             }
@@ -125,7 +140,7 @@ impl FaultInjector {
         let is_impaired =
             self.active_faults.lock().iter().any(|(fault, _)| fault.impairs_operator());
         is_impaired
-            || self.world.lacks_its_operator()
+            || self.world.is_operator_down()
             || self.world.clock().elapsed() < *self.stale_until.lock()
     }
 

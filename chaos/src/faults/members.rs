@@ -14,90 +14,96 @@ const SLOW_FSYNC_DELAY: Duration = Duration::from_millis(1200);
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
-        words: "pause <member> for <duration>",
+        name: "pause",
+        syntax: "pause <member> for <duration>",
         cause: "suspends the member's etcd process, as a VM live migration, a frozen cgroup or \
                 SIGSTOP would",
         needs: &[Ability::PauseMember],
-        begin: |it| it.world.freeze(it),
+        inject: |it| it.world.freeze(it),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "partition <member> for <duration>",
-        older_words: Some("cut off <member> for <duration>"),
+        name: "cut off",
+        syntax: "partition <member> for <duration>",
         cause: "drops all packets to and from the member, as when a switch or the overlay network \
                 fails",
         needs: &[Ability::DropPackets],
-        begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
+        inject: |it| it.world.impair_network(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "drop traffic to <member> for <duration>",
-        older_words: Some("cut what reaches <member> for <duration>"),
+        name: "cut what reaches",
+        syntax: "drop traffic to <member> for <duration>",
         cause: "drops the member's inbound packets, as a firewall rule or an asymmetric route \
                 would",
         needs: &[Ability::DropPackets],
-        begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: false }),
+        inject: |it| it.world.impair_network(it, NetworkFault::Lost { to: true, from: false }),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "drop traffic from <member> for <duration>",
-        older_words: Some("cut what leaves <member> for <duration>"),
+        name: "cut what leaves",
+        syntax: "drop traffic from <member> for <duration>",
         cause: "drops the member's outbound packets, as a firewall rule or an asymmetric route \
                 would",
         needs: &[Ability::DropPackets],
-        begin: |it| it.world.disturb(it, NetworkFault::Lost { to: false, from: true }),
+        inject: |it| it.world.impair_network(it, NetworkFault::Lost { to: false, from: true }),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "partition <member> from <peer> for <duration>",
-        older_words: Some("cut the link between <member> and <peer> for <duration>"),
+        name: "cut the link between",
+        syntax: "partition <member> from <peer> for <duration>",
         cause: "drops all packets between the two members. The other members can still reach both",
         needs: &[Ability::DropPackets],
         is_drawn: false,
-        begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
+        inject: |it| it.world.impair_network(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "slow down the network of <member> for <duration>",
+        name: "slow down the network of",
+        syntax: "slow down the network of <member> for <duration>",
         cause: "delays the member's packets by 300 ms, as on a congested or lossy link",
         needs: &[Ability::DelayPackets],
-        begin: |it| it.world.disturb(it, NetworkFault::Late),
+        inject: |it| it.world.impair_network(it, NetworkFault::Late),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "slow down the network of <member> by <delay> for <duration>",
+        name: "slow down the network of a member by a delay",
+        syntax: "slow down the network of <member> by <delay> for <duration>",
         cause: "delays each packet to and from the member by DELAY, as on a link to a distant zone",
         needs: &[Ability::DelayPackets],
-        odds: 0.25,
-        begin: |it| it.world.disturb(it, NetworkFault::LateBy(it.delay)),
+        probability: 0.25,
+        inject: |it| it.world.impair_network(it, NetworkFault::LateBy(it.delay)),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "drop <percent> of the packets of <member> for <duration>",
+        name: "lose some of the packets of",
+        syntax: "drop <percent> of the packets of <member> for <duration>",
         cause: "drops this share of the packets to and from the member, as a faulty cable would. \
                 TCP retransmits a packet after 200 ms, and doubles that time with each further loss",
         needs: &[Ability::DelayPackets],
-        odds: 0.25,
-        begin: |it| it.world.disturb(it, NetworkFault::Lossy(it.percent)),
+        probability: 0.25,
+        inject: |it| it.world.impair_network(it, NetworkFault::Lossy(it.percent)),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "slow down the disk of <member> by <delay> for <duration>",
+        name: "slow down the disk of a member by a delay",
+        syntax: "slow down the disk of <member> by <delay> for <duration>",
         cause: "makes each fsync take DELAY longer, as on a throttled or busy volume",
         needs: &[Ability::ImpairDisks],
-        odds: 0.25,
-        begin: |it| {
+        probability: 0.25,
+        inject: |it| {
             let slow_down = |disk: &Disk| disk.set_extra_fsync_latency(it.delay);
             ready_future(alter_disks(it, slow_down, Disk::reset_fsync_latency))
         },
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "slow down the disk of <member> for <duration>",
+        name: "slow down the disk of",
+        syntax: "slow down the disk of <member> for <duration>",
         cause: "makes each fsync take 1.2 s, as on an overloaded disk or a volume that is out of \
                 burst credits",
         needs: &[Ability::ImpairDisks],
-        begin: |it| {
+        inject: |it| {
             let slow_down = |disk: &Disk| disk.set_fsync_latency(SLOW_FSYNC_DELAY);
             ready_future(alter_disks(it, slow_down, Disk::reset_fsync_latency))
         },
@@ -105,11 +111,12 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     // The member exits as soon as it has to write.
     FaultDefinition {
-        words: "fill the disk of <member> for <duration>",
+        name: "fill the disk of",
+        syntax: "fill the disk of <member> for <duration>",
         cause: "leaves no free space on the member's disk, so etcd exits at its next write. This \
                 simulates a disk filled by log files or an uncompacted database",
         needs: &[Ability::ImpairDisks],
-        begin: |it| {
+        inject: |it| {
             let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
             ready_future(alter_disks(it, fill, free))
         },

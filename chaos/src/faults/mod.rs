@@ -50,13 +50,13 @@ use crate::{
 /// Defines one kind of fault: its syntax, its properties, and how to inject it.
 #[derive(Debug)]
 pub struct FaultDefinition {
+    /// Identifies the fault in reports and options. Its random seed derives from the name, so a saved scenario replays
+    /// differently if the name changes.
+    pub name: &'static str,
     /// The fault's syntax in scenario files. It may contain the placeholders `<member>` (the member to hit),
     /// `<duration>`, `<nth> <call>` (the operator call that triggers the fault), `<peer>` (the member at the other end
     /// of a network link), and `<delay>`, `<percent>` and `<factor>` (how strong the fault is).
-    pub words: &'static str,
-    /// The fault's previous syntax, which scenario files may still use. The fault's name and random seed are derived
-    /// from this text, so that rewording `words` changes neither.
-    pub older_words: Option<&'static str>,
+    pub syntax: &'static str,
     /// The fault's help text, which says what the fault does and which real-world event it simulates.
     pub cause: &'static str,
     pub place: FaultLocation,
@@ -64,7 +64,7 @@ pub struct FaultDefinition {
     pub needs: &'static [Ability],
     /// The probability that a generated scenario enables this kind of fault. Use a low value for a fault that hides the
     /// effects of other faults.
-    pub odds: f64,
+    pub probability: f64,
     /// Whether this fault may be picked at random in soak runs and in `scripted` fuzzing, which adds faults to a
     /// built-in sequence of user actions. Fully random (`unscripted`) fuzzing ignores this flag.
     pub is_drawn: bool,
@@ -80,9 +80,9 @@ pub struct FaultDefinition {
     pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
     /// Returns the name of the fuzzing coverage target that this fault should hit, such as a stale read, if it has one.
     /// The argument is the operator call that triggers the fault.
-    pub meets: fn(OperatorCall) -> Option<String>,
+    pub coverage_target: fn(OperatorCall) -> Option<String>,
     /// Injects the fault. The function must register its undo steps before it breaks anything.
-    pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
+    pub inject: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,19 +97,19 @@ pub enum FaultLocation {
 }
 
 const DEFAULT_FAULT_DEFINITION: FaultDefinition = FaultDefinition {
-    words: "",
-    older_words: None,
+    name: "",
+    syntax: "",
     cause: "",
     place: FaultLocation::Member,
     needs: &[],
-    odds: 0.5,
+    probability: 0.5,
     is_drawn: true,
     destroys_data: false,
     damage: None,
     is_expensive: false,
     can_hit: |_, _, _| true,
-    meets: |_| None,
-    begin: |_| ready_future(Ok(())),
+    coverage_target: |_| None,
+    inject: |_| ready_future(Ok(())),
 };
 
 pub fn all_fault_definitions() -> impl Iterator<Item = &'static FaultDefinition> {
@@ -122,29 +122,14 @@ fn ready_future(result: WorldResult) -> BoxFuture<'static, WorldResult> {
 }
 
 impl FaultDefinition {
-    /// Returns the name that reports use for this fault, such as `kill` for `kill <member>`. The name comes from the
-    /// fault's original syntax, so it stays the same when the syntax is reworded.
-    #[must_use]
-    pub fn name(&self) -> String {
-        let name = self.original_syntax().replace("its <nth> <call>", "a call");
-        let name = name.replace("<member> by <delay>", "a member by a delay");
-        let name = name.replace("drop <percent>", "lose some");
-        let name = name.split(" <").next().unwrap_or_default();
-        name.trim_end_matches(" for").to_owned()
-    }
-
-    fn original_syntax(&self) -> &'static str {
-        self.older_words.unwrap_or(self.words)
-    }
-
     fn has_placeholder(&self, placeholder: &str) -> bool {
-        self.words.contains(placeholder)
+        self.syntax.contains(placeholder)
     }
 }
 
 impl PartialEq for FaultDefinition {
     fn eq(&self, other: &Self) -> bool {
-        self.words == other.words
+        self.syntax == other.syntax
     }
 }
 
@@ -194,7 +179,7 @@ impl Fault {
     /// Returns a fault of the kind called `name`, with placeholder parameters.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        all_fault_definitions().find(|it| it.name() == name).map(Self::from_definition)
+        all_fault_definitions().find(|it| it.name == name).map(Self::from_definition)
     }
 
     #[must_use]
@@ -204,7 +189,7 @@ impl Fault {
 
     #[must_use]
     pub fn kind_name(&self) -> String {
-        self.definition.name()
+        self.definition.name.to_owned()
     }
 
     #[must_use]
@@ -319,23 +304,25 @@ impl Fault {
         self.duration().is_some()
             && matches!(self.definition.place, FaultLocation::Operator | FaultLocation::ApiServer)
     }
+
+    fn fill_placeholders(&self, syntax: &str) -> String {
+        let (nth, call) = self.call;
+        syntax
+            .replace("<member>", &self.target.to_string())
+            .replace("<duration>", &self.lasts.to_string())
+            .replace("<peer>", &self.peer.to_string())
+            .replace("<delay>", &self.delay.to_string())
+            .replace("<factor>", &self.factor.to_string())
+            .replace("<percent>", &format!("{}%", self.percent))
+            .replace("<nth>", &NthOperatorCall(nth).to_string())
+            .replace("<call>", &call.to_string())
+    }
 }
 
-/// Formats the fault as a line of a scenario file. `{:#}` uses the fault's original syntax, even if it has since been
-/// reworded. Traces use `{:#}`, so that the hashes of saved traces stay valid.
+/// Formats the fault as a line of a scenario file.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nth, call) = self.call;
-        let definition = self.definition;
-        let words = if f.alternate() { definition.original_syntax() } else { definition.words };
-        let text = words.replace("<member>", &self.target.to_string());
-        let text = text.replace("<duration>", &self.lasts.to_string());
-        let text = text.replace("<peer>", &self.peer.to_string());
-        let text = text.replace("<delay>", &self.delay.to_string());
-        let text = text.replace("<factor>", &self.factor.to_string());
-        let text = text.replace("<percent>", &format!("{}%", self.percent));
-        let text = text.replace("<nth>", &NthOperatorCall(nth).to_string());
-        f.write_str(&text.replace("<call>", &call.to_string()))
+        f.write_str(&self.fill_placeholders(self.definition.syntax))
     }
 }
 

@@ -39,95 +39,100 @@ const NODE_FAULT_DEFAULTS: FaultDefinition =
 pub(super) static FAULTS: &[FaultDefinition] = &[
     // Nothing on the node responds.
     FaultDefinition {
-        words: "power off the node of <member> for <duration>",
-        older_words: Some("switch off the node of <member> for <duration>"),
+        name: "switch off the node of",
+        syntax: "power off the node of <member> for <duration>",
         cause: "stops everything on the member's node, as during a power loss or a reboot",
         needs: &[Ability::PowerOffNode],
-        begin: |it| it.world.power(it, NodePowerState::Off),
+        inject: |it| it.world.power(it, NodePowerState::Off),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "power off the zone of <member> for <duration>",
+        name: "power off the zone of",
+        syntax: "power off the zone of <member> for <duration>",
         cause: "powers off every node in the member's zone. Nodes without a zone label count as \
                 one zone",
         needs: &[Ability::ControlKubernetes],
-        odds: 0.1,
+        probability: 0.1,
         is_drawn: false,
-        begin: |it| Box::pin(power_off_zone(it)),
+        inject: |it| Box::pin(power_off_zone(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "power off all nodes for <duration>",
+        name: "power off all nodes",
+        syntax: "power off all nodes for <duration>",
         cause: "powers off every node, so that the backup pods stop together with the members",
         needs: &[Ability::ControlKubernetes],
-        odds: 0.05,
+        probability: 0.05,
         is_drawn: false,
-        begin: |it| Box::pin(power_off_nodes(it, |_| true)),
+        inject: |it| Box::pin(power_off_nodes(it, |_| true)),
         ..NODE_FAULT_DEFAULTS
     },
     // The node's containers keep running.
     FaultDefinition {
-        words: "stop the kubelet of <member> for <duration>",
+        name: "stop the kubelet of",
+        syntax: "stop the kubelet of <member> for <duration>",
         cause: "stops the kubelet on the member's node, as when the kubelet hangs or is being \
                 upgraded. The containers keep running",
         needs: &[Ability::StopKubelet],
-        begin: |it| it.world.power(it, NodePowerState::KubeletDown),
+        inject: |it| it.world.power(it, NodePowerState::KubeletDown),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "keep the mounted files of <member> stale for <duration>",
-        older_words: Some("leave old files with <member> for <duration>"),
+        name: "leave old files with",
+        syntax: "keep the mounted files of <member> stale for <duration>",
         cause: "stops updates to the files mounted in the member's pod (such as TLS \
                 certificates), as when the kubelet's watch of Secrets is stuck",
         needs: &[Ability::ControlKubernetes],
-        begin: |it| it.world.power(it, NodePowerState::OldFiles),
+        inject: |it| it.world.power(it, NodePowerState::OldFiles),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "drain the node of <member> for <duration>",
+        name: "drain the node of",
+        syntax: "drain the node of <member> for <duration>",
         cause: "cordons the node and evicts the member pods on it, like `kubectl drain`. The node \
                 is uncordoned when the fault ends",
-        begin: |it| Box::pin(drain_node(it)),
+        inject: |it| Box::pin(drain_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "drain and power off the node of <member> for <duration>",
+        name: "drain and power off the node of",
+        syntax: "drain and power off the node of <member> for <duration>",
         cause: "drains the node as a node upgrade does: retries rejected evictions for up to a \
                 minute, and then powers the node off, even if a member is still on it",
         needs: &[Ability::PowerOffNode],
-        odds: 0.1,
+        probability: 0.1,
         is_drawn: false,
-        begin: |it| Box::pin(drain_and_power_off_node(it)),
+        inject: |it| Box::pin(drain_and_power_off_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "cordon the node of <member> for <duration>",
-        older_words: Some("close the node of <member> for <duration>"),
+        name: "close the node of",
+        syntax: "cordon the node of <member> for <duration>",
         cause: "marks the node unschedulable but leaves its pods running, as when a node pool \
                 upgrade cordons nodes long before draining them",
-        begin: |it| Box::pin(cordon_node(it)),
+        inject: |it| Box::pin(cordon_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "replace the node of <member> after <duration>",
-        older_words: Some("take away the node of <member> for <duration>"),
+        name: "take away the node of",
+        syntax: "replace the node of <member> after <duration>",
         cause: "removes the node and its local disks immediately, as when a spot instance is \
                 reclaimed. After the duration, a new node joins the same zone",
         needs: &[Ability::ControlKubernetes],
-        odds: 0.15,
+        probability: 0.15,
         destroys_data: true,
-        begin: |it| ready_future(replace_node(it)),
+        inject: |it| ready_future(replace_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "remove the node of <member> permanently",
-        older_words: Some("remove the node of <member> for good"),
+        name: "remove the node of",
+        syntax: "remove the node of <member> permanently",
         cause: "removes the node and its local disks without a replacement, as after a hardware \
                 failure or a node pool scale-down",
         needs: &[Ability::PowerOffNode],
-        odds: 0.15,
+        probability: 0.15,
         destroys_data: true,
-        begin: |it| it.world.remove_node(it),
+        inject: |it| it.world.remove_node(it),
         ..NODE_FAULT_DEFAULTS
     },
 ];

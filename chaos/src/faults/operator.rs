@@ -26,71 +26,81 @@ const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Operator, ..DEFAULT_FAULT_DEFINITION };
 
 pub(super) const SUSPEND_OPERATOR: FaultDefinition = FaultDefinition {
-    words: "pause the operator for <duration>",
+    name: "pause the operator",
+    syntax: "pause the operator for <duration>",
     cause: "suspends the operator process, as a VM live migration or CPU throttling would",
     needs: &[Ability::PauseOperator],
-    begin: |it| it.world.pause_operator(it),
+    inject: |it| it.world.pause_operator(it),
     ..OPERATOR_FAULT_DEFAULTS
 };
 
 /// The fault that runs a second operator, which imitates another version of this project's operator.
 pub const RUN_OTHER_OPERATOR_VERSION: FaultDefinition = FaultDefinition {
-    words: "run a second operator of another version for <duration>",
-    older_words: Some("run an operator of another build beside ours for <duration>"),
+    name: "run an operator of another build beside ours",
+    syntax: "run a second operator of another version for <duration>",
     cause: "starts a second operator that imitates a different operator version. This \
             simulates an operator left running on a developer's laptop or in another \
             installation",
     needs: &[Ability::ControlKubernetes, Ability::RunOtherOperatorVersion],
-    odds: 0.05,
-    begin: |it| ready_future(run_second_operator(it, Some(Arc::new(MimicOlderOperator)))),
+    probability: 0.05,
+    inject: |it| ready_future(run_second_operator(it, Some(Arc::new(MimicOlderOperator)))),
     ..OPERATOR_FAULT_DEFAULTS
 };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
-        words: "kill the operator",
+        name: "kill the operator",
+        syntax: "kill the operator",
         cause: "kills the operator process, as in a crash, upgrade or eviction. The operator \
                 restarts after a short delay",
-        begin: |it| it.world.kill_operator(),
+        inject: |it| it.world.kill_operator(),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
-        words: "stop the operator for <duration>",
+        name: "stop the operator",
+        syntax: "stop the operator for <duration>",
         cause: "keeps the operator down, as when its node fails or its Deployment is scaled to \
                 zero",
-        begin: |it| it.world.stop_operator(it),
+        inject: |it| it.world.stop_operator(it),
         ..OPERATOR_FAULT_DEFAULTS
     },
     SUSPEND_OPERATOR,
     FaultDefinition {
-        words: "run two operators for <duration>",
+        name: "run two operators",
+        syntax: "run two operators for <duration>",
         cause: "starts a second operator beside the first. This happens when the operator is \
                 installed twice, or when a paused replica resumes after losing the leader Lease",
         needs: &[Ability::ControlKubernetes],
-        begin: |it| ready_future(run_second_operator(it, None)),
+        inject: |it| ready_future(run_second_operator(it, None)),
         ..OPERATOR_FAULT_DEFAULTS
     },
     RUN_OTHER_OPERATOR_VERSION,
     // The call is never sent.
     FaultDefinition {
-        words: "kill the operator before its <nth> <call>",
+        name: "kill the operator before a call",
+        syntax: "kill the operator before its <nth> <call>",
         cause: "kills the operator just before it sends a call to Kubernetes or etcd. NTH is \
                 `next`, `2nd` and so on. CALL is a kind of call, such as `write`, `deletion` or \
                 `MemberAdd`",
         needs: &[Ability::InterceptOperator],
-        meets: |call| Some(coverage_key_for_operator_kill(OperatorKillTiming::Before, call)),
-        begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::Before)),
+        coverage_target: |call| {
+            Some(coverage_key_for_operator_kill(OperatorKillTiming::Before, call))
+        },
+        inject: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::Before)),
         ..OPERATOR_FAULT_DEFAULTS
     },
     // The call takes effect, but the operator never sees the response.
     FaultDefinition {
-        words: "kill the operator after its <nth> <call>",
+        name: "kill the operator after a call",
+        syntax: "kill the operator after its <nth> <call>",
         cause: "lets a call to Kubernetes or etcd take effect, then kills the operator before the \
                 response arrives. NTH is `next`, `2nd` and so on. CALL is a kind of call, such as \
                 `write`, `deletion` or `MemberAdd`",
         needs: &[Ability::InterceptOperator],
-        meets: |call| Some(coverage_key_for_operator_kill(OperatorKillTiming::After, call)),
-        begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::After)),
+        coverage_target: |call| {
+            Some(coverage_key_for_operator_kill(OperatorKillTiming::After, call))
+        },
+        inject: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::After)),
         ..OPERATOR_FAULT_DEFAULTS
     },
 ];

@@ -19,100 +19,106 @@ use crate::{
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
-        words: "kill <member>",
+        name: "kill",
+        syntax: "kill <member>",
         cause: "kills the member's etcd process, as in a crash",
         needs: &[Ability::KillMember],
-        begin: |it| it.world.kill(it),
+        inject: |it| it.world.kill(it),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "delete the pod of <member>",
+        name: "delete the pod of",
+        syntax: "delete the pod of <member>",
         cause: "deletes the member's pod, as a user or a controller might. The PVC is kept",
-        begin: |it| Box::pin(delete_pod(it)),
+        inject: |it| Box::pin(delete_pod(it)),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "delete the pod and the PVC of <member>",
-        older_words: Some("delete the pod and the volume of <member>"),
+        name: "delete the pod and the volume of",
+        syntax: "delete the pod and the PVC of <member>",
         cause: "deletes the pod and its PVC, so the member loses its data. This simulates a \
                 manual reset of the member or the replacement of a local disk",
         destroys_data: true,
         // Delete the PVCs first, so that they disappear as soon as the pod releases them.
-        begin: |it| Box::pin(delete_victim_pvcs(it).and_then(move |_| delete_pod(it))),
+        inject: |it| Box::pin(delete_victim_pvcs(it).and_then(move |_| delete_pod(it))),
         ..DEFAULT_FAULT_DEFINITION
     },
     // The PVC stays in Terminating while the pod uses it.
     FaultDefinition {
-        words: "delete the PVC of <member>",
-        older_words: Some("delete the volume claim of <member>"),
+        name: "delete the volume claim of",
+        syntax: "delete the PVC of <member>",
         cause: "deletes the PVC while it is in use, like `kubectl delete pvc`. The PVC stays in \
                 Terminating, and the pod keeps running",
-        odds: 0.15,
+        probability: 0.15,
         destroys_data: true,
-        begin: |it| Box::pin(async move { delete_victim_pvcs(it).await.map(drop) }),
+        inject: |it| Box::pin(async move { delete_victim_pvcs(it).await.map(drop) }),
         ..DEFAULT_FAULT_DEFINITION
     },
     // Removes the PVC's protection finalizer, so it disappears while the pod keeps running.
     FaultDefinition {
-        words: "force-delete the PVC of <member>",
-        older_words: Some("force-delete the volume claim of <member>"),
+        name: "force-delete the volume claim of",
+        syntax: "force-delete the PVC of <member>",
         cause: "deletes the PVC and removes its finalizers, as a user might when a PVC is stuck \
                 in Terminating. The PVC disappears, and the pod keeps running",
-        odds: 0.15,
+        probability: 0.15,
         destroys_data: true,
-        begin: |it| Box::pin(force_delete_claims(it)),
+        inject: |it| Box::pin(force_delete_claims(it)),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "evict the pod of <member>",
+        name: "evict the pod of",
+        syntax: "evict the pod of <member>",
         cause: "requests the pod's eviction, as a node drain or an autoscaler would. A \
                 PodDisruptionBudget may reject the request",
-        begin: |it| Box::pin(evict_pod(it.world.kube(), &it.namespace, &it.victim.pod)),
+        inject: |it| Box::pin(evict_pod(it.world.kube(), &it.namespace, &it.victim.pod)),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "wipe the data of <member>",
-        older_words: Some("lose the data of <member>"),
+        name: "lose the data of",
+        syntax: "wipe the data of <member>",
         cause: "erases the member's disk and kills etcd, as when a local disk comes back empty \
                 after a restart",
         needs: &[Ability::DamageVolumes, Ability::KillMember],
         destroys_data: true,
-        begin: |it| Box::pin(damage_volumes_and_kill(it, VolumeDamage::Wipe)),
+        inject: |it| Box::pin(damage_volumes_and_kill(it, VolumeDamage::Wipe)),
         ..DEFAULT_FAULT_DEFINITION
     },
     // The write-ahead log fails its checksum.
     FaultDefinition {
-        words: "corrupt the data of <member>",
+        name: "corrupt the data of",
+        syntax: "corrupt the data of <member>",
         cause: "corrupts the member's write-ahead log and kills etcd. This simulates a torn \
                 write, or a disk that acknowledges writes without persisting them",
         needs: &[Ability::DamageVolumes, Ability::KillMember],
         destroys_data: true,
-        begin: |it| Box::pin(damage_volumes_and_kill(it, VolumeDamage::CorruptLogs)),
+        inject: |it| Box::pin(damage_volumes_and_kill(it, VolumeDamage::CorruptLogs)),
         ..DEFAULT_FAULT_DEFINITION
     },
     // Corrupts data that no client reads, while the process keeps running. By default, etcd's corruption check runs
     // after an hour at the earliest, when a scripted scenario is already over.
     FaultDefinition {
-        words: "flip a bit in the database of <member>",
+        name: "flip a bit in the database of",
+        syntax: "flip a bit in the database of <member>",
         cause: "silently corrupts the member's database while etcd keeps running, as faulty \
                 memory or a faulty disk would",
         needs: &[Ability::InspectVolumes, Ability::DamageVolumes],
-        odds: 0.0,
+        probability: 0.0,
         destroys_data: true,
         damage: Some(FaultDamageKind::Database),
         can_hit: |world, _, victim| {
             world.pod_access().is_none_or(|it| it.containers.running_member(&victim.uid).is_some())
         },
-        begin: |it| Box::pin(bit_flip::flip_database_bit(it)),
+        inject: |it| Box::pin(bit_flip::flip_database_bit(it)),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "OOM-kill <member>",
+        name: "OOM-kill",
+        syntax: "OOM-kill <member>",
         cause: "kills the member's etcd process and reports its container as `OOMKilled`, as \
                 when the container exceeds its memory limit",
         needs: &[Ability::OomKill],
         is_drawn: false,
-        begin: |it| {
+        inject: |it| {
             ready_future(it.pod_access().map(|pods| pods.containers.oom_kill(&it.victim.pod)))
         },
         ..DEFAULT_FAULT_DEFINITION

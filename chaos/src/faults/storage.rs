@@ -24,32 +24,33 @@ const DEFAULTS_FOR_BACKUP_FILE_FAULTS: FaultDefinition = FaultDefinition {
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
-        words: "roll back the volume of <member>",
+        name: "roll back the volume of",
+        syntax: "roll back the volume of <member>",
         cause: "kills etcd and restores the member's volume from an older snapshot. The fault is \
                 injected only if the other members form a quorum that has every committed write",
         needs: &[Ability::InspectVolumes, Ability::DamageVolumes, Ability::KillMember],
-        odds: 0.3,
+        probability: 0.3,
         is_drawn: false,
         destroys_data: true,
         damage: Some(FaultDamageKind::Rollback),
         can_hit: can_roll_back_volume,
-        begin: |it| Box::pin(roll_back_volume(it)),
+        inject: |it| Box::pin(roll_back_volume(it)),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
-        words: "lose an object in the backup store",
-        older_words: Some("lose an object in the store of backups"),
+        name: "lose an object in the store of backups",
+        syntax: "lose an object in the backup store",
         cause: "permanently deletes one random snapshot, manifest or log file from the backup \
                 store, as a bucket lifecycle rule or a user's mistake might",
-        begin: |it| ready_future(remove_random_backup_object(it).map(drop)),
+        inject: |it| ready_future(remove_random_backup_object(it).map(drop)),
         ..DEFAULTS_FOR_BACKUP_FILE_FAULTS
     },
     FaultDefinition {
-        words: "delay an object in the backup store for <duration>",
-        older_words: Some("delay an object in the store of backups for <duration>"),
+        name: "delay an object in the store of backups",
+        syntax: "delay an object in the backup store for <duration>",
         cause: "hides one random backup file until the fault ends, as when a bucket replicates \
                 files out of order",
-        begin: |it| ready_future(hide_backup_object_temporarily(it)),
+        inject: |it| ready_future(hide_backup_object_temporarily(it)),
         ..DEFAULTS_FOR_BACKUP_FILE_FAULTS
     },
 ];

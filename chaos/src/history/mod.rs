@@ -26,7 +26,6 @@ pub use self::{
     operation::{Operation, OperationOutcome, Request},
 };
 use crate::Violation;
-pub use crate::compat::history::*;
 
 /// A put that a test client sent to a key that no other client writes.
 #[derive(Clone, Debug, PartialEq, Eq)]

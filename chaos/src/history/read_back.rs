@@ -12,7 +12,6 @@ use tokio::time::Instant;
 
 use self::ReadAtRevisionOutcome::{Compacted, Value};
 use super::{History, RecordedPut};
-pub use crate::compat::history_read_back::*;
 use crate::{
     Violation,
     traffic::{Connection, Connector},

@@ -9,7 +9,6 @@
 use std::time::Duration;
 
 use super::{History, HistoryCheckFindings, InconclusiveHistoryCheck, RecordedPut};
-pub use crate::compat::history_watch_delivery::*;
 use crate::{Violation, traffic::WritesReceivedByWatcher};
 
 const RULE_NAME: &str = "watches deliver every write";

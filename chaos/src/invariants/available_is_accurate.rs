@@ -54,7 +54,7 @@ impl Invariant for AvailableConditionIsAccurate {
         // So does a leader, because Raft's CheckQuorum makes it step down within two election timeouts otherwise.
         let leads = observed.member_statuses().any(|member| member.is_leader());
         let lost = !commits && !leads && voters > 0 && answer + silent_leader < voters / 2 + 1;
-        if !claims || !lost || observed.hindered || resource.deleting {
+        if !claims || !lost || observed.is_status_unreliable || resource.deleting {
             self.claim.reset();
             return None;
         }

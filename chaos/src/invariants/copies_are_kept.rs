@@ -9,7 +9,6 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::Invariant;
-pub use crate::compat::invariants_copies_are_kept::*;
 use crate::{
     Observation,
     destructive_call::{
@@ -62,7 +61,7 @@ fn find_lost_copy(record: &DestructiveCall, observed: &Observation) -> Option<St
     }
     // Scaling to 0 hands the cluster over to the external members, if there are at least as many of them.
     let external = record.before.voters.iter().flatten().filter(|id| !had.contains(id)).count();
-    if wanted == 0 && external >= had.len() && !observed.others.is_empty() {
+    if wanted == 0 && external >= had.len() && !observed.external_pods.is_empty() {
         return None;
     }
     let dropped: BTreeSet<u64> = match &record.act {

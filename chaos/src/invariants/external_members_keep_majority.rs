@@ -56,7 +56,7 @@ impl Invariant for ExternalMembersKeepMajority {
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
-        let external = observed.others.iter().filter_map(|pod| pod.member.as_ref());
+        let external = observed.external_pods.iter().filter_map(|pod| pod.member.as_ref());
         self.external.extend(external.map(|member| member.id));
         if self.external.is_empty() {
             return None;
@@ -133,7 +133,7 @@ mod tests {
         let list: Vec<_> = (1..=count).map(voter).collect();
         let mut observed = observation_at(at, 10 + at, &list, &[]);
         let pods: Vec<_> = (0..count).map(|index| pod(index, &list)).collect();
-        (observed.others, observed.pods) = (pods[..3].to_vec(), pods[3..].to_vec());
+        (observed.external_pods, observed.pods) = (pods[..3].to_vec(), pods[3..].to_vec());
         observed
     }
 

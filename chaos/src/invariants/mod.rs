@@ -51,7 +51,6 @@ pub mod unowned_objects_untouched;
 use std::time::Duration;
 
 pub use self::no_unexplained_panic::PANIC_RULE;
-pub use crate::compat::invariants::*;
 use crate::{Observation, Violation, targeting::FaultDamageKind, world::Ability};
 
 /// A rule that is checked against each observation, and may keep state between them.

@@ -9,7 +9,6 @@
 use std::time::Duration;
 
 use super::Invariant;
-pub use crate::compat::invariants_no_empty_successor::*;
 use crate::{Observation, observation::MemberStatus};
 
 #[derive(Default)]

@@ -68,7 +68,7 @@ impl Panic {
         let Some(id) = self.member_id else { return Some(false) };
         match observed.newest_applied_index_and_member_list() {
             Some((_, list)) => Some(list.members.iter().all(|it| it.id != id)),
-            None if observed.pods.len() + observed.others.len() == 1 => Some(false),
+            None if observed.pods.len() + observed.external_pods.len() == 1 => Some(false),
             None => (observed.at >= self.at + MEMBER_LIST_TIMEOUT).then_some(false),
         }
     }

@@ -12,7 +12,6 @@ use std::{
 };
 
 use super::Invariant;
-pub use crate::compat::invariants_no_write_storm::*;
 use crate::{Observation, observation::ForbiddenBehavior, world::Ability};
 
 pub const MAX_WRITES_TO_OBJECT_PER_WINDOW: usize = 20;

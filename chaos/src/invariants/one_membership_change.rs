@@ -55,7 +55,7 @@ fn describe_members(list: &MemberList) -> String {
 /// operator does not manage are also assumed to allow only 1.
 fn learner_limit(observed: &Observation, list: &MemberList) -> usize {
     let old = observed.member_statuses().any(|member| member.version.starts_with("3.5."));
-    let mut external = observed.others.iter().filter_map(|pod| pod.member.as_ref());
+    let mut external = observed.external_pods.iter().filter_map(|pod| pod.member.as_ref());
     let has_external = external.any(|member| list.ids().contains(&member.id));
     if old || has_external { 1 } else { 2 }
 }

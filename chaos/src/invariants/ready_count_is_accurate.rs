@@ -43,7 +43,7 @@ impl Invariant for ReadyCountIsAccurate {
         let runs = |pod: &&ObservedPod| pod.running || pod.member.is_some();
         let running = observed.pods.iter().filter(runs).count() as u32;
         let ready = observed.resource.as_ref().map(|resource| resource.ready);
-        let Some(ready) = ready.filter(|it| *it > running && !observed.hindered) else {
+        let Some(ready) = ready.filter(|it| *it > running && !observed.is_status_unreliable) else {
             self.claim.reset();
             return None;
         };
@@ -90,7 +90,7 @@ mod tests {
         let mut rule = ReadyCountIsAccurate::default();
         for at in [1, 4, 9] {
             let mut observed = reported_ready(at, 3);
-            observed.hindered = true;
+            observed.is_status_unreliable = true;
             assert_eq!(rule.judge(&observed), None);
         }
         assert_eq!(rule.judge(&reported_ready(10, 3)), None);

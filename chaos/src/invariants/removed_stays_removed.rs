@@ -12,7 +12,6 @@ use std::{
 };
 
 use super::{GracePeriodTimer, Invariant, membership::StaleMemberListFilter};
-pub use crate::compat::invariants_removed_stays_removed::*;
 use crate::{
     Observation, destructive_call::DestructiveCallEffect::BeginsAnew, observation::ObservedPod,
 };
@@ -67,7 +66,7 @@ impl RemovedStaysRemoved {
             })
         };
         let mut serving = observed.pods.iter().filter(|pod| pod.ready && !pod.deleting);
-        let Some(pod) = serving.find(is_back).filter(|_| !observed.hindered) else {
+        let Some(pod) = serving.find(is_back).filter(|_| !observed.is_status_unreliable) else {
             self.split_brain_timer.reset();
             return None;
         };

@@ -36,13 +36,15 @@ impl Invariant for SingleClusterId {
         let uid = &observed.resource.as_ref().filter(|resource| !resource.deleting)?.uid;
         for pod in &observed.pods {
             let Some(member) = &pod.member else { continue };
-            let now =
-                || RecordedClusterId { cluster: member.cluster, went_back: observed.went_back };
+            let now = || RecordedClusterId {
+                cluster: member.cluster,
+                went_back: observed.in_place_restores,
+            };
             let known = self.known.entry(uid.clone()).or_insert_with(now);
             if known.cluster == member.cluster || (pod.deleting && known.went_back > 0) {
                 continue;
             }
-            if known.went_back < observed.went_back {
+            if known.went_back < observed.in_place_restores {
                 *known = now();
                 continue;
             }
@@ -83,7 +85,7 @@ mod tests {
         let mut rule = SingleClusterId::default();
         let went_back = |cluster, times, deleting| {
             let mut observed = observation_with_cluster_id("a", cluster);
-            observed.went_back = times;
+            observed.in_place_restores = times;
             observed.pods[0].deleting = deleting;
             observed
         };

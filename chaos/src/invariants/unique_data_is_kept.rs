@@ -185,7 +185,7 @@ mod tests {
             before.volumes[2].data[0].also_on.clear();
             before.voters = Some(voters.iter().copied().collect());
             let mut observed = observation_with_call(volume_deletion(&[3]), before);
-            observed.went_back = went_back;
+            observed.in_place_restores = went_back;
             LastCopyOfDataIsKept::default().judge(&observed)
         };
         assert_eq!(check(&[9], 1), None);

@@ -86,8 +86,8 @@ pub fn describe_coverage_key(key: &str) -> String {
     }
     let described = ClusterStateAtFault::ALL.into_iter().find_map(|(label, state)| {
         let name = key.strip_suffix(label)?.trim_end();
-        let fault = all_fault_definitions().find(|fault| fault.name() == name)?;
-        Some(format!("fault `{}` {}", fault.words, state.description()))
+        let fault = all_fault_definitions().find(|fault| fault.name == name)?;
+        Some(format!("fault `{}` {}", fault.syntax, state.description()))
     });
     described.unwrap_or_else(|| key.to_owned())
 }

@@ -36,7 +36,6 @@ pub(crate) use rng::SplitMix64;
 pub use watcher::{Watcher, WritesReceivedByWatcher};
 
 use self::contender::{ContendingTrafficClient, SHARED_KEY_CLIENT_COUNT, value_as_string};
-pub use crate::compat::traffic::*;
 use crate::history::{History, RecordedPut, RecordedRead, latency::RequestKind};
 use request_mix::RequestGenerator;
 

@@ -92,6 +92,6 @@ impl ActiveFault {
     }
 
     pub fn interceptor(&self) -> WorldResult<&Arc<OperatorInterceptor>> {
-        self.world.wire()
+        self.world.operator_interceptor()
     }
 }

@@ -106,7 +106,7 @@ pub trait World: Send + Sync {
 
     /// Returns how long the harness retries its own Kubernetes requests before it fails the run. Zero if injected
     /// faults cannot affect those requests.
-    fn patience(&self) -> Duration {
+    fn request_retry_timeout(&self) -> Duration {
         Duration::ZERO
     }
 
@@ -150,7 +150,7 @@ pub trait World: Send + Sync {
     ///
     /// Takes pod UIDs and returns one entry per pod, which is `None` if the member is unreachable. If the environment
     /// has no direct access, the whole result is `None`, and the caller must query the members over the network.
-    fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
+    fn direct_member_statuses(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         None
     }
 
@@ -158,10 +158,10 @@ pub trait World: Send + Sync {
     fn calls(&self) -> Option<ApiAndEtcdCallCounts>;
 
     /// Returns why the operator exited unexpectedly, or `None` if it is running or a fault stopped it.
-    fn crashed(&self) -> Option<String>;
+    fn operator_crash_reason(&self) -> Option<String>;
 
     /// Whether the operator was killed and has not restarted yet.
-    fn lacks_its_operator(&self) -> bool {
+    fn is_operator_down(&self) -> bool {
         false
     }
 
@@ -177,12 +177,12 @@ pub trait World: Send + Sync {
 
     /// Returns the invariant violations that the test environment has detected itself. It checks continuously, so it
     /// catches brief violations that polling could miss.
-    fn noticed(&self) -> Vec<Violation> {
+    fn detected_violations(&self) -> Vec<Violation> {
         Vec::new()
     }
 
     /// Returns the interceptor of the operator's calls, or an error if this environment has none.
-    fn wire(&self) -> WorldResult<&Arc<OperatorInterceptor>> {
+    fn operator_interceptor(&self) -> WorldResult<&Arc<OperatorInterceptor>> {
         Err(unsupported_error(""))
     }
 
@@ -232,7 +232,7 @@ pub trait World: Send + Sync {
 
     /// Drops or delays the targeted member's packets. If the fault names a second member, only the link between the two
     /// is affected.
-    async fn disturb(&self, _: &ActiveFault, _: NetworkFault) -> WorldResult {
+    async fn impair_network(&self, _: &ActiveFault, _: NetworkFault) -> WorldResult {
         Err(unsupported_error(""))
     }
 

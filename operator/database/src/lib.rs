@@ -6,7 +6,6 @@
 //!
 //! Invariants: files of any size are read row by row. A corrupt or truncated file returns an error.
 
-mod compat;
 mod hash;
 mod pages;
 mod read;
@@ -14,7 +13,6 @@ mod rewrite;
 mod schema;
 mod write;
 
-pub use crate::compat::root::*;
 pub use crate::schema::{
     AUTH_BUCKET, AUTH_ENABLED_KEY, CLUSTER_BUCKET, CLUSTER_VERSION_KEY, DatabaseMetadata,
     FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue, LEASE_BUCKET, Lease, META_BUCKET,

@@ -13,7 +13,6 @@ use operator::{
     k8s::shell::unquote_shell_word,
 };
 
-pub use crate::compat::approve::*;
 use crate::{
     PluginResult, Session, fail_with_message,
     restore::{DEFAULT_TIMEOUT, request::request_restore_and_wait, verdict::is_restoring},

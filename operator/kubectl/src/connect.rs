@@ -27,7 +27,6 @@ use operator::{
 use tokio::time::timeout;
 use tower::{BoxError, util::MapFutureLayer};
 
-pub use crate::compat::connect::*;
 use crate::{PluginError, PluginResult, Session, fail_with_message, port_forward::PortForwarder};
 
 /// Connection options from the command line.

@@ -5,7 +5,6 @@
 
 pub mod approve;
 pub mod backup;
-mod compat;
 pub mod connect;
 pub mod lifecycle;
 pub mod list;
@@ -20,7 +19,6 @@ mod table;
 
 use std::io::{self, Write};
 
-pub use crate::compat::root::*;
 use k8s_openapi::{
     NamespaceResourceScope,
     api::core::v1::{PersistentVolumeClaim, Pod},

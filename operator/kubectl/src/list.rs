@@ -7,7 +7,6 @@ use kube::{Api, ResourceExt, api::ListParams};
 use operator::{EtcdCluster, api::DEGRADED, cluster::identity::CLUSTER_UID_LABEL};
 use serde_json::json;
 
-pub use crate::compat::list::*;
 use crate::{
     MEMBER_LABEL_SELECTOR, PluginResult, Session, fail_with_message, map_kube_error,
     status::problem_conditions, table::format_table,

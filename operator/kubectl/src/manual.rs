@@ -1,6 +1,5 @@
 //! Looks up runbook sections by condition reason or alert name.
 
-pub use crate::compat::manual::*;
 use crate::{PluginError, PluginResult};
 
 /// The file name and text of each runbook, embedded so that they work offline.

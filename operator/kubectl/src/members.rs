@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use kube::ResourceExt;
 use operator::{EtcdCluster, api::MemberStatus};
 
-pub use crate::compat::members::*;
 use crate::{PluginResult, Session, table::format_table};
 
 /// Returns a table of the named cluster's members with their roles, health and nodes.

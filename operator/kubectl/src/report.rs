@@ -11,7 +11,6 @@ use std::fmt::Write;
 use kube::ResourceExt;
 use operator::error::error_chain_to_string;
 
-pub use crate::compat::report::*;
 use crate::{PluginResult, Session, status};
 
 /// Builds the diagnostic report for the named cluster.

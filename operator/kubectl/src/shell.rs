@@ -19,7 +19,6 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
-pub use crate::compat::shell::*;
 use crate::{
     PluginError, PluginResult, Session, fail_with_message, map_io_error, map_kube_error,
     print_to_stderr,

@@ -15,7 +15,6 @@ use operator::{
 };
 use serde_json::json;
 
-pub use crate::compat::status::*;
 use crate::{PluginResult, Session, manual, members};
 
 /// Maximum number of warning events to show. Older events usually repeat the recent ones.

@@ -65,7 +65,6 @@ pub use proxy::{InvalidProxyUrlError, proxy_variables};
 pub use retention::{RetainedBackupTimes, times_of_backups_to_keep};
 pub use store::StoreError;
 
-pub use crate::compat::agent::*;
 use crate::{
     api::{Keep, Store, restore_target::RestoreTarget},
     backend::{Clock, Dial},

@@ -47,7 +47,6 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::{CustomResourceExt, ResourceExt};
 use serde_json::Value;
 
-pub use crate::compat::api::*;
 pub(crate) use backup::REQUESTED_AT_ANNOTATION;
 pub use backup::{
     BackupPhase, BackupWaitReason, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,

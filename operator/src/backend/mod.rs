@@ -14,7 +14,6 @@ use jiff::Timestamp;
 use tokio::{net::TcpStream, time::timeout};
 use tonic::transport::Endpoint;
 
-pub use crate::compat::backend::*;
 use crate::tls::TlsClient;
 use http_get::HttpGetError;
 

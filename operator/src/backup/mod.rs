@@ -20,5 +20,4 @@ pub use freshness::{backed_up_condition, backup_status};
 pub(crate) use schedule::SCHEDULED_BACKUP_ANNOTATION;
 pub use schedule::{DueBackup, Schedule, find_due_scheduled_backup};
 
-pub use crate::compat::backup::*;
 pub use crate::observe::DrillCluster;

@@ -12,7 +12,6 @@ use crate::api::{
     restore_target::RestoreTarget,
     version::{EtcdVersion, VersionChangeError},
 };
-pub use crate::compat::cluster_desired::*;
 
 /// The validated desired state of a cluster.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,7 +1,5 @@
 //! Raft quorum size.
 
-pub use crate::compat::cluster_quorum::*;
-
 /// Returns the number of voters that form a majority of `voters` (etcd FAQ, "What is failure tolerance").
 #[must_use]
 pub fn quorum_size(voters: usize) -> usize {

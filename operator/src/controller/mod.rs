@@ -59,7 +59,6 @@ use backup_slots::ScheduledBackupLimiter;
 use context::ReconcileContext;
 use leader_election::{LeaderElectionConfig, LeaderElector};
 
-pub use crate::compat::controller::*;
 pub(crate) use certificates::read_current_certificates;
 pub(crate) use desired_state::load_desired_state;
 pub(crate) use member_setup::corrected_member_config_if_changed;

@@ -117,7 +117,7 @@ impl ReconcileRound<'_> {
         observed.is_compacting =
             context.memory.track_sizes_and_detect_compaction(self.cluster, &observed.databases);
         self.refresh_sizes_of_full_databases(&observed).await;
-        let host = observed.others.host.as_mut();
+        let host = observed.external_members.host.as_mut();
         if let Some(host) = host.filter(|_| context.old_crd.is_crd_from_first_operator_release()) {
             // The older CRD has no field in which to record the external members' endpoints.
             let why = "the CustomResourceDefinition etcdclusters.etcd.etcd.io is from an earlier \

@@ -36,8 +36,8 @@ const MAX_UNREACHABLE_REQUEUE_DELAY: Duration = Duration::from_secs(60);
 /// Whether every query to etcd failed, including any query to the cluster in `spec.bootstrap.join`. Returns `false` if
 /// there were no queries.
 fn have_all_etcd_queries_failed(observed: &Observed) -> bool {
-    let join = observed.others.host.iter().map(|it| it.found.is_ok());
-    let members = observed.reports.values().chain(observed.others.answers.values());
+    let join = observed.external_members.host.iter().map(|it| it.found.is_ok());
+    let members = observed.reports.values().chain(observed.external_members.answers.values());
     members.map(Result::is_ok).chain(join).max() == Some(false)
 }
 

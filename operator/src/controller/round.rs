@@ -103,7 +103,7 @@ impl ReconcileRound<'_> {
         // This function must not await: another cluster could take the slot between the check and the reservation.
         let needs_slot = self.needs_rollout_slot(observed);
         if needs_slot {
-            observed.release_waits =
+            observed.fleet_rollout_wait_reason =
                 context.memory.rollout.why_upgrade_restart_must_wait(&desired.identity.key());
         }
         let mut plan = plan(desired, observed, context.backend.clock.now());

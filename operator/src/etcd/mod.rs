@@ -22,7 +22,6 @@ pub(crate) use access::{
 pub use failure::{EtcdCallError, LOGIN_REQUIRED_MESSAGE};
 
 use crate::api::version::EtcdVersion;
-pub use crate::compat::etcd::*;
 
 /// Timeout for calls that should return almost at once, such as `Status`, a single-key read or a leadership transfer.
 pub const FAST_CALL_TIMEOUT: Duration = Duration::from_millis(1500);

@@ -98,7 +98,7 @@ impl Executor<'_> {
         let membership = MemberListSource {
             is_from_etcd: observed.membership.members().is_some(),
             config: live.config_map.as_ref(),
-            unowned: &observed.strangers,
+            unowned: &observed.unowned_objects,
             is_latest: OnceCell::new(),
         };
         if self.apply_drifted_objects(plan, observed, live, &membership).await? {

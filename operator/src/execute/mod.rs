@@ -39,7 +39,6 @@ pub use outcome::{ActionDeferralReason, ActionOutcome, WriteFailed};
 use write::ObservedVersion;
 pub(crate) use write::{delete_by_uid, force_delete, write_status};
 
-pub use crate::compat::execute::*;
 use crate::{
     api::EtcdCluster,
     backend::Backend,
@@ -166,7 +165,7 @@ impl Executor<'_> {
             return Ok(Err(why));
         }
         let result = self.send_action_to_member(&member, action).await;
-        if let Action::RemoveMember { ordinal, why: RemovalReason::LearnerLate, .. } = action
+        if let Action::RemoveMember { ordinal, why: RemovalReason::LearnerTimedOut, .. } = action
             && *ordinal >= self.desired.size
             && result.is_ok()
         {

@@ -21,7 +21,6 @@ use crate::{
     validate::{Desired, InvalidSpec},
 };
 
-pub use crate::compat::explain::*;
 pub use certificates::TlsSummary;
 pub use inspect::explain;
 
@@ -177,8 +176,10 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
             },
             says: describe_member_status(desired, observed, &gate, ordinal),
             has_query_failed: (observed.pods.get(&ordinal))
-                .filter(|pod| pod.running && !pod.terminating && pod.trouble.is_none())
-                .filter(|pod| pod.ready || !observed.unserved.contains_key(&ordinal))
+                .filter(|pod| pod.running && !pod.terminating && pod.not_running_reason.is_none())
+                .filter(|pod| {
+                    pod.ready || !observed.applied_index_of_starting_members.contains_key(&ordinal)
+                })
                 .map(|_| observed.reports.get(&ordinal).is_some_and(Result::is_err)),
             healthy: member.filter(|(_, learner)| !learner).map(|(id, _)| gate.is_healthy(id)),
             pod: describe_pod(observed, ordinal),
@@ -226,7 +227,8 @@ fn describe_member_status(
         // In these two cases, the connection error would suggest a problem on the user's machine.
         Some(Err(_)) if pod.is_some_and(|it| !it.running) => "etcd is not running".to_owned(),
         Some(Err(_))
-            if observed.unserved.contains_key(&ordinal) && pod.is_some_and(|it| !it.ready) =>
+            if observed.applied_index_of_starting_members.contains_key(&ordinal)
+                && pod.is_some_and(|it| !it.ready) =>
         {
             "etcd is running, but does not serve clients without quorum".to_owned()
         }
@@ -275,7 +277,7 @@ fn describe_pod(observed: &Observed, ordinal: u32) -> String {
         return if is_seeding { "a temporary pod that initializes the volume" } else { "none" }
             .to_owned();
     };
-    let state = match (pod.terminating, pod.running, &pod.trouble) {
+    let state = match (pod.terminating, pod.running, &pod.not_running_reason) {
         (true, ..) => "being deleted".to_owned(),
         (_, _, Some(trouble)) => trouble.clone(),
         (_, true, None) => "running".to_owned(),

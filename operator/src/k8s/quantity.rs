@@ -3,7 +3,6 @@
 //! Values are exact integers in thousandths of a unit. Source: `Quantity` in Kubernetes'
 //! `apimachinery/pkg/api/resource`.
 
-pub use crate::compat::k8s_quantity::*;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 /// The multiplier of each quantity suffix, in thousandths.

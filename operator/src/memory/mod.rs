@@ -58,7 +58,6 @@ use kube::{
 };
 use tokio::sync::OnceCell;
 
-pub use crate::compat::memory::*;
 use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
 /// In-memory state of all clusters, kept between reconciles to avoid repeated requests.

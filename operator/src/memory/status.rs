@@ -39,12 +39,13 @@ struct RecentEtcdClusterResponse {
     annotations_hash: u64,
     version: Option<String>,
     status: EtcdClusterStatus,
-    at: Instant,
+    received_at: Instant,
 }
 
 impl RememberedStatus {
     pub(super) fn prune_expired(&mut self) {
-        self.response.take_if(|response| response.at.elapsed() >= LIVE_STATUS_REUSE_PERIOD);
+        self.response
+            .take_if(|response| response.received_at.elapsed() >= LIVE_STATUS_REUSE_PERIOD);
     }
 }
 
@@ -144,7 +145,7 @@ impl ReconcileMemory {
             annotations_hash: cluster.hash_request_annotations(),
             version: cluster.resource_version(),
             status: cluster.status.clone().unwrap_or_default(),
-            at: Instant::now(),
+            received_at: Instant::now(),
         };
         self.with_cluster_memory(cluster, |state| state.status.response = Some(response));
     }

@@ -33,7 +33,6 @@ use crate::{
     validate::Desired,
 };
 
-pub use crate::compat::metrics::*;
 use clusters::ClusterMetricsCollector;
 use controllers::QueueAndCacheMetricsCollector;
 pub(crate) use controllers::{CacheSyncState, QueueGauges};

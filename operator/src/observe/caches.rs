@@ -146,25 +146,26 @@ impl ObjectCaches {
             let seen = claims.iter().map(|(o, claim)| (*o, views::claim_view(claim, identity)));
             seen.collect()
         };
-        let given = given.is_some_and(|_| !live.left.is_empty());
-        let left = live.left.iter();
+        let given = given.is_some_and(|_| !live.unadopted_claims.is_empty());
+        let left = live.unadopted_claims.iter();
         let left = left.map(|(o, it)| (*o, views::view_of_pvc_left_by_other_cluster(it, identity)));
         let (set, config) = (live.stateful_set.as_ref(), live.config_map.as_ref());
         let config = config.filter(|config| views::is_owned_by_cluster(*config, identity));
         let newest = earlier.next();
         let get_pod = |name: &str| get_cached_arc(&self.pods, name, &identity.namespace);
         let observed = Observed {
-            earlier: newest.filter(|it| !given && !starts_empty && start_empty != Some(&it.uid)),
+            deleted_cluster: newest
+                .filter(|it| !given && !starts_empty && start_empty != Some(&it.uid)),
             awaits_restored_pvcs: is_new
                 && cluster.labels().contains_key(crate::api::VELERO_RESTORE_LABEL)
                 && !starts_empty
                 && live.claims.is_empty()
-                && live.left.is_empty(),
-            still_earlier: earlier.collect(),
+                && live.unadopted_claims.is_empty(),
+            older_deleted_clusters: earlier.collect(),
             pods: self.member_pods(identity),
             seeds: seed_pod_views(identity, get_pod),
             claims: seen(&live.claims),
-            left: left.collect(),
+            unadopted_claims: left.collect(),
             stateful_set: set.map(|set| views::stateful_set_view(set, identity)),
             config: config.map(|config| config.data.clone().unwrap_or_default()),
             status: cluster.status.clone().unwrap_or_default(),
@@ -253,7 +254,7 @@ impl ObjectCaches {
             budget: clone_cached_object(&self.budgets, &identity.name, namespace),
             policy: self.network_policy_if_cache_synced(identity),
             claims,
-            left,
+            unadopted_claims: left,
             volumes,
         }
     }

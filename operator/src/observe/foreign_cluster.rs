@@ -55,7 +55,7 @@ fn discard_foreign_member_statuses(
             let why = format!(
                 "a different etcd cluster answers at this pod's address. {HOST_NETWORK_PORT_CONFLICT_HINT}"
             );
-            (*report, pod.trouble) = (Err(why.clone()), Some(why));
+            (*report, pod.not_running_reason) = (Err(why.clone()), Some(why));
             observed.databases.remove(ordinal);
             has_discarded = true;
         }
@@ -87,7 +87,7 @@ mod tests {
         let exit =
             ContainerExit { code: 1, message: message.to_owned(), ..ContainerExit::default() };
         let trouble = Some("CrashLoopBackOff".into());
-        PodView { last_exit: Some(exit), trouble, ..PodView::default() }
+        PodView { last_exit: Some(exit), not_running_reason: trouble, ..PodView::default() }
     }
 
     /// Whether the answer of pod 0 is discarded, if it is the only member of cluster 0xc and has this peer URL.

@@ -74,11 +74,11 @@ pub(crate) async fn observe_members_and_authorize_join(
         JoinPermissionChecker { kube: &backend.kube, policy, identity, endpoints: Vec::new() };
     // An endpoint that is not allowed is not even dialled.
     let mut denied = None;
-    if let Some(host) = &mut observed.others.host {
+    if let Some(host) = &mut observed.external_members.host {
         check.endpoints.clone_from(&host.endpoints);
         if let Err(why) = check.check_endpoints_permitted(connections).await {
             host.found = Err(why.to_string());
-            denied = observed.others.host.take();
+            denied = observed.external_members.host.take();
         }
     }
     let dial = backend.etcd.as_ref();
@@ -93,7 +93,7 @@ pub(crate) async fn observe_members_and_authorize_join(
     if is_tls_edit_held && observed.status.join.authentication {
         join_access::clear_join_status_if_auth_disabled(&mut observed, dial, connections).await;
     }
-    if let Some(host) = &mut observed.others.host {
+    if let Some(host) = &mut observed.external_members.host {
         if let Ok(target) = &host.found
             && let Err(why) = check.check_may_join_members(&target.members).await
         {
@@ -108,20 +108,20 @@ pub(crate) async fn observe_members_and_authorize_join(
             }
         }
     } else if let Membership::Known { members, .. } = &observed.membership
-        && !observed.others.urls.is_empty()
+        && !observed.external_members.urls.is_empty()
         && !members.iter().any(|it| identity.ordinal_of_member(&it.peer_urls).is_some())
         && let Err(why) = check.check_may_join_members(members).await
     {
         // The status already records the join, but no member has been added yet, or none is left.
-        observed.others.dismissed.clear();
+        observed.external_members.dismissed.clear();
         if desired.size > 0 {
             // The status must not show the members of the other namespace.
-            observed.others.answers.clear();
+            observed.external_members.answers.clear();
             observed.membership = Membership::Unknown { why: why.to_string() };
             observed.join_denied = Some(why.to_string());
         }
     }
-    observed.others.host = observed.others.host.or(denied);
+    observed.external_members.host = observed.external_members.host.or(denied);
     observed
 }
 

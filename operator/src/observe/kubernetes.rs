@@ -83,23 +83,23 @@ impl KubernetesObserver<'_> {
         let drill = ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
         let drill = self.clusters.get(&drill);
         observed.drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
-        observed.others = ExternalMembers::from_cluster(self.cluster, observed);
-        observed.proves = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
-        observed.is_backed_up = self.stores.is_backup_running(identity);
+        observed.external_members = ExternalMembers::from_cluster(self.cluster, observed);
+        observed.backup_under_test = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
+        observed.is_backup_running = self.stores.is_backup_running(identity);
         let Self { cluster, desired, has_image, .. } = *self;
         let resolver = RestoreRequestResolver { kube, stores, cluster, desired, has_image };
         (observed.restore, observed.restore_request) =
             resolver.observe_requested_restore(observed, now).await;
         if observed.restore.is_none() {
             let name = restore_pod_name(identity);
-            observed.unwanted_restore = self.stores.agent_pod(&name, identity);
+            observed.leftover_restore_pod = self.stores.agent_pod(&name, identity);
         }
         let is_continuous = |it: &ObservedBackupState| it.options.continuous.is_some();
         if !observed.backups.as_ref().is_some_and(is_continuous) {
-            observed.unwanted_follower = self.stores.archiver_pod(identity);
+            observed.leftover_log_archiver = self.stores.archiver_pod(identity);
         }
         // The cluster's other objects are not written during seeding, and checking each one takes a request.
-        observed.strangers = match has_pvcs_but_no_cluster_id(observed) {
+        observed.unowned_objects = match has_pvcs_but_no_cluster_id(observed) {
             true => {
                 let missing = overdue_seed_pod_names(identity, observed, now);
                 find_unowned_pods_named(kube, identity, missing).await.unwrap_or_default()
@@ -110,9 +110,9 @@ impl KubernetesObserver<'_> {
         let missing = overdue_pod_ordinals(live, observed, now);
         if !missing.is_empty() {
             let found = find_unowned_pods(kube, identity, &missing).await;
-            observed.strangers.extend(found.unwrap_or_default());
+            observed.unowned_objects.extend(found.unwrap_or_default());
         }
-        let is_admitted = observed.strangers.is_empty()
+        let is_admitted = observed.unowned_objects.is_empty()
             && self.check_missing_pod_would_be_admitted(live, observed, &missing, now).await;
         if has_overdue_learner(observed, self.learner_timeout, now) {
             observed.receiving =
@@ -177,7 +177,7 @@ fn rebuild_member_statuses_from_pvcs(
     observed: &mut Observed,
     recovery_token: Option<&str>,
 ) {
-    if !observed.left.is_empty() {
+    if !observed.unadopted_claims.is_empty() {
         return;
     }
     for (ordinal, claim, data) in claims_of_last_members(&observed.claims) {
@@ -231,9 +231,9 @@ fn overdue_pod_ordinals(live: &LiveObjects, observed: &Observed, now: Timestamp)
 /// Whether bootstrap has created PVCs for a cluster whose status has no cluster ID yet.
 fn has_pvcs_but_no_cluster_id(observed: &Observed) -> bool {
     observed.status.cluster_id.is_none()
-        && observed.left.is_empty()
+        && observed.unadopted_claims.is_empty()
         && observed.restore.is_none()
-        && observed.others.host.is_none()
+        && observed.external_members.host.is_none()
         && observed.claims.values().any(|claim| claim.first_seed.is_some())
 }
 

@@ -35,7 +35,7 @@ pub(super) async fn find_members_disconnected_from_leader(
             && observed.status_response_by_member_id(member.id).is_none()
     };
     let in_doubt: BTreeSet<u64> = members.iter().filter(is_in_doubt).map(|it| it.id).collect();
-    if in_doubt.is_empty() || observed.others.urls.is_empty() {
+    if in_doubt.is_empty() || observed.external_members.urls.is_empty() {
         return Some(BTreeSet::new());
     }
     let page = fetch_leader_metrics(observed, dial, connections).await?;
@@ -73,7 +73,7 @@ async fn fetch_leader_metrics(
     let leads = |answer: &Result<MemberStatusResponse, String>| {
         answer.as_ref().is_ok_and(|it| Some(it.member_id) == leader)
     };
-    let mut others = observed.others.answers.iter();
+    let mut others = observed.external_members.answers.iter();
     if let Some((url, _)) = others.find(|(_, answer)| leads(answer)) {
         return fetch_metrics_at(url, dial, connections).await;
     }

@@ -37,7 +37,7 @@ pub async fn observe_etcd_members(
     }
     observed.status.guest |= external_members::was_join_status_pruned(identity, &observed);
     let (urls, expected) =
-        (&observed.others.urls, observed.external_members_in_status(identity).count());
+        (&observed.external_members.urls, observed.external_members_in_status(identity).count());
     let (reports, answers) = futures::join!(
         fetch_all_statuses(identity, &observed, dial, connections),
         external_members::fetch_external_statuses(urls, expected, dial, connections),
@@ -46,14 +46,14 @@ pub async fn observe_etcd_members(
     let denied = answers
         .iter()
         .filter(|(_, it)| it.as_ref().is_err_and(StatusRequestError::is_login_failure));
-    observed.others.locked = denied.map(|(url, _)| url.clone()).collect();
+    observed.external_members.locked = denied.map(|(url, _)| url.clone()).collect();
     let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
     // By now, a Service of the external members may route to one of our pods.
     let ours: BTreeSet<u64> = observed.reports.values().flatten().map(|it| it.member_id).collect();
     let is_theirs = |answer: &Result<MemberStatusResponse, _>| {
         answer.as_ref().map_or(true, |it| !ours.contains(&it.member_id))
     };
-    observed.others.answers = answers.filter(|(_, it)| is_theirs(it)).collect();
+    observed.external_members.answers = answers.filter(|(_, it)| is_theirs(it)).collect();
     let all_ask = observed.stateful_set.as_ref().is_some_and(|set| set.asks_for_restarts);
     for pod in observed.pods.values_mut() {
         pod.misconfigured = connections.is_unexpectedly_connected_over_tls(pod);
@@ -68,9 +68,9 @@ pub async fn observe_etcd_members(
     observed.corruption = identify_corrupt_members(&observed, dial, connections).await;
     let unreached =
         find_members_disconnected_from_leader(identity, &observed, dial, connections).await;
-    observed.others.reach_is_unknown = unreached.is_none();
-    observed.others.unreached = unreached.unwrap_or_default();
-    if let Some(ExternalClusterToJoin { endpoints, found }) = &mut observed.others.host {
+    observed.external_members.reach_is_unknown = unreached.is_none();
+    observed.external_members.unreached = unreached.unwrap_or_default();
+    if let Some(ExternalClusterToJoin { endpoints, found }) = &mut observed.external_members.host {
         *found = external_members::observe_join_target(endpoints, dial, connections).await;
     }
     let is_bootstrapped = observed.status.cluster_id.is_some();
@@ -89,7 +89,7 @@ async fn observe_final_archived_revision(observed: &mut Observed, dial: &dyn Dia
         return;
     };
     // A recovery or restore clears the status field. An archiver that is still terminating has the old history.
-    let pod = observed.unwanted_follower.as_ref();
+    let pod = observed.leftover_log_archiver.as_ref();
     let reported =
         match pod.filter(|it| it.gone_by.is_none() || observed.status.logged_revision.is_some()) {
             Some(pod) => scrape_last_archived_revision(pod, dial).await,
@@ -110,11 +110,11 @@ async fn observe_member_and_archive_revisions(observed: &mut Observed, dial: &dy
     );
     observed.logged_revision = logged.or(observed.status.logged_revision);
     // Ignore the metrics of a split-brain member: they describe a different cluster.
-    let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
+    let is_second = |ordinal: u32| ordinal == 0 && observed.split_brain_member.is_some();
     let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();
     for (ordinal, [applied, revision]) in metrics {
         if observed.status_response_by_ordinal(ordinal).is_none() {
-            observed.unserved.extend(applied.map(|it| (ordinal, it)));
+            observed.applied_index_of_starting_members.extend(applied.map(|it| (ordinal, it)));
         }
         observed.revisions.extend(revision.map(|it| (ordinal, it)));
     }
@@ -284,7 +284,7 @@ async fn fetch_membership(
 /// restart the members of an older release. External members and unrelated clusters have their own checks.
 fn must_test_login(observed: &Observed, report: &MemberStatusResponse) -> bool {
     observed.pods.values().any(|pod| pod.tls.is_some())
-        && observed.others.urls.is_empty()
+        && observed.external_members.urls.is_empty()
         && observed.is_recorded_cluster_id(report.cluster_id)
 }
 

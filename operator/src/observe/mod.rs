@@ -54,7 +54,6 @@ use crate::{
     tls::CertificatesState,
 };
 
-pub use crate::compat::observe::*;
 pub use admission::dry_run_pod_and_claim_admission;
 pub use backups::{
     ObservedBackupState,
@@ -118,7 +117,7 @@ pub struct Observed {
     pub seeds: BTreeMap<u32, DataDirSeedPodView>,
     pub claims: BTreeMap<u32, ClaimView>,
     /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
-    pub left: BTreeMap<u32, ClaimView>,
+    pub unadopted_claims: BTreeMap<u32, ClaimView>,
     pub stateful_set: Option<StatefulSetView>,
     /// The members' configuration files, by file name. `None` if the ConfigMap does not exist.
     pub config: Option<BTreeMap<String, String>>,
@@ -128,14 +127,14 @@ pub struct Observed {
     pub needs_login: BTreeSet<u32>,
     /// The ID of a member in split brain: it lost its data and then bootstrapped a separate, empty cluster. Read from
     /// `status.members[].beganAgain`. In `reports`, the operator replaces this member's status response with an error.
-    pub second_cluster: Option<u64>,
+    pub split_brain_member: Option<u64>,
     pub databases: BTreeMap<u32, DatabaseStatus>,
     /// Whether a compaction appears to be running, because a database's in-use size is shrinking.
     pub is_compacting: bool,
     /// The applied Raft index of each member that runs but does not serve clients yet, by ordinal. (A restarted etcd
     /// opens its client port only after it has reached a quorum.) The operator takes these values from etcd's metrics,
     /// and only while the member list is unknown.
-    pub unserved: BTreeMap<u32, u64>,
+    pub applied_index_of_starting_members: BTreeMap<u32, u64>,
     /// The MVCC revision of each running member, by ordinal. The operator reads these values from etcd's metrics, and
     /// only while it cannot get the member list. Unlike the applied index, the revision does not go backwards when etcd
     /// is killed.
@@ -156,32 +155,32 @@ pub struct Observed {
     pub refused_expansion: Option<String>,
     /// Why this cluster's rolling restart after an operator upgrade must wait for other clusters. `None` if it need not
     /// wait.
-    pub release_waits: Option<String>,
+    pub fleet_rollout_wait_reason: Option<String>,
     /// etcd's member list, or the reason why it is unknown.
     pub membership: Membership,
     /// External members, which this operator does not run.
-    pub others: ExternalMembers,
+    pub external_members: ExternalMembers,
     /// Why this EtcdCluster may not join the existing etcd cluster that its status records. Set only while none of this
     /// EtcdCluster's own members is in that cluster.
     pub join_denied: Option<String>,
     /// Objects that have a name the cluster needs but belong to another owner.
-    pub strangers: Vec<UnownedObject>,
+    pub unowned_objects: Vec<UnownedObject>,
     /// The most recently deleted EtcdCluster with this name whose PVCs still exist. `None` if the user has chosen to
     /// adopt or ignore those PVCs, or if this cluster is already bootstrapped.
-    pub earlier: Option<DeletedClusterWithRetainedPvcs>,
+    pub deleted_cluster: Option<DeletedClusterWithRetainedPvcs>,
     /// The older deleted EtcdClusters that had this cluster's name and left PVCs behind. Excludes the most recently
     /// deleted one, which is in the `earlier` field.
-    pub still_earlier: Vec<DeletedClusterWithRetainedPvcs>,
+    pub older_deleted_clusters: Vec<DeletedClusterWithRetainedPvcs>,
     /// Whether Velero restored this EtcdCluster, which has no PVCs yet, and the user has not chosen to start without them.
     pub awaits_restored_pvcs: bool,
     /// Member pods of the cluster whose PVCs are being adopted that have no owner and are not running, by ordinal.
-    pub left_pods: BTreeMap<u32, PodView>,
+    pub unadopted_pods: BTreeMap<u32, PodView>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
     /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
     pub restore_request: Option<InPlaceRestoreRequest>,
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
-    pub is_backed_up: bool,
+    pub is_backup_running: bool,
     /// The state of the cluster's backups, if `spec.backup` is set.
     pub backups: Option<ObservedBackupState>,
     /// The latest backup of a cluster without `spec.backup`. An EtcdBackup can name a store of its own.
@@ -189,11 +188,11 @@ pub struct Observed {
     /// The temporary cluster of a running drill (restore test).
     pub drill: Option<DrillCluster>,
     /// The name of the EtcdBackup under test, if this cluster was created for a restore test (drill).
-    pub proves: Option<String>,
+    pub backup_under_test: Option<String>,
     /// A leftover restore pod, if no restore is requested any more.
-    pub unwanted_restore: Option<AgentPod>,
+    pub leftover_restore_pod: Option<AgentPod>,
     /// A leftover log archiver pod, if continuous backup is no longer needed.
-    pub unwanted_follower: Option<LogArchiverPodView>,
+    pub leftover_log_archiver: Option<LogArchiverPodView>,
     /// The state of the cluster's certificates, if it uses TLS.
     pub certificates: Option<CertificatesState>,
     /// The result of comparing the restored data with the backup in a restore test (drill). Set only in the test's
@@ -223,7 +222,7 @@ pub struct LiveObjects {
     pub policy: Option<Option<NetworkPolicy>>,
     pub claims: BTreeMap<u32, PersistentVolumeClaim>,
     /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
-    pub left: BTreeMap<u32, PersistentVolumeClaim>,
+    pub unadopted_claims: BTreeMap<u32, PersistentVolumeClaim>,
     /// Name of the volume claim template, taken from the existing StatefulSet or PVCs. `None` if neither exists.
     pub volumes: Option<String>,
 }
@@ -240,12 +239,12 @@ pub struct PodView {
     /// Whether the etcd container is running.
     pub running: bool,
     /// The kubelet's or scheduler's explanation of why the pod is not running.
-    pub trouble: Option<String>,
+    pub not_running_reason: Option<String>,
     /// Whether the etcd container's readiness probe succeeds.
     pub ready: bool,
     /// When the running etcd container changed from ready to unready. The readiness probe fails without a leader, so
     /// this may be the time at which the member lost contact with the leader.
-    pub withdrawn: Option<Timestamp>,
+    pub unready_since: Option<Timestamp>,
     pub started: Option<Timestamp>,
     /// Whether the startup probe has succeeded: etcd has fetched the membership and takes part in Raft, though it may
     /// not serve clients yet.
@@ -289,17 +288,19 @@ impl PodView {
     }
 
     pub(crate) fn is_unschedulable(&self) -> bool {
-        self.trouble.as_deref().is_some_and(|it| it.starts_with("Unschedulable"))
+        self.not_running_reason.as_deref().is_some_and(|it| it.starts_with("Unschedulable"))
     }
 
     /// Whether a required anti-affinity, its own or another pod's, keeps this pod off a node.
     pub(crate) fn is_blocked_by_anti_affinity(&self) -> bool {
-        self.trouble.as_deref().is_some_and(|it| it.contains("anti-affinity rules"))
+        self.not_running_reason.as_deref().is_some_and(|it| it.contains("anti-affinity rules"))
     }
 
     /// Whether a node would suit this unschedulable pod, but for the required anti-affinity of the pods there.
     pub(crate) fn is_repelled_by_other_pods(&self) -> bool {
-        self.trouble.as_deref().is_some_and(|it| it.contains("existing pods anti-affinity"))
+        self.not_running_reason
+            .as_deref()
+            .is_some_and(|it| it.contains("existing pods anti-affinity"))
     }
 
     /// Whether the etcd container has ever run, in which case its volume may hold data.

@@ -46,8 +46,8 @@ impl Observed {
         let is_new = self.status.cluster_id.is_none()
             && self.config.is_none()
             && self.stateful_set.as_ref().is_none_or(|set| !set.owned);
-        let has_choice = self.earlier.is_some() || self.awaits_restored_pvcs;
-        is_new && (has_choice && self.claims.is_empty() || !self.left.is_empty())
+        let has_choice = self.deleted_cluster.is_some() || self.awaits_restored_pvcs;
+        is_new && (has_choice && self.claims.is_empty() || !self.unadopted_claims.is_empty())
     }
 }
 
@@ -66,7 +66,11 @@ pub(super) fn observe_objects_of_predecessor(
     }
     let is_offered = |uid: &str| {
         observed.awaits_restored_pvcs
-            || observed.earlier.iter().chain(&observed.still_earlier).any(|it| it.uid == uid)
+            || observed
+                .deleted_cluster
+                .iter()
+                .chain(&observed.older_deleted_clusters)
+                .any(|it| it.uid == uid)
     };
     let is_predecessor = |uid: &str| approved.map_or_else(|| is_offered(uid), |it| it == uid);
     let services = live.services.values().map(|it| describe(it, identity));
@@ -74,7 +78,7 @@ pub(super) fn observe_objects_of_predecessor(
     let policy = live.policy.iter().flatten().map(|it| describe(it, identity));
     let inherited = services.chain(budget).chain(policy).flatten();
     let inherited: Vec<_> = inherited.filter(|(uid, ..)| is_predecessor(uid)).collect();
-    observed.strangers.retain(|object| {
+    observed.unowned_objects.retain(|object| {
         !inherited.iter().any(|(_, kind, name)| object.kind == *kind && object.name == *name)
     });
     for ordinal in (0..=MAX_CLUSTER_SIZE).filter(|_| is_pending) {
@@ -83,9 +87,9 @@ pub(super) fn observe_objects_of_predecessor(
         let Some(uid) = uid_of_cluster_that_left(&*pod, identity) else { continue };
         let view = pod_view(&pod);
         if view.running {
-            observed.strangers.extend(to_unowned_object_unless_ours(identity, &*pod, &name));
+            observed.unowned_objects.extend(to_unowned_object_unless_ours(identity, &*pod, &name));
         } else if approved == Some(uid) && !view.terminating {
-            observed.left_pods.insert(ordinal, view);
+            observed.unadopted_pods.insert(ordinal, view);
         }
     }
 }

@@ -71,7 +71,7 @@ impl Observed {
 
     /// Returns the status responses of all members, including external ones.
     pub fn all_reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
-        self.reports.values().flatten().chain(self.others.reports())
+        self.reports.values().flatten().chain(self.external_members.reports())
     }
 
     /// Returns the pods and status responses of the responding voters that this operator runs. The leader comes first,
@@ -97,7 +97,7 @@ impl Observed {
     pub fn responding_voter_endpoints(&self) -> Vec<(MemberEndpoint<'_>, &MemberStatusResponse)> {
         let ours = self.responding_voters().into_iter();
         let ours = ours.map(|(pod, report)| (MemberEndpoint::Pod(pod), report));
-        let others = self.others.answers.iter().filter_map(|(url, answer)| {
+        let others = self.external_members.answers.iter().filter_map(|(url, answer)| {
             let report = answer.as_ref().ok().filter(|report| !report.learner)?;
             Some((MemberEndpoint::Url(url), report))
         });
@@ -154,17 +154,18 @@ impl Observed {
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let mut urls = self.external_members_in_status(identity).flat_map(|it| &it.endpoints);
-        let any_answers = self.others.reports().next().is_some()
-            || urls.any(|url| self.others.locked.contains(url));
-        self.external_members_in_status(identity)
-            .any(|it| !it.learner && (any_answers || !self.others.is_removal_approved(it)))
+        let any_answers = self.external_members.reports().next().is_some()
+            || urls.any(|url| self.external_members.locked.contains(url));
+        self.external_members_in_status(identity).any(|it| {
+            !it.learner && (any_answers || !self.external_members.is_removal_approved(it))
+        })
     }
 
     /// Returns a user-facing explanation of why the member with this ordinal is not responding.
     #[must_use]
     pub fn unresponsive_reason(&self, ordinal: u32) -> String {
         let Some(pod) = self.pods.get(&ordinal) else {
-            let (mut unowned, suffix) = (self.strangers.iter(), format!("-{ordinal}"));
+            let (mut unowned, suffix) = (self.unowned_objects.iter(), format!("-{ordinal}"));
             let in_the_way = unowned.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
             return match (in_the_way, self.refused_pods.get(&ordinal)) {
                 (Some(UnownedObject { name, owner, .. }), _) => format!(
@@ -184,7 +185,7 @@ impl Observed {
         if let Some(conflict) = foreign_cluster::describe_port_conflict(pod) {
             return conflict;
         }
-        if let Some(problem) = &pod.trouble {
+        if let Some(problem) = &pod.not_running_reason {
             let cause = pod.last_exit.as_ref().filter(|_| !pod.running);
             let cause = cause.and_then(|exit| ExitCause::from_message(&exit.message));
             return match cause {
@@ -246,7 +247,7 @@ impl Observed {
             "its data differs from that of the other members"
         } else if pod.is_some_and(|pod| pod.terminating) {
             "its pod is terminating"
-        } else if pod.is_some_and(|pod| pod.withdrawn.is_some()) {
+        } else if pod.is_some_and(|pod| pod.unready_since.is_some()) {
             "it responds, but fails linearizable reads"
         } else if report.leader.is_none() {
             "it has no leader"
@@ -258,7 +259,8 @@ impl Observed {
     /// Returns a user-facing explanation of why an external member is not responding.
     #[must_use]
     pub fn why_external_member_is_unresponsive(&self, member: &Member) -> String {
-        let mut answers = member.client_urls.iter().map(|url| (url, self.others.answers.get(url)));
+        let mut answers =
+            member.client_urls.iter().map(|url| (url, self.external_members.answers.get(url)));
         match answers.next() {
             None => "it advertises no client URL".to_owned(),
             Some((url, Some(Err(why)))) => format!("{url}: {why}"),

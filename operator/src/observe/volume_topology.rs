@@ -33,7 +33,7 @@ pub async fn observe_volume_reachability(kube: &Client, observed: &mut Observed)
 
 fn ordinals_of_pvcs_that_block_scheduling(observed: &Observed) -> Vec<u32> {
     let blocked = observed.pods.iter().filter(|(_, pod)| {
-        is_unschedulable_due_to_volume(pod.node.as_deref(), pod.trouble.as_deref())
+        is_unschedulable_due_to_volume(pod.node.as_deref(), pod.not_running_reason.as_deref())
     });
     let mut ordinals: Vec<u32> = blocked.map(|(ordinal, _)| *ordinal).collect();
     // The restore pod mounts the PVC of member 0.

@@ -132,9 +132,6 @@ pub enum RestartReason {
     Standoff,
     /// The member trusts only CAs whose private keys are lost.
     Locked,
-    /// The pod still serves a separate, empty cluster (a split brain) after its member was removed from the real one.
-    #[deprecated = "never planned: members can no longer bootstrap a cluster"]
-    SecondCluster,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,10 +139,10 @@ pub enum RemovalReason {
     /// The cluster has more members than `spec.size` asks for.
     ScaleDown,
     /// The learner did not start or catch up in time. It is added again afterwards.
-    LearnerLate,
+    LearnerTimedOut,
     /// The learner read a stale member list and took the ID of a removed member. The operator removes the learner and
     /// adds it again.
-    LearnerMisled,
+    LearnerHasRemovedId,
     /// The member's data is lost. The operator removes the member and then adds it again.
     DataLost(DataLossEvidence),
     /// The member's PVC has the wrong StorageClass or is larger than the spec asks for. The member is removed, and then
@@ -219,8 +216,7 @@ impl RestartReason {
             Self::Requested => "PodRestarted",
             Self::Fenced => "MemberFenced",
             Self::Released => "MemberReleased",
-            #[expect(deprecated)]
-            Self::EarlierMember | Self::SecondCluster => "StalePodRestarted",
+            Self::EarlierMember => "StalePodRestarted",
             Self::VolumeGone => "PodWithoutVolumeRestarted",
             Self::ForceNewCluster => "RecoveryStarted",
             Self::RecoveryOver => "RecoveryFinished",
@@ -262,10 +258,6 @@ impl fmt::Display for RestartReason {
             }
             Self::Locked => {
                 "the member must load a new CA (the private keys of the old CAs are lost)"
-            }
-            #[expect(deprecated)]
-            Self::SecondCluster => {
-                "the pod was left over from a removed member and ran a separate, empty cluster"
             }
         })
     }
@@ -346,13 +338,13 @@ impl Action {
             Self::RemoveMember { why: RemovalReason::ScaleDown, .. } => {
                 write!(f, "remove member {member}")
             }
-            Self::RemoveMember { why: RemovalReason::LearnerLate, .. } => {
+            Self::RemoveMember { why: RemovalReason::LearnerTimedOut, .. } => {
                 write!(f, "remove learner {member}, which did not start or catch up in time")
             }
             Self::RemoveMember { why: RemovalReason::LearnerUnverified, .. } => {
                 write!(f, "remove learner {member}, whose data may be corrupt")
             }
-            Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
+            Self::RemoveMember { why: RemovalReason::LearnerHasRemovedId, .. } => write!(
                 f,
                 "remove learner {member}{before_reason} it started with the ID of an earlier \
                  member of the same name. The operator will add the learner again"

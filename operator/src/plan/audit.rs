@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 
 use super::{Action, DataLossEvidence, Plan, RemovalReason, RestartReason};
-pub use crate::compat::plan_audit::*;
 use crate::{
     cluster::desired::PeerListenerTlsMode,
     etcd::Member,
@@ -18,7 +17,7 @@ use crate::{
 pub enum AuditFinding {
     /// The plan takes an action while the membership is unknown.
     #[error("the plan would {0} while the membership is unknown")]
-    Blind(String),
+    MembershipUnknown(String),
     /// The plan removes a voter although the remaining responsive voters would not form a quorum.
     #[error("removing member {id:x} would leave only {left} of {voters} voters responding")]
     Quorum { id: u64, left: usize, voters: usize },
@@ -29,10 +28,10 @@ pub enum AuditFinding {
     PodsBelowMembers { replicas: u32, ordinal: u32 },
     /// The plan writes `initial-cluster-state: new` for a cluster that is already bootstrapped.
     #[error("the plan sets initial-cluster-state: new for an already bootstrapped cluster")]
-    SecondBirth,
+    SecondBootstrap,
     /// The plan restarts a responsive voter while another voter is unresponsive.
     #[error("the plan restarts healthy member {ordinal} while voter {silent:x} is not responding")]
-    RestartBesideSick { ordinal: u32, silent: u64 },
+    RestartWhileVoterUnresponsive { ordinal: u32, silent: u64 },
     /// The plan restarts a healthy voter for a spec change while a learner is joining.
     #[error("the plan restarts member {0} for a spec change while a learner is joining")]
     RestartBesideLearner(u32),
@@ -99,7 +98,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
     let mut files = plan.config.iter().flat_map(|files| files.values());
     let writes_new = files.any(|file| file.contains("initial-cluster-state: new"));
     if bootstrapped && writes_new {
-        findings.push(AuditFinding::SecondBirth);
+        findings.push(AuditFinding::SecondBootstrap);
     }
     findings.extend(check_force_new_cluster(desired, observed, plan));
     findings.extend(check_pod_deletions(desired, observed, plan));
@@ -113,7 +112,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
                 Some(action) if is_non_disruptive(observed, action) => {}
                 Some(action) if is_restart_after_ca_loss(desired, observed, action) => {}
                 Some(action) if is_restart_to_enable_login(desired, observed, action) => {}
-                Some(action) => findings.push(AuditFinding::Blind(action.to_string())),
+                Some(action) => findings.push(AuditFinding::MembershipUnknown(action.to_string())),
                 None => {}
             }
         }
@@ -260,7 +259,7 @@ fn check_external_member_change_approved(
     members: &[Member],
     plan: &Plan,
 ) -> Option<AuditFinding> {
-    let dismissed = &observed.others.dismissed;
+    let dismissed = &observed.external_members.dismissed;
     match plan.action {
         Some(Action::RemoveOther { id, .. }) => {
             (!dismissed.contains(&id)).then_some(AuditFinding::NotDismissed(id))
@@ -444,7 +443,7 @@ fn check_restart_keeps_quorum(
         voters.filter(|member| !member.learner).partition(|member| own(member));
     let is_healthy = own.iter().any(|member| sees_leader(observed, member.id));
     let silent = others.iter().find(|member| !sees_leader(observed, member.id))?.id;
-    is_healthy.then_some(AuditFinding::RestartBesideSick { ordinal: *ordinal, silent })
+    is_healthy.then_some(AuditFinding::RestartWhileVoterUnresponsive { ordinal: *ordinal, silent })
 }
 
 /// Reports a rolling restart of a healthy voter if that voter is the leader, or if a learner is still joining.

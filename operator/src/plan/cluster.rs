@@ -133,7 +133,8 @@ impl<'a> ClusterWithKnownMembers<'a> {
 
     /// Returns why the member has no pod, or why Kubernetes does not run its pod.
     pub(super) fn pod_problem(&self, ordinal: u32) -> Option<String> {
-        let is_running = self.observed.pods.get(&ordinal).is_some_and(|it| it.trouble.is_none());
+        let is_running =
+            self.observed.pods.get(&ordinal).is_some_and(|it| it.not_running_reason.is_none());
         (!is_running).then(|| self.observed.unresponsive_reason(ordinal))
     }
 

@@ -159,7 +159,7 @@ fn has_image_pull_error(observed: &Observed, image: &String) -> bool {
 }
 
 fn cannot_pull_image(pod: &PodView) -> bool {
-    let problem = pod.trouble.as_deref().unwrap_or_default();
+    let problem = pod.not_running_reason.as_deref().unwrap_or_default();
     problem.starts_with("ImagePullBackOff") || problem.starts_with("ErrImagePull")
 }
 
@@ -211,7 +211,7 @@ pub(super) fn repairs_of_kept_template(
 ) -> BTreeSet<TemplateRepair> {
     let mut repairs = BTreeSet::new();
     for pod in broken_pods(desired, observed, now) {
-        let problem = pod.trouble.as_deref().unwrap_or_default();
+        let problem = pod.not_running_reason.as_deref().unwrap_or_default();
         // The scheduler names an obstacle for every node. During a drain, those of the other nodes are not the cause.
         let awaits_node = problem.contains(CORDONED_NODE_SYMPTOM);
         let matching =
@@ -241,8 +241,8 @@ fn may_any_setting_be_the_cause(desired: &Desired, observed: &Observed, pod: &Po
     let works_elsewhere =
         ready.any(|it| it.template.as_deref().map(hash_before_repairs) == settings);
     // A pod that the kubelet cannot set up may refer to an object that was deleted after the other pods started.
-    let has_started =
-        pod.running || pod.trouble.as_deref().is_some_and(|it| it.starts_with("CrashLoopBackOff"));
+    let has_started = pod.running
+        || pod.not_running_reason.as_deref().is_some_and(|it| it.starts_with("CrashLoopBackOff"));
     !(pod.is_unschedulable() || has_started && works_elsewhere)
 }
 
@@ -291,7 +291,7 @@ fn voter_last_seen(desired: &Desired, observed: &Observed, ordinal: u32) -> Opti
 /// Whether the pod was not scheduled or did not start in time, which a spec edit might fix. False if the member lost
 /// its data, because no spec edit fixes that.
 fn is_pod_unable_to_start(pod: &PodView, last_seen: Option<Timestamp>, now: Timestamp) -> bool {
-    let problem = pod.trouble.as_deref().unwrap_or_default();
+    let problem = pod.not_running_reason.as_deref().unwrap_or_default();
     let is_starting = ["ContainerCreating", "PodInitializing"].contains(&problem);
     // After a node reboot, an old pod reports the same states, so measure from the voter's last response.
     let since = if is_starting && pod.has_run() { last_seen } else { pod.created };
@@ -308,7 +308,7 @@ fn is_stuck_unready(desired: &Desired, observed: &Observed, ordinal: u32, now: T
     let is_late = |since| now.duration_since(since) >= POD_START_TIMEOUT;
     let is_as_expected = |(other, pod): (&u32, &PodView)| {
         if *other == ordinal {
-            !pod.ready && pod.withdrawn.is_none() && pod.started.is_some_and(is_late)
+            !pod.ready && pod.unready_since.is_none() && pod.started.is_some_and(is_late)
         } else {
             // With a confirmed majority, a lost quorum does not explain an unready pod.
             pod.ready || observed.membership.is_quorum_confirmed()

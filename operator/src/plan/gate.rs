@@ -154,9 +154,10 @@ fn serving_member_ids(observed: &Observed) -> BTreeSet<u64> {
     let mut reports = observed.all_reports();
     let alarmed = reports.any(|report| report.errors.iter().any(|it| it.contains("CORRUPT")));
     let pods = observed.pods.iter();
-    let serving = pods.filter(|(_, pod)| !pod.terminating && (alarmed || pod.withdrawn.is_none()));
+    let serving =
+        pods.filter(|(_, pod)| !pod.terminating && (alarmed || pod.unready_since.is_none()));
     let ours = serving.filter_map(|(ordinal, _)| observed.status_response_by_ordinal(*ordinal));
-    ours.chain(observed.others.reports()).map(|report| report.member_id).collect()
+    ours.chain(observed.external_members.reports()).map(|report| report.member_id).collect()
 }
 
 #[cfg(test)]

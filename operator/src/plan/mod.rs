@@ -72,7 +72,6 @@ pub(crate) use storage::{
 pub use task::{BackupReason, Task};
 pub use waiting::Waiting;
 
-pub use crate::compat::plan::*;
 pub use crate::{
     cluster::quorum::quorum_size,
     resources::{
@@ -175,7 +174,7 @@ fn restrict_plan_while_paused(plan: Plan) -> Plan {
 }
 
 fn plan_next_step_for_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    if let Some(unowned) = observed.strangers.first()
+    if let Some(unowned) = observed.unowned_objects.first()
         && !bootstrap::is_bootstrapped(observed)
     {
         return Plan::wait(Waiting::NotOurs(unowned.clone())).with_rule(names::SPARE_OTHERS);
@@ -186,7 +185,8 @@ fn plan_next_step_for_members(desired: &Desired, observed: &Observed, now: Times
         return Plan::wait(waiting).with_rule(names::SPARE_OTHERS);
     }
     if let Some(why) = observed.join_denied.clone() {
-        let endpoints = observed.others.urls.iter().cloned().collect::<Vec<_>>().join(", ");
+        let endpoints =
+            observed.external_members.urls.iter().cloned().collect::<Vec<_>>().join(", ");
         return Plan::wait(Waiting::JoinRefused { endpoints, why }).with_rule(names::BEGIN);
     }
     let mut plan = match restore::in_place::plan_in_place_restore(desired, observed, now) {
@@ -425,7 +425,7 @@ fn unrecognized_peer_urls(desired: &Desired, members: &[Member]) -> Vec<String> 
 
 fn describe_first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
     observed.pods.iter().find_map(|(ordinal, pod)| {
-        pod.trouble.as_ref()?;
+        pod.not_running_reason.as_ref()?;
         let member = desired.identity.member_name(*ordinal);
         let why = observed.unresponsive_reason(*ordinal);
         Some(format!("{member}: {}", text::trim_full_stop(&why)))

@@ -146,7 +146,7 @@ fn preconditions_for_member_removal(
     };
     // After a move to external members, the volume remains as a fallback copy.
     let must_keep_volume = why == RemovalReason::ScaleDown
-        && !observed.others.urls.is_empty()
+        && !observed.external_members.urls.is_empty()
         && observed.is_pvc_intact(ordinal);
     // Unlike other members with a data loss, this one still serves a full copy.
     let runs_on_deleted_pvc = why == RemovalReason::DataLost(DataLossEvidence::VolumeGoing);

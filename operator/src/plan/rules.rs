@@ -249,7 +249,7 @@ impl Waiting {
     pub(crate) fn for_unappliable_spec(desired: &Desired, observed: &Observed) -> Option<Self> {
         Self::for_rejected_spec(desired)
             .or_else(|| volumes::find_unsupported_storage_edit(desired, observed))
-            .or_else(|| observed.strangers.first().cloned().map(Self::NotOurs))
+            .or_else(|| observed.unowned_objects.first().cloned().map(Self::NotOurs))
     }
 }
 

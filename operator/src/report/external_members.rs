@@ -20,7 +20,7 @@ pub(super) fn cluster_being_joined<'a>(
     plan: &Plan,
 ) -> Option<&'a JoinTargetCluster> {
     let joins = matches!(plan.waiting, Some(Waiting::Joining { .. }));
-    observed.others.host.as_ref().filter(|_| joins)?.found.as_ref().ok()
+    observed.external_members.host.as_ref().filter(|_| joins)?.found.as_ref().ok()
 }
 
 /// Computes `status.join`, the progress of joining an existing etcd cluster.

@@ -124,7 +124,7 @@ fn member_status(
         db_size,
         message: (!healthy).then(|| unhealthy_reason(observed, ordinal, member)),
         endpoints: if ordinal.is_none() { member.client_urls.clone() } else { Vec::new() },
-        began_again: observed.second_cluster == Some(member.id),
+        began_again: observed.split_brain_member == Some(member.id),
     }
 }
 
@@ -153,7 +153,7 @@ fn unready_reason(observed: &Observed, ordinal: u32, id: &str) -> String {
 
 /// Whether the pod is missing or terminating, or Kubernetes reports why it is not running.
 fn has_pod_problem(pod: Option<&PodView>) -> bool {
-    pod.is_none_or(|pod| pod.terminating || pod.trouble.is_some())
+    pod.is_none_or(|pod| pod.terminating || pod.not_running_reason.is_some())
 }
 
 /// Returns the PVC that holds a responding member's data, to be recorded in the status. Returns `None` if the observed
@@ -198,14 +198,14 @@ pub(super) fn member_status_without_quorum(
     now: Timestamp,
 ) -> MemberStatus {
     let ordinal = identity.ordinal_of_name(&member.name);
-    if ordinal.is_none() && observed.others.answers.is_empty() {
+    if ordinal.is_none() && observed.external_members.answers.is_empty() {
         // The external members were not queried.
         return member.clone();
     }
     let is_it = |id: u64| format!("{id:x}") == member.id;
     let answers = match ordinal {
         Some(ordinal) => observed.status_response_by_ordinal(ordinal).is_some(),
-        None => observed.others.reports().any(|it| is_it(it.member_id)),
+        None => observed.external_members.reports().any(|it| is_it(it.member_id)),
     };
     let message = if answers {
         Some("the member responds but has no quorum".to_owned())
@@ -221,7 +221,7 @@ pub(super) fn member_status_without_quorum(
         learner_since: member.learner_since.clone().filter(|_| !is_voter),
         last_seen: unresponsive_since(Some(member), answers, now),
         message,
-        began_again: member.began_again || observed.second_cluster.is_some_and(is_it),
+        began_again: member.began_again || observed.split_brain_member.is_some_and(is_it),
         ..member.clone()
     }
 }

@@ -40,7 +40,6 @@ use crate::{
 };
 
 pub use crate::api::{AVAILABLE, DEGRADED, PROGRESSING, READY};
-pub use crate::compat::report::*;
 pub(crate) use client_service::client_service_problem;
 pub(crate) use conditions::{new_condition, set_transition_times};
 pub use connections::current_peer_tls_mode;
@@ -300,7 +299,7 @@ fn is_member_responding(observed: &Observed, id: &str) -> bool {
     observed.pods.iter().any(|(ordinal, pod)| {
         let answer = observed.status_response_by_ordinal(*ordinal);
         !pod.terminating && answer.is_some_and(|it| format!("{:x}", it.member_id) == id)
-    }) || observed.others.reports().any(|it| format!("{:x}", it.member_id) == id)
+    }) || observed.external_members.reports().any(|it| format!("{:x}", it.member_id) == id)
 }
 
 /// Whether the status says that etcd serves requests. Also true if only the client Service lacks an endpoint.

@@ -165,7 +165,7 @@ fn count_running_and_total_voters(
         // An external member has no pod to check.
         let Some(ordinal) = identity.ordinal_of_name(&member.name) else { return member.healthy };
         let pod = pods.get(&ordinal);
-        let has_served = |pod: &PodView| member.healthy || pod.ready || pod.withdrawn.is_some();
+        let has_served = |pod: &PodView| member.healthy || pod.ready || pod.unready_since.is_some();
         pod.is_some_and(|pod| pod.is_running_and_not_deleted() && has_served(pod))
     };
     (voters.clone().filter(runs).count(), voters.count())

@@ -6,7 +6,6 @@ use std::{collections::BTreeMap, iter::zip};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Map, Value};
 
-pub use crate::compat::resources_drift::*;
 use crate::k8s::quantity;
 
 /// Whether `live` has every field of `desired` with the same value. Extra fields in `live` are ignored, except in

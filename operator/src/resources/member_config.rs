@@ -12,7 +12,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::tls;
-pub use crate::compat::resources_member_config::*;
 use crate::{
     api::{EtcdOptions, render_flags},
     cluster::{

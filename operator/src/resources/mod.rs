@@ -24,7 +24,6 @@ pub use pod::template_hash;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-pub use crate::compat::resources::*;
 use crate::{
     api::{PodMetadata, VELERO_EXCLUDE_LABEL},
     cluster::desired::Desired,

@@ -15,7 +15,6 @@ use super::{
     rendering::{POD_TEMPLATE_CODE_VERSION_ANNOTATION, POD_TEMPLATE_RENDERER_VERSION},
     tls,
 };
-pub use crate::compat::resources_pod::*;
 use crate::{
     api::{PodTemplate, mounts::CONFIG_VOLUME},
     cluster::{

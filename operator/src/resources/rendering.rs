@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-pub use crate::compat::resources_rendering::*;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 /// The version of the code that renders pod templates. Increment it when a change alters the template for any spec.

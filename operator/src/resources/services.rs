@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
 use super::{add_user_labels_and_annotations, owned_object_metadata, pod::IN_CLIENT_SERVICE_LABEL};
-pub use crate::compat::resources_services::*;
 use crate::{
     cluster::{
         desired::Desired,

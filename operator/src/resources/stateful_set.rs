@@ -20,7 +20,6 @@ use super::{
     metadata_with_velero_exclude_label, owner_reference, pod,
     rendering::POD_TEMPLATE_CODE_VERSION_ANNOTATION,
 };
-pub use crate::compat::resources_stateful_set::*;
 use crate::{
     api::{PodMetadata, RetentionPolicy},
     cluster::{desired::Desired, identity::CLUSTER_UID_LABEL},

@@ -21,7 +21,6 @@ mod state;
 
 use std::fmt;
 
-pub use crate::compat::tls::*;
 pub use active::{ActiveCertificates, DesiredCertificates, ExternalCaClientCertPolicy};
 pub(crate) use bundle::{read_bundle, separate_pem_blocks};
 pub use ca::{ClusterCas, RotatingCa};

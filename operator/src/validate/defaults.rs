@@ -34,7 +34,7 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     }
     desired.defaults = etcd_option_defaults_for_cluster(cluster, live, &desired.identity.uid);
     let size = largest_storage_size_ever_specified(desired, live);
-    let claims = || live.claims.values().chain(live.left.values());
+    let claims = || live.claims.values().chain(live.unadopted_claims.values());
     let is_mismatched =
         claims().any(|claim| has_storage_spec_mismatch(claim, desired, &size, live));
     let uid = Some(&desired.identity.uid);
@@ -74,7 +74,8 @@ fn has_storage_spec_mismatch(
     live: &LiveObjects,
 ) -> bool {
     let size = &desired.storage_size;
-    let was_lowered = quantity::is_less(size, largest_spec_size) || !live.left.is_empty();
+    let was_lowered =
+        quantity::is_less(size, largest_spec_size) || !live.unadopted_claims.is_empty();
     let is_larger = minimum_pvc_size(claim).is_some_and(|has| quantity::is_less(size, has));
     has_storage_class_other_than_desired(claim, desired) || was_lowered && is_larger
 }
@@ -155,7 +156,8 @@ fn etcd_option_defaults_for_cluster(
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
     // A missing StatefulSet alone does not prove that the cluster is new, because the operator's cache may be stale.
     let is_new = set.is_none() && config.is_none() && !cluster.is_bootstrapped();
-    let claims = live.claims.values().chain(live.left.values()).map(ResourceExt::annotations);
+    let claims =
+        live.claims.values().chain(live.unadopted_claims.values()).map(ResourceExt::annotations);
     let owned = [set.map(ResourceExt::annotations), config.map(ResourceExt::annotations)];
     let mut annotations = owned.into_iter().flatten().chain(claims);
     match annotations.find_map(|it| it.get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned()) {
@@ -436,7 +438,8 @@ mod tests {
         for defaults in [Etcd, Lasting, Bounded, Joined] {
             let earlier = desired_with_defaults(&bootstrapped, &live_objects(&new, defaults));
             let retained = claim_template(&earlier, "data-0".to_owned(), &earlier.storage_size);
-            let live = LiveObjects { left: [(0, retained)].into(), ..LiveObjects::default() };
+            let live =
+                LiveObjects { unadopted_claims: [(0, retained)].into(), ..LiveObjects::default() };
             assert_eq!(desired_with_defaults(&new, &live).defaults, defaults);
         }
     }

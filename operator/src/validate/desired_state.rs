@@ -115,7 +115,7 @@ fn check_can_run_without_tls(
 /// For a cluster that adopts the PVCs of a deleted cluster, returns whether the deleted cluster used TLS between peers.
 /// Reads this from an annotation on the PVCs.
 fn peer_tls_from_pvc_annotations(live: &LiveObjects) -> Option<PeerConnections> {
-    let mut claims = live.claims.values().chain(live.left.values());
+    let mut claims = live.claims.values().chain(live.unadopted_claims.values());
     let data = claims.find_map(|claim| {
         claim.annotations().get(PVC_MEMBER_IDENTITY_ANNOTATION)?.parse::<PvcMemberAnnotation>().ok()
     })?;

@@ -26,7 +26,6 @@ pub(crate) use pruned_fields::was_pruned_by_old_crd;
 
 use rustls::pki_types::ServerName;
 
-pub use crate::compat::validate::*;
 use crate::{
     api::{
         EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,

@@ -60,7 +60,7 @@ const CASES: &[Case] = &[
     ("an external voter is down", WITH_SILENT_EXTERNAL, put_survivor_behind_backup),
     ("an external voter may be partitioned", WITH_SILENT_EXTERNAL, |it| it.status.guest = true),
     ("an external voter rejects the login", WITH_SILENT_EXTERNAL, |it| {
-        it.others.locked = it.others.urls.clone();
+        it.external_members.locked = it.external_members.urls.clone();
     }),
     (
         "only an external voter, which is down",

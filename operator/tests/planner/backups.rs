@@ -116,7 +116,7 @@ fn the_cluster_of_a_drill_is_compared_once_it_serves() {
         ("want 1 on 3.5.21 bootstrapped\n demo-0 voter down\n membership unknown", false, false),
     ] {
         let (desired, mut observed) = read(sketch);
-        observed.proves = Some("b".into());
+        observed.backup_under_test = Some("b".into());
         observed.status.backup = tells.then(BackupStatus::default);
         let compare = "compare the restored keys with those of EtcdBackup b";
         let expected: Vec<&str> = is_compared.then_some(compare).into_iter().collect();
@@ -162,7 +162,7 @@ fn continuous_backup_runs_one_archiver_pod() {
     assert_eq!(planned(HEALTHY_CLUSTER, Some(lost)), [end], "its node does not answer");
     // The user disables continuous backup.
     let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 9);
-    observed.unwanted_follower = Some(follower("now"));
+    observed.leftover_log_archiver = Some(follower("now"));
     assert_eq!(planned_tasks(&desired, &observed), [end]);
 }
 

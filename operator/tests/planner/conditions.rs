@@ -103,7 +103,8 @@ fn a_spare_learner_is_normal_progress_until_its_pvc_stays_unbound() {
     assert_eq!(status(&cluster).phase, Phase::Scaling);
 
     let (claim, pod) = (cluster.1.claims[&3].clone(), cluster.1.pods.get_mut(&3).expect("a pod"));
-    pod.trouble = Some("Unschedulable: pod has unbound immediate PersistentVolumeClaims".into());
+    pod.not_running_reason =
+        Some("Unschedulable: pod has unbound immediate PersistentVolumeClaims".into());
     cluster.1.claims.insert(3, ClaimView { bound: false, ..claim });
     let ready = assert_condition(&cluster, READY, "False LearnerStarting");
     assert!(ready.contains("Check that StorageClass fsat exists"), "{ready}");
@@ -117,7 +118,7 @@ fn a_spare_learner_is_normal_progress_until_its_pvc_stays_unbound() {
 fn ready_names_what_blocks_progress() {
     let mut new = read("want 3 on 3.5.21");
     let (kind, name, owner) = ("Service".into(), "demo-client".into(), "nothing".into());
-    new.1.strangers.push(UnownedObject { kind, name, owner });
+    new.1.unowned_objects.push(UnownedObject { kind, name, owner });
     assert_condition(&new, READY, "False ObjectNotOwned");
 
     let mut rollout = running(&format!("{THREE} outdated"));

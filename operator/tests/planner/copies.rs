@@ -197,7 +197,7 @@ fn one_start_without_data_is_no_proof_of_a_loss() {
          demo-2 voter down says no-data",
     );
     let pod = observed.pods.get_mut(&2).expect("a pod");
-    pod.trouble = None;
+    pod.not_running_reason = None;
     let line = audited_plan_summary(&desired, &observed);
     assert!(line.ends_with("nothing to do; waits: MemberUnhealthy"), "{line}");
     observed.pods.get_mut(&2).expect("a pod").restarts = 1;
@@ -328,7 +328,7 @@ fn a_member_that_was_restarted_without_a_majority_is_a_survivor() {
          claim 2 other
          membership unknown",
     );
-    observed.unserved = [(0, 42)].into();
+    observed.applied_index_of_starting_members = [(0, 42)].into();
     let told = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let told = told.to_string();
     assert!(told.contains("demo-0 has its data (not serving clients)"), "{told}");
@@ -380,7 +380,7 @@ fn volumes_are_retained_before_force_new_cluster() {
 #[test]
 fn nothing_is_created_while_an_unowned_object_conflicts() {
     let (desired, mut observed) = read("want 1 on 3.5.21");
-    observed.strangers = vec![UnownedObject {
+    observed.unowned_objects = vec![UnownedObject {
         kind: "ConfigMap".into(),
         name: "demo-config".into(),
         owner: "another owner".into(),
@@ -406,7 +406,7 @@ fn unrelated_config_map_keys_are_not_counted_as_members() {
 #[test]
 fn bootstrap_waits_while_an_earlier_clusters_volumes_exist() {
     let (desired, mut observed) = read("want 3 on 3.5.21");
-    observed.earlier = Some(DeletedClusterWithRetainedPvcs {
+    observed.deleted_cluster = Some(DeletedClusterWithRetainedPvcs {
         uid: "77".into(),
         claims: vec!["data-77-demo-0".into()],
     });
@@ -475,7 +475,7 @@ fn of_two_survivors_the_one_with_the_later_revision_is_taken() {
          membership unknown
          unavailable 90s",
     );
-    observed.unserved = [(0, 14), (1, 13)].into();
+    observed.applied_index_of_starting_members = [(0, 14), (1, 13)].into();
     observed.revisions = [(0, 6), (1, 7)].into();
     let config = plan(&desired, &observed, NOW).config.expect("a file");
     assert_eq!(config.keys().collect::<Vec<_>>(), ["demo-1.yaml"]);

@@ -376,8 +376,8 @@ fn an_unannotated_pvc_of_a_deleted_cluster_may_go_only_if_a_majority_remains() {
         [(2, "The operator will then replace the member"), (1, "To use the old data")]
     {
         let (desired, mut observed) = read("want 3 on 3.5.21");
-        observed.left = claims.clone();
-        for (ordinal, claim) in &mut observed.left {
+        observed.unadopted_claims = claims.clone();
+        for (ordinal, claim) in &mut observed.unadopted_claims {
             let annotation = format!("c/{}/{}/3.5.21", ordinal + 1, claim.uid);
             claim.data_of = annotation.parse().ok().filter(|_| *ordinal < annotated);
             claim.owned = false;

@@ -142,7 +142,7 @@ fn an_edit_reaches_a_member_that_runs_but_never_gets_ready() {
 fn an_edit_reaches_a_pod_that_cannot_mount_a_volume() {
     let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
     let pod = cluster.1.pods.get_mut(&2).expect("a pod");
-    (pod.running, pod.trouble) = (false, Some("ContainerCreating".to_owned()));
+    (pod.running, pod.not_running_reason) = (false, Some("ContainerCreating".to_owned()));
     (pod.created, pod.started) = (Some(NOW - SignedDuration::from_mins(10)), None);
     assert!(!keeps_template(&cluster));
     cluster.1.pods.get_mut(&2).expect("a pod").restarts = 1;
@@ -167,7 +167,8 @@ fn a_pod_that_cannot_start_releases_only_the_fields_that_its_problem_names() {
     ] {
         let (desired, mut observed) = with_pending_edit(&sketch);
         let pod = observed.pods.get_mut(&2).expect("a pod");
-        (pod.trouble, pod.image) = (Some(trouble.to_owned()), Some(desired.image.clone()));
+        (pod.not_running_reason, pod.image) =
+            (Some(trouble.to_owned()), Some(desired.image.clone()));
         observed.stateful_set.as_mut().expect("a StatefulSet").image = Some(desired.image.clone());
         observed.status.version = Some(desired.version.to_string());
         let plan = plan(&desired, &observed, NOW);
@@ -287,7 +288,7 @@ fn a_recreated_pod_keeps_its_minor_version_while_external_members_remain() {
     let mut cluster = upgraded_during_a_join();
     assert!(keeps_template(&cluster));
 
-    cluster.1.others.answers.clear();
+    cluster.1.external_members.answers.clear();
     let version = Some("3.5.26".to_owned());
     cluster.1.status.members.push(MemberStatus {
         name: "etcd0".to_owned(),
@@ -326,7 +327,7 @@ fn the_backup_before_an_upgrade_waits_until_the_external_members_have_left() {
     observed.backups =
         Some(ObservedBackupState { before_upgrade, ..ObservedBackupState::default() });
     assert_eq!(plan(&desired, &observed, NOW).tasks, []);
-    observed.others.answers.clear();
+    observed.external_members.answers.clear();
     assert_eq!(plan(&desired, &observed, NOW).tasks.len(), 1);
 }
 

@@ -9,7 +9,7 @@ use crate::{
 
 fn explain(text: &str) -> Explanation {
     let (desired, observed) = read(text);
-    Explanation::of(&desired, &observed, &plan(&desired, &observed, NOW))
+    Explanation::from_plan(&desired, &observed, &plan(&desired, &observed, NOW))
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn what_cannot_be_reached_is_unknown_and_the_status_speaks() {
     );
     observed.status.ready_replicas = 2;
     let plan = plan(&desired, &observed, NOW);
-    let text = Explanation::of(&desired, &observed, &plan).to_string();
+    let text = Explanation::from_plan(&desired, &observed, &plan).to_string();
     for line in [
         "membership  unknown",
         "quorum      unknown",
@@ -68,7 +68,7 @@ fn what_cannot_be_reached_is_unknown_and_the_status_speaks() {
 #[test]
 fn it_names_a_backup_that_is_due_and_a_drill_that_is_to_begin() {
     let (desired, observed) = with_backups("want 1 on 3.5.21 bootstrapped\n demo-0 leader", 8, 8);
-    let explained = Explanation::of(&desired, &observed, &plan(&desired, &observed, NOW));
+    let explained = Explanation::from_plan(&desired, &observed, &plan(&desired, &observed, NOW));
     let next = [
         "create EtcdCluster demo-drill, to prove that EtcdBackup b can be restored",
         "create EtcdBackup demo-20270115-0800: it is scheduled for 2027-01-15T08:00:00Z",

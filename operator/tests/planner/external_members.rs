@@ -24,7 +24,7 @@ fn growth_waits_for_an_external_voter_that_the_leader_does_not_reach() {
     check(EXTERNAL_VOTER_DOWN, "2 pods, 2 configs, add member 2 as learner");
 
     let (desired, mut observed) = read(EXTERNAL_VOTER_DOWN);
-    observed.others.unreached.insert(0xe0);
+    observed.external_members.unreached.insert(0xe0);
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(plan.action, None);
     assert_eq!(plan.approvals[0].value, "5f3e1c00/e0");
@@ -93,7 +93,7 @@ fn status_explains_learner_blocked_on_leader_metrics() {
          other etcd1 voter
          demo-0 learner started old",
     );
-    observed.others.reach_is_unknown = true;
+    observed.external_members.reach_is_unknown = true;
     let message = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
     assert!(
         message.contains("etcd0") && message.contains("--listen-client-http-urls"),
@@ -168,7 +168,7 @@ fn split_brain_is_remembered_until_the_pvc_is_deleted() {
         for _ in 0..rounds {
             assert!(reconcile_finds_split_brain(&desired, &mut observed), "{state}");
         }
-        for answer in observed.others.answers.values_mut().flatten() {
+        for answer in observed.external_members.answers.values_mut().flatten() {
             answer.raft_index = 9_000;
         }
         assert!(reconcile_finds_split_brain(&desired, &mut observed), "overtaken: {state}");
@@ -194,8 +194,8 @@ fn quorum_recovery_ends_a_split_brain() {
     let (desired, mut observed) = with_unlisted_member("voter alone index 5000");
     assert!(reconcile_finds_split_brain(&desired, &mut observed));
     observed.membership = Membership::Unknown { why: "no leader".to_owned() };
-    observed.others.answers.clear();
-    observed.others.dismissed.extend([0xe0, 0xe1]);
+    observed.external_members.answers.clear();
+    observed.external_members.dismissed.extend([0xe0, 0xe1]);
     assert!(!reconcile_finds_split_brain(&desired, &mut observed));
     let later = plan(&desired, &observed, NOW + jiff::SignedDuration::from_mins(2));
     assert!(later.approvals.iter().any(|it| it.value == "c/1"), "{later:?}");

@@ -231,7 +231,7 @@ fn isolated_members_are_restarted_only_if_they_could_form_a_majority() {
         );
         let mut cluster = read(&sketch);
         for pod in cluster.1.pods.values_mut() {
-            (pod.ready, pod.withdrawn) = (false, pod.started);
+            (pod.ready, pod.unready_since) = (false, pod.started);
         }
         restarted_ordinal(&cluster).is_some()
     };
@@ -248,7 +248,7 @@ fn tls_required_cluster_does_not_join_a_plaintext_cluster() {
         says: Default::default(),
         ..JoinTargetCluster::default()
     };
-    observed.others.host = Some(ExternalClusterToJoin {
+    observed.external_members.host = Some(ExternalClusterToJoin {
         endpoints: vec!["http://etcd.old:2379".into()],
         found: Ok(found),
     });

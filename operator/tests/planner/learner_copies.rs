@@ -72,7 +72,7 @@ fn removing_external_voters_is_advised_first() {
 fn only_a_learner_that_has_received_data_and_kept_it_has_a_copy() {
     let is_named = |learner: &str, applied: u64| {
         let mut cluster = cluster_in_outage(&format!("{VOTERS_WITHOUT_DATA}\n {learner}"));
-        cluster.1.unserved.insert(2, applied);
+        cluster.1.applied_index_of_starting_members.insert(2, applied);
         waiting_message(&cluster).contains(RESTORE_FROM_LEARNER)
     };
     assert!(is_named("demo-2 learner", 40));

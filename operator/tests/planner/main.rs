@@ -10,7 +10,6 @@ mod deleted_claims;
 mod downgrade;
 mod drain;
 mod effective;
-#[allow(deprecated)]
 mod explain;
 mod external_members;
 mod fence;
@@ -24,7 +23,6 @@ mod newer_format;
 mod others;
 mod peers;
 mod placement;
-#[allow(deprecated)]
 mod properties;
 mod questions;
 mod recovery;
@@ -49,7 +47,6 @@ mod survivors;
 mod unready_voter;
 mod upkeep;
 mod volume_replacement;
-#[allow(deprecated)]
 mod world;
 
 use operator::plan::{audit::audit, plan};
@@ -66,7 +63,9 @@ fn check(text: &str, expected: &str) {
 fn a_new_cluster_starts_all_its_first_members_together() {
     let (desired, observed) = read("want 3 on 3.5.21");
     let plan = plan(&desired, &observed, NOW);
-    let Some(operator::plan::Seeding::Create { cluster, ordinals }) = plan.seeding else {
+    let Some(operator::plan::EmptyClusterBootstrapStep::Create { cluster, ordinals }) =
+        plan.seeding
+    else {
         panic!("{plan:?}")
     };
     assert_eq!((cluster.members, ordinals), (3, vec![0, 1, 2]));
@@ -78,7 +77,8 @@ fn a_size_changed_before_the_cluster_has_formed_waits_until_it_has() {
     let (mut desired, mut observed) = read("want 3 on 3.5.21");
     // As an earlier release has left it.
     let ids = (0..3).map(|it| (it, desired.identity.bootstrap_member_id(it))).collect();
-    observed.config = Some(operator::resources::member_config::bootstrap_files(&desired, &ids));
+    observed.config =
+        Some(operator::resources::member_config::bootstrap_config_files(&desired, &ids));
     desired.size = 5;
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),

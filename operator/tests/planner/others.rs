@@ -101,7 +101,7 @@ fn plan_without_quorum(sketch: &str) -> Plan {
     let (desired, mut observed) = read(sketch);
     observed.status.members = report::member_statuses(&desired, &observed, NOW);
     observed.membership = Membership::Unknown { why: "no leader".to_owned() };
-    observed.others.answers.clear();
+    observed.external_members.answers.clear();
     for answer in observed.reports.values_mut().flatten() {
         answer.leader = None;
     }
@@ -136,7 +136,7 @@ fn long_outage_advises_stopping_a_responding_external_member() {
              membership unknown
              unavailable {outage}"
         ));
-        for answer in observed.others.answers.values_mut().flatten() {
+        for answer in observed.external_members.answers.values_mut().flatten() {
             answer.leader = None;
         }
         let waiting = plan(&desired, &observed, NOW).waiting.expect("a reason");
@@ -307,7 +307,7 @@ pub(super) fn plan_join(change: impl FnOnce(&mut Desired, &mut JoinTargetCluster
     let mut found = JoinTargetCluster { id: 0xc, members, says, ..JoinTargetCluster::default() };
     change(&mut desired, &mut found);
     let endpoints = vec!["http://etcd.old:2379".to_owned()];
-    observed.others.host = Some(ExternalClusterToJoin { endpoints, found: Ok(found) });
+    observed.external_members.host = Some(ExternalClusterToJoin { endpoints, found: Ok(found) });
     plan(&desired, &observed, NOW)
 }
 
@@ -368,7 +368,7 @@ fn join_is_rejected_if_a_precondition_fails() {
 fn unreachable_join_target_does_not_bootstrap_a_cluster() {
     let (desired, mut observed) = read("want 3 on 3.5.21");
     let endpoints = vec!["http://etcd.old:2379".to_owned()];
-    observed.others.host =
+    observed.external_members.host =
         Some(ExternalClusterToJoin { endpoints, found: Err("connection refused".to_owned()) });
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(print(&plan), "as they are pods, config as is, nothing to do; waits: JoinRefused");

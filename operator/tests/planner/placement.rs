@@ -152,7 +152,7 @@ fn a_spare_is_withdrawn_if_it_stays_unschedulable_or_displaces_a_voter() {
         let action = plan(desired, observed, NOW).action;
         matches!(
             action,
-            Some(Action::RemoveMember { ordinal: 3, why: RemovalReason::LearnerLate, .. })
+            Some(Action::RemoveMember { ordinal: 3, why: RemovalReason::LearnerTimedOut, .. })
         )
     };
     let mut pending = moving(&format!("{THREE}\n demo-3 learner down pending no-node"), &[3]);
@@ -208,7 +208,7 @@ fn during_a_drain_the_obstacles_on_other_nodes_release_no_edit() {
         let (mut desired, mut observed) = read(&sketch);
         desired.maintenance = Some(Maintenance::default());
         let trouble = format!("Unschedulable: 0/4 nodes are available: {obstacles}");
-        observed.pods.get_mut(&1).expect("a pod").trouble = Some(trouble);
+        observed.pods.get_mut(&1).expect("a pod").not_running_reason = Some(trouble);
         plan(&desired, &observed, NOW).template_repairs.len()
     };
     assert_eq!(repairs("4 Insufficient memory"), 2);

@@ -2,11 +2,11 @@
 
 use operator::{
     api::MemberStatus,
-    etcd::{Member, MemberReport},
-    observe::{ClaimView, Exit, Membership, Observed, PodView, StatefulSetView},
+    etcd::{Member, MemberStatusResponse},
+    observe::{ClaimView, ContainerExit, Membership, Observed, PodView, StatefulSetView},
     plan::{
-        Action, Damage, Plan, Removal, Restart,
-        audit::{Finding, audit},
+        Action, DataLossEvidence, Plan, RemovalReason, RestartReason,
+        audit::{AuditFinding, audit},
         plan,
     },
     resources::member_config,
@@ -132,9 +132,9 @@ fn build(shape: &Shape) -> (Desired, Observed) {
             members.push(Member {
                 id,
                 name: if slot.started && shape.marked && slot.alone {
-                    desired.identity.recovering_member(ordinal, 1)
+                    desired.identity.member_name_during_quorum_recovery(ordinal, 1)
                 } else if slot.started {
-                    desired.identity.member(ordinal)
+                    desired.identity.member_name(ordinal)
                 } else {
                     String::new()
                 },
@@ -149,7 +149,7 @@ fn build(shape: &Shape) -> (Desired, Observed) {
         }
         if slot.member {
             observed.status.members.push(MemberStatus {
-                name: desired.identity.member(ordinal),
+                name: desired.identity.member_name(ordinal),
                 id: format!("{id:x}"),
                 learner: slot.learner,
                 volume: Some(if slot.replaced {
@@ -167,10 +167,10 @@ fn build(shape: &Shape) -> (Desired, Observed) {
                 running: slot.answers,
                 started: slot.answers.then(|| NOW - jiff::SignedDuration::from_secs(60)),
                 terminating: slot.terminating,
-                last_exit: slot.lost.then(|| Exit {
+                last_exit: slot.lost.then(|| ContainerExit {
                     code: 2,
                     message: "panic: tocommit(9) is out of range [lastIndex(0)]".into(),
-                    ..Exit::default()
+                    ..ContainerExit::default()
                 }),
                 ready: slot.answers && slot.ready,
                 template: Some(if slot.outdated { OLD } else { NEW }.into()),
@@ -179,7 +179,7 @@ fn build(shape: &Shape) -> (Desired, Observed) {
             observed.pods.insert(ordinal, pod);
         }
         if slot.pod && slot.answers {
-            let report = MemberReport {
+            let report = MemberStatusResponse {
                 member_id: id,
                 cluster_id: 0xc,
                 leader: Some(leader).filter(|_| shape.known || !slot.alone),
@@ -218,9 +218,9 @@ fn build(shape: &Shape) -> (Desired, Observed) {
         ..StatefulSetView::default()
     });
     observed.status.recoveries = shape.recoveries;
-    observed.config = shape
-        .forced
-        .map(|(ordinal, recovery)| member_config::forced_file(&desired, ordinal, 1, recovery));
+    observed.config = shape.forced.map(|(ordinal, recovery)| {
+        member_config::config_file_with_force_new_cluster(&desired, ordinal, 1, recovery)
+    });
     observed.status.cluster_id = shape.bootstrapped.then(|| "c".to_owned());
     observed.membership = if shape.known {
         Membership::Known { cluster_id: 0xc, members }
@@ -250,41 +250,45 @@ proptest! {
 /// The audit catches what it is there for: each rule is broken on purpose.
 #[test]
 fn every_rule_of_the_audit_fires() {
-    let remove = |id| Some(Action::RemoveMember { ordinal: 0, id, why: Removal::ScaleDown });
+    let remove = |id| Some(Action::RemoveMember { ordinal: 0, id, why: RemovalReason::ScaleDown });
     let (desired, known) = read("want 3 on 3.5.21\n demo-0 leader\n demo-1 voter down");
     let (_, unknown) = read("want 3 on 3.5.21 bootstrapped\n membership unknown");
     let found = |observed: &Observed, plan: Plan| audit(&desired, observed, &plan);
 
     let blind = found(&unknown, Plan { action: remove(1), ..Plan::default() });
-    assert!(matches!(blind[..], [Finding::Blind(_)]));
+    assert!(matches!(blind[..], [AuditFinding::MembershipUnknown(_)]));
 
     let quorum = found(&known, Plan { action: remove(0x10), ..Plan::default() });
-    assert!(matches!(quorum[..], [Finding::Quorum { left: 0, voters: 1, .. }]));
+    assert!(matches!(quorum[..], [AuditFinding::Quorum { left: 0, voters: 1, .. }]));
 
     let pods = found(&known, Plan { replicas: Some(1), ..Plan::default() });
-    assert_eq!(pods, [Finding::PodsBelowMembers { replicas: 1, ordinal: 1 }]);
+    assert_eq!(pods, [AuditFinding::PodsBelowMembers { replicas: 1, ordinal: 1 }]);
 
     let file = ("demo-0.yaml".to_owned(), "initial-cluster-state: new\n".to_owned());
     let birth = found(&known, Plan { config: Some([file].into()), ..Plan::default() });
-    assert_eq!(birth, [Finding::SecondBirth]);
+    assert_eq!(birth, [AuditFinding::SecondBootstrap]);
 
     let delete = Some(Action::DeleteClaim { ordinal: 1, uid: "u".into() });
     let volume = found(&known, Plan { action: delete, ..Plan::default() });
-    assert_eq!(volume, [Finding::MembersVolume(1)]);
+    assert_eq!(volume, [AuditFinding::MembersVolume(1)]);
 
     let restart = |uid: &str| Plan {
-        action: Some(Action::RestartPod { ordinal: 0, uid: uid.into(), why: Restart::Outdated }),
+        action: Some(Action::RestartPod {
+            ordinal: 0,
+            uid: uid.into(),
+            why: RestartReason::Outdated,
+        }),
         ..Plan::default()
     };
-    assert!(found(&known, restart("other")).contains(&Finding::UnseenPod(0)));
+    assert!(found(&known, restart("other")).contains(&AuditFinding::UnseenPod(0)));
     assert!(
         found(&known, restart("p"))
-            .contains(&Finding::RestartBesideSick { ordinal: 0, silent: 0x11 })
+            .contains(&AuditFinding::RestartWhileVoterUnresponsive { ordinal: 0, silent: 0x11 })
     );
     let (_, well) = read("want 2 on 3.5.21\n demo-0 leader\n demo-1 voter");
-    assert_eq!(found(&well, restart("p")), [Finding::LeaderRestarted(0)]);
+    assert_eq!(found(&well, restart("p")), [AuditFinding::LeaderRestarted(0)]);
     let (_, growing) = read("want 2 on 3.5.21\n demo-0 leader\n demo-1 learner started");
-    assert_eq!(found(&growing, restart("p")), [Finding::RestartBesideLearner(0)]);
+    assert_eq!(found(&growing, restart("p")), [AuditFinding::RestartBesideLearner(0)]);
 }
 
 #[test]
@@ -297,39 +301,41 @@ fn every_rule_of_the_audit_on_repair_and_recovery_fires() {
     let (desired, two) = read("want 3 on 3.5.21\n demo-0 leader\n demo-1 learner");
     assert_eq!(
         found(&desired, &two, promote, None),
-        [Finding::Promotion { id: 0x11, left: 1, voters: 2 }]
+        [AuditFinding::Promotion { id: 0x11, left: 1, voters: 2 }]
     );
 
     let remove = Some(Action::RemoveMember {
         ordinal: 1,
         id: 0x11,
-        why: Removal::DataLost(Damage::VolumeReplaced),
+        why: RemovalReason::DataLost(DataLossEvidence::VolumeReplaced),
     });
     let (_, three) = read("want 3 on 3.5.21\n demo-0 leader\n demo-1 voter\n demo-2 voter");
-    assert_eq!(found(&desired, &three, remove, None), [Finding::Unproven(0x11)]);
+    assert_eq!(found(&desired, &three, remove, None), [AuditFinding::Unproven(0x11)]);
 
     let add = Some(Action::AddLearner { ordinal: 1 });
     let (_, forced) = read("want 3 on 3.5.21\n demo-0 leader recovery-1");
-    assert!(matches!(found(&desired, &forced, add, None)[..], [Finding::BesideForced(_)]));
+    assert!(matches!(found(&desired, &forced, add, None)[..], [AuditFinding::BesideForced(_)]));
 
-    let force = |desired: &Desired| Some(member_config::forced_file(desired, 0, 0x10, 1));
+    let force = |desired: &Desired| {
+        Some(member_config::config_file_with_force_new_cluster(desired, 0, 0x10, 1))
+    };
     let alone = "want 3 on 3.5.21 bootstrapped
          demo-0 voter alone\n demo-1 voter down\n demo-2 voter down\n membership unknown";
     let (silent, lost) = read(alone);
     assert_eq!(
         found(&silent, &lost, None, force(&silent)),
-        [Finding::Forced("without the user's approval")]
+        [AuditFinding::Forced("without the user's approval")]
     );
     assert_eq!(
         found(&desired, &three, None, force(&desired)),
-        [Finding::Forced("while the cluster has quorum")]
+        [AuditFinding::Forced("while the cluster has quorum")]
     );
     let (asked, lost) = read(&format!("word c/1\n {alone}"));
     assert_eq!(found(&asked, &lost, None, force(&asked)), []);
     let mut both = force(&asked).expect("a file");
-    both.extend(member_config::forced_file(&asked, 1, 0x11, 1));
+    both.extend(member_config::config_file_with_force_new_cluster(&asked, 1, 0x11, 1));
     assert_eq!(
         found(&asked, &lost, None, Some(both)),
-        [Finding::Forced("for several members at once")]
+        [AuditFinding::Forced("for several members at once")]
     );
 }

@@ -66,7 +66,7 @@ fn removing_a_member_that_still_has_the_data_rechecks_the_other_pvcs() {
 #[test]
 fn a_scale_down_to_external_members_rechecks_the_pvc_of_the_leaving_member() {
     let (_, mut observed) = read("want 0 on 3.5.21 bootstrapped\ndemo-0 leader\ndemo-1 voter");
-    observed.others.urls.insert("http://old-0:2379".into());
+    observed.external_members.urls.insert("http://old-0:2379".into());
     let removal = Action::RemoveMember { ordinal: 1, id: 7, why: RemovalReason::ScaleDown };
     assert!(removal.preconditions(&observed).contains(&Precondition::KeepsVolume(1)));
 }

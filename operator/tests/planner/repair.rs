@@ -3,7 +3,8 @@
 use jiff::SignedDuration;
 use operator::{
     etcd::Member,
-    observe::{Corruption, DroppedMemberDataRetention, Membership, Observed},
+    memory::CorruptionVerdict,
+    observe::{DroppedMemberDataRetention, Membership, Observed},
     plan::plan,
     resources::member_config,
 };
@@ -183,11 +184,11 @@ fn the_alarm_of_a_corrupt_member_that_has_left_is_disarmed() {
 #[test]
 fn a_name_in_an_alarm_is_never_believed() {
     for (version, corruption, expected) in [
-        ("3.5.6", Corruption::Unclear, "nothing to do"),
-        ("3.5.6", Corruption::Of([0x12].into()), "remove member 2 to replace it"),
-        ("3.5.6", Corruption::Nobody, "disarm the CORRUPT alarm of member 11"),
-        ("3.6.17", Corruption::NotAsked, "nothing to do"),
-        ("3.6.17", Corruption::Of([0x12].into()), "remove member 2 to replace it"),
+        ("3.5.6", CorruptionVerdict::Unclear, "nothing to do"),
+        ("3.5.6", CorruptionVerdict::Of([0x12].into()), "remove member 2 to replace it"),
+        ("3.5.6", CorruptionVerdict::Nobody, "disarm the CORRUPT alarm of member 11"),
+        ("3.6.17", CorruptionVerdict::NotAsked, "nothing to do"),
+        ("3.6.17", CorruptionVerdict::Of([0x12].into()), "remove member 2 to replace it"),
     ] {
         let (desired, mut observed) = read(&format!(
             "want 3 on {version} bootstrapped
@@ -336,7 +337,7 @@ fn a_learner_whose_startup_probe_has_succeeded_is_told_of_nobody_to_join() {
         let files = plan(&desired, observed, NOW).config.expect("files");
         files["demo-2.yaml"].clone()
     };
-    let alone = member_config::started_file(&desired, 2, 0x12);
+    let alone = member_config::config_for_started_member(&desired, 2, 0x12);
     assert_ne!(file(&observed), alone);
     observed.pods.get_mut(&2).expect("a pod").joined = true;
     assert_eq!(file(&observed), alone);
@@ -361,7 +362,7 @@ fn a_voter_without_a_name_has_started() {
     );
     assert_eq!(
         plan.config.expect("files")["demo-2.yaml"],
-        member_config::started_file(&desired, 2, 0x12)
+        member_config::config_for_started_member(&desired, 2, 0x12)
     );
 }
 

@@ -4,8 +4,9 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     api::{EtcdClusterStatus, Phase},
-    execute::Outcome,
-    observe::{Corruption, Membership, Observed},
+    execute::ActionOutcome,
+    memory::CorruptionVerdict,
+    observe::{Membership, Observed},
     plan::plan,
     report::{self, AVAILABLE, DEGRADED, PROGRESSING, Transition},
     validate::Desired,
@@ -20,7 +21,7 @@ const THREE: &str = "want 3 on 3.5.21
 
 fn status(desired: &Desired, observed: &Observed) -> EtcdClusterStatus {
     let plan = plan(desired, observed, NOW);
-    report::status(desired, observed, &plan, &Outcome::Nothing, NOW)
+    report::compute_status(desired, observed, &plan, &ActionOutcome::Nothing, NOW)
 }
 
 /// The status after one look at the first picture and another at the second, of a cluster that has
@@ -81,7 +82,9 @@ fn where_no_majority_tells_whose_data_is_wrong_people_are_asked_and_delete_nothi
     let (desired, mut observed) = read(THREE);
     let mut reports = observed.reports.values_mut().flatten();
     reports.next().expect("a report").errors = vec!["alarm:CORRUPT ".to_owned()];
-    for (corruption, reason) in [(Corruption::Unclear, "DataCorrupt"), (Corruption::Nobody, "")] {
+    for (corruption, reason) in
+        [(CorruptionVerdict::Unclear, "DataCorrupt"), (CorruptionVerdict::Nobody, "")]
+    {
         observed.corruption = corruption;
         let told = status(&desired, &observed);
         assert_eq!(why_degraded(&told), reason);
@@ -125,14 +128,14 @@ fn the_same_look_gives_the_same_status() {
 fn what_was_done_last_can_wait_for_the_next_step_but_no_loss_can() {
     let grows = THREE.replace("want 3", "want 5");
     let (three, growing) = after(THREE, &grows);
-    assert!(!report::differ_by_a_step(&three, &growing), "another phase");
+    assert!(!report::is_equal_ignoring_progressing_text(&three, &growing), "another phase");
     let mut later = growing.clone();
     let progress = later.conditions.iter_mut();
     let progress = progress.filter(|it| it.type_ == PROGRESSING);
     progress.for_each(|it| it.message = "another step".to_owned());
-    assert!(report::differ_by_a_step(&growing, &later));
+    assert!(report::is_equal_ignoring_progressing_text(&growing, &later));
     later.ready_replicas -= 1;
-    assert!(!report::differ_by_a_step(&growing, &later), "fewer ready");
+    assert!(!report::is_equal_ignoring_progressing_text(&growing, &later), "fewer ready");
 }
 
 #[test]
@@ -152,7 +155,7 @@ fn a_silent_majority_is_doubted_before_it_is_called_lost() {
     let (desired, mut observed) = read(ONE_DOWN);
     observed.membership = Membership::Unknown { why: "no leader".to_owned() };
     observed.status = before.clone();
-    let doubt = report::in_doubt(&desired, &observed, NOW);
+    let doubt = report::status_during_possible_election(&desired, &observed, NOW);
     assert_eq!((doubt.ready_replicas, doubt.leader_id.clone()), (2, None));
     assert!(is(&doubt, AVAILABLE));
     assert_eq!(report::transitions(&before, &doubt), []);

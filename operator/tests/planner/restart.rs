@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 use operator::{
-    observe::{Exit, Observed},
+    observe::{ContainerExit, Observed},
     plan::plan,
 };
 
@@ -66,7 +66,7 @@ fn a_pod_without_a_member_does_not_stand_in_the_way_of_a_members() {
     assert!(!line(&blind).contains("restart"), "{}", line(&blind));
     // What has run is not pending, and in nobody's way.
     let pod = observed.pods.get_mut(&1).expect("a pod");
-    pod.last_exit = Some(Exit::default());
+    pod.last_exit = Some(ContainerExit::default());
     assert_eq!(line(&observed), learner);
 }
 
@@ -86,11 +86,11 @@ fn a_member_that_was_killed_does_not_sit_out_the_kubelets_back_off() {
     let killed = |others: &str, code, seconds, reason: &str| {
         let (desired, mut observed) = read(&format!("want 3 on 3.5.21 bootstrapped\n {others}"));
         let pod = observed.pods.get_mut(&2).expect("a pod");
-        pod.last_exit = Some(Exit {
+        pod.last_exit = Some(ContainerExit {
             code,
             reason: reason.into(),
             ran: Some(jiff::SignedDuration::from_secs(seconds)),
-            ..Exit::default()
+            ..ContainerExit::default()
         });
         print(&plan(&desired, &observed, NOW))
     };

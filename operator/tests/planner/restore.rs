@@ -247,7 +247,7 @@ fn same_backup_can_be_restored_twice() {
 #[test]
 fn restore_is_blocked_by_volumes_of_an_earlier_cluster() {
     let (desired, mut observed) = cluster_with_restore("want 3 on 3.5.21", None);
-    observed.earlier = Some(DeletedClusterWithRetainedPvcs {
+    observed.deleted_cluster = Some(DeletedClusterWithRetainedPvcs {
         uid: "before".into(),
         claims: vec!["data-before-demo-0".into()],
     });
@@ -257,7 +257,7 @@ fn restore_is_blocked_by_volumes_of_an_earlier_cluster() {
     assert_eq!(why.reason(), "EarlierClusterKept");
     let told = why.to_string();
     assert!(told.contains("start-empty=before") && !told.contains("delete"));
-    observed.earlier = None;
+    observed.deleted_cluster = None;
     assert_eq!(plan(&desired, &observed, NOW).restoring, Some(RestoreStep::Fetch));
 }
 
@@ -339,7 +339,7 @@ fn no_scheduled_backup_during_an_in_place_restore() {
 fn withdrawn_request_stops_the_restore_pod() {
     let (desired, mut observed) =
         cluster_with_restore(THREE_VOTERS, Some(AgentState::Running { trouble: None }));
-    observed.unwanted_restore = observed.restore.take().and_then(|view| view.pod);
+    observed.leftover_restore_pod = observed.restore.take().and_then(|view| view.pod);
     let tasks = plan(&desired, &observed, NOW).tasks;
     assert_eq!(tasks, [Task::StopRestore { pod: "demo-restore".into(), uid: "r".into() }]);
 }
@@ -372,7 +372,7 @@ fn with_restored_first_member(text: &str) -> (Desired, Observed) {
 fn fail_image_pull(observed: &mut Observed) {
     let pod = observed.pods.get_mut(&0).expect("a pod");
     pod.created = Some(NOW - SignedDuration::from_secs(90));
-    pod.trouble = Some("ImagePullBackOff: not found".into());
+    pod.not_running_reason = Some("ImagePullBackOff: not found".into());
 }
 
 #[test]

@@ -489,7 +489,7 @@ fn without_a_config_map_a_cancelled_restore_still_stops_its_failing_member_first
     (cluster.observed.restore, cluster.observed.restore_request) = (None, None);
     let pod = cluster.observed.pods.get_mut(&0).expect("a pod");
     (pod.running, pod.ready, pod.joined) = (false, false, false);
-    pod.trouble = Some("CrashLoopBackOff".to_owned());
+    pod.not_running_reason = Some("CrashLoopBackOff".to_owned());
     let plan = cluster.reconcile(0);
     assert_eq!((plan.config, plan.replicas), (None, Some(0)));
     cluster.observed.stateful_set.as_mut().expect("a StatefulSet").replicas = 0;

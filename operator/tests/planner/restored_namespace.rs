@@ -17,19 +17,19 @@ fn adopting(size: u32, claims: &str) -> (Desired, Observed) {
         (claim.uid, claim.owned) = (format!("{letter}{ordinal}"), false);
         claim.data_of = format!("c/1{ordinal}/o{ordinal}/3.5.21").parse().ok();
         claim.origin_namespace = Some(desired.identity.namespace.clone());
-        observed.left.insert(ordinal, claim);
+        observed.unadopted_claims.insert(ordinal, claim);
     }
     (desired, observed)
 }
 
 /// Adopts all PVCs, and returns the ordinals of the members that are held back.
 fn held_back((desired, mut observed): (Desired, Observed)) -> Vec<u32> {
-    while !observed.left.is_empty() {
+    while !observed.unadopted_claims.is_empty() {
         let plan = plan(&desired, &observed, NOW);
         let Some(RestoreStep::TakeOver { ordinal, held_back_member, .. }) = plan.restoring else {
             panic!("no adoption: {:?}", plan.waiting)
         };
-        let mut claim = observed.left.remove(&ordinal).expect("a PVC");
+        let mut claim = observed.unadopted_claims.remove(&ordinal).expect("a PVC");
         let id = held_back_member.map(|it| u64::from_str_radix(&it, 16).expect("an ID"));
         claim.held_back_member = id.or(claim.held_back_member);
         observed.claims.insert(ordinal, claim);
@@ -58,9 +58,9 @@ fn recreated_pvcs_start_only_up_to_a_quorum() {
 fn members_that_never_start_do_not_count_towards_the_quorum() {
     let (desired, mut observed) = adopting(3, "rrr");
     let mut dropped = observed.clone();
-    observed.left.get_mut(&0).expect("a PVC").held_back_member = Some(0x10);
+    observed.unadopted_claims.get_mut(&0).expect("a PVC").held_back_member = Some(0x10);
     assert_eq!(held_back((desired.clone(), observed)), [0]);
-    dropped.left.get_mut(&0).expect("a PVC").is_dropped = true;
+    dropped.unadopted_claims.get_mut(&0).expect("a PVC").is_dropped = true;
     assert_eq!(held_back((desired, dropped)), [0; 0]);
 }
 
@@ -70,7 +70,7 @@ fn a_copy_whose_original_may_run_elsewhere_is_refused() {
         [(Some("other"), "pvc-o0", false), (None, "pvc-r0", false), (None, "pvc-o0", true)]
     {
         let (desired, mut observed) = adopting(1, "r");
-        let claim = observed.left.get_mut(&0).expect("a PVC");
+        let claim = observed.unadopted_claims.get_mut(&0).expect("a PVC");
         (claim.origin_namespace, claim.volume) = (namespace.map(Into::into), Some(volume.into()));
         let plan = plan(&desired, &observed, NOW);
         assert_eq!(plan.restoring.is_some(), is_adopted, "{namespace:?} {volume}");
@@ -82,7 +82,7 @@ fn a_copy_whose_original_may_run_elsewhere_is_refused() {
 #[test]
 fn restored_pods_are_deleted_before_any_pvc_is_adopted() {
     let (desired, mut observed) = adopting(3, "rrr");
-    observed.left_pods.insert(1, PodView { uid: "p".into(), ..PodView::default() });
+    observed.unadopted_pods.insert(1, PodView { uid: "p".into(), ..PodView::default() });
     let expected = RestoreStep::DeleteLeftPod { ordinal: 1, pod: "p".into() };
     assert_eq!(plan(&desired, &observed, NOW).restoring, Some(expected));
 }

@@ -5,10 +5,10 @@ use k8s_openapi::apimachinery::pkg::{
     apis::meta::v1::{Condition, Time},
 };
 use operator::{
+    api::version::VersionChangeError,
     observe::Observed,
     plan::{Waiting, plan},
     validate::Desired,
-    version::PathRefused,
 };
 
 use super::{
@@ -271,7 +271,7 @@ fn while_versions_are_mixed_the_oldest_limits_the_learners() {
 fn a_version_that_cannot_be_reached_is_named_when_all_else_is_done() {
     let (mut desired, observed) = read("want 1 on 3.6.0\n demo-0 leader");
     let (from, to) = ("3.6.0".parse().expect("a version"), "3.5.30".parse().expect("a version"));
-    desired.version_refused = Some(PathRefused::Downgrade { from, to });
+    desired.version_refused = Some(VersionChangeError::Downgrade { from, to });
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(print(&plan), "1 pods, 1 configs, nothing to do; waits: DowngradeRefused");
     assert!(plan.waiting.is_some_and(|waiting| waiting.is_fault()));

@@ -151,9 +151,9 @@ fn the_removal_waits_for_a_backup_from_after_the_latest_approval() {
     let complete = run_round(&desired, &mut observed, 3);
     assert!(matches!(complete.action, Some(Action::RemoveOther { .. })), "{complete:?}");
 
-    let approval = std::mem::take(&mut observed.others.dismissed);
+    let approval = std::mem::take(&mut observed.external_members.dismissed);
     run_round(&desired, &mut observed, 4);
-    observed.others.dismissed = approval;
+    observed.external_members.dismissed = approval;
     assert_ne!(request_backup(&desired, &mut observed, 5), name);
 }
 
@@ -165,7 +165,7 @@ fn a_failing_backup_can_be_waived() {
     let failing = run_round(&desired, &mut observed, 2);
     assert_eq!(failing.approvals[0].value, "5f3e1c00/e0,e1/anyway");
     assert!(failing.waiting.expect("a reason").to_string().contains("no such bucket"));
-    observed.others.skips_backup = true;
+    observed.external_members.skips_backup = true;
     let waived = run_round(&desired, &mut observed, 3);
     assert!(matches!(waived.action, Some(Action::RemoveOther { .. })), "{waived:?}");
 }
@@ -173,7 +173,7 @@ fn a_failing_backup_can_be_waived() {
 #[test]
 fn a_dead_external_member_is_removed_without_waiting_for_the_backup() {
     let (desired, mut observed) = approved("down");
-    observed.others.unreached.insert(0xe1);
+    observed.external_members.unreached.insert(0xe1);
     let plan = run_round(&desired, &mut observed, 0);
     assert!(matches!(plan.action, Some(Action::RemoveOther { id: 0xe1, .. })), "{plan:?}");
 }
@@ -238,7 +238,7 @@ fn no_quorum_recovery_beside_an_external_voter_that_demands_a_login() {
     assert!(matches!(waiting(&observed), Waiting::Recovering { .. }));
     assert!(!observed.has_external_voters(&desired.identity));
 
-    observed.others.locked.insert("http://etcd0.old:2379".to_owned());
+    observed.external_members.locked.insert("http://etcd0.old:2379".to_owned());
     let message = waiting(&observed).to_string();
     assert!(message.contains("cannot log in to the external member etcd0"), "{message}");
     assert!(observed.has_external_voters(&desired.identity), "a restore must wait too");

@@ -11,7 +11,10 @@ use super::sketch::{NOW, read};
 fn message_for_unschedulable_seed_pod(problem: &str) -> String {
     let (desired, mut observed) = read("want 3 on 3.5.21");
     observed.claims.insert(0, ClaimView { bound: true, ..ClaimView::default() });
-    let pod = PodView { trouble: Some(format!("Unschedulable: {problem}")), ..PodView::default() };
+    let pod = PodView {
+        not_running_reason: Some(format!("Unschedulable: {problem}")),
+        ..PodView::default()
+    };
     observed.seeds.insert(0, DataDirSeedPodView { pod, ..DataDirSeedPodView::default() });
     plan(&desired, &observed, NOW).waiting.expect("a reason to wait").to_string()
 }

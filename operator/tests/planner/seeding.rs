@@ -81,7 +81,7 @@ impl Bootstrap {
         let node =
             free.find(|node| claim.volume.as_ref().is_none_or(|it| it.starts_with(*node))).cloned();
         let Some(seed) = seeds.get_mut(&ordinal).filter(|it| it.pod.node.is_none()) else { return };
-        seed.pod.trouble = node.is_none().then(|| "Unschedulable".to_owned());
+        seed.pod.not_running_reason = node.is_none().then(|| "Unschedulable".to_owned());
         seed.has_data = node.as_ref().is_some_and(|it| it != "slow");
         seed.pod.started = Some(NOW + SignedDuration::from_secs(self.seconds));
         claim.volume =
@@ -214,7 +214,9 @@ fn a_seed_pod_stays_until_its_member_is_scheduled_or_cannot_be() {
         [(None, None, true), (Some("node-0"), None, false), (None, Some("Unschedulable"), false)]
     {
         let (node, trouble) = (node.map(str::to_owned), trouble.map(str::to_owned));
-        it.observed.pods.insert(0, PodView { node, trouble, ..PodView::default() });
+        it.observed
+            .pods
+            .insert(0, PodView { node, not_running_reason: trouble, ..PodView::default() });
         assert_eq!(it.deletion_mode().is_none(), stays);
     }
 }

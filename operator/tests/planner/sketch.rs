@@ -47,9 +47,10 @@ use k8s_openapi::apimachinery::pkg::{
 };
 use operator::{
     api::MemberStatus,
-    etcd::{Member, MemberReport},
-    identity::Identity,
-    observe::{ClaimView, Corruption, Exit, Membership, Observed, PodView, StatefulSetView},
+    cluster::identity::ClusterIdentity,
+    etcd::{Member, MemberStatusResponse},
+    memory::CorruptionVerdict,
+    observe::{ClaimView, ContainerExit, Membership, Observed, PodView, StatefulSetView},
     plan::Plan,
     resources::member_config,
     validate::Desired,
@@ -88,9 +89,11 @@ pub fn read(text: &str) -> (Desired, Observed) {
             ["membership", "unknown"] => unknown = true,
             ["guest"] => observed.status.guest = true,
             ["dismiss", names @ ..] => {
-                observed.others.dismissed.extend(names.iter().map(|name| other_id(name)));
+                observed.external_members.dismissed.extend(names.iter().map(|name| other_id(name)));
             }
-            ["unreached", name] => drop(observed.others.unreached.insert(member_id(name))),
+            ["unreached", name] => {
+                drop(observed.external_members.unreached.insert(member_id(name)))
+            }
             ["other", name, role, rest @ ..] => {
                 let leader = leader.unwrap_or_else(|| other_id(name));
                 members.push(add_other(&desired, &mut observed, leader, name, role, rest));
@@ -208,7 +211,7 @@ fn add_member(
     let answer = if rest.contains(&"down") || rest.contains(&"dead") || !started {
         Err("connection refused".to_owned())
     } else {
-        Ok(MemberReport {
+        Ok(MemberStatusResponse {
             member_id: id,
             cluster_id: 0xc,
             leader: leader.filter(|_| !rest.contains(&"alone")),
@@ -254,7 +257,7 @@ fn add_other(
     let answer = if rest.contains(&"down") {
         Err("connection refused".to_owned())
     } else {
-        Ok(MemberReport {
+        Ok(MemberStatusResponse {
             member_id: id,
             cluster_id: 0xc,
             leader: Some(leader),
@@ -267,8 +270,8 @@ fn add_other(
             errors: Vec::new(),
         })
     };
-    observed.others.urls.insert(url.clone());
-    observed.others.answers.insert(url.clone(), answer);
+    observed.external_members.urls.insert(url.clone());
+    observed.external_members.answers.insert(url.clone(), answer);
     Member {
         id,
         name: name.to_owned(),
@@ -305,9 +308,9 @@ fn member_pod(rest: &[&str], started: bool) -> PodView {
         created: Some(created),
         started: (started && trouble.is_none()).then_some(created),
         running: trouble.is_none(),
-        trouble: trouble.map(str::to_owned),
+        not_running_reason: trouble.map(str::to_owned),
         restarts: crashes.unwrap_or(0),
-        last_exit: (words.is_some() || crashes.is_some()).then(|| Exit {
+        last_exit: (words.is_some() || crashes.is_some()).then(|| ContainerExit {
             code: 1,
             reason: "Error".into(),
             message: words.unwrap_or_default(),
@@ -341,8 +344,8 @@ fn shape(pod: &mut PodView, words: &[&str]) {
         pod.template = Some(OLD.into());
     }
     pod.running &= !says("dead");
-    pod.withdrawn = after(words, "withdrawn").map(ago);
-    pod.ready = pod.running && !says("unready") && pod.withdrawn.is_none();
+    pod.unready_since = after(words, "withdrawn").map(ago);
+    pod.ready = pod.running && !says("unready") && pod.unready_since.is_none();
     pod.terminating = says("terminating");
 }
 
@@ -371,7 +374,7 @@ fn pod() -> PodView {
 /// What is wanted when a sketch does not say.
 pub fn desired() -> Desired {
     Desired {
-        identity: Identity {
+        identity: ClusterIdentity {
             name: "demo".into(),
             namespace: "default".into(),
             uid: "5f3e1c00-1111".into(),
@@ -426,7 +429,7 @@ pub fn print(plan: &Plan) -> String {
         let any = |is: fn(&str) -> bool| files.values().any(|file| is(file));
         let kind = if any(member_config::forces_new_cluster) {
             " forced"
-        } else if !files.values().all(|file| member_config::joins_existing(file)) {
+        } else if !files.values().all(|file| member_config::is_config_for_existing_cluster(file)) {
             " new"
         } else {
             ""
@@ -444,15 +447,19 @@ pub fn print(plan: &Plan) -> String {
 /// Files as they lie in the ConfigMap.
 pub fn files(desired: &Desired, ordinals: &[u32]) -> BTreeMap<String, String> {
     let ids = ordinals.iter().map(|o| (*o, u64::from(*o) + 0x10)).collect();
-    member_config::files(desired, &ids, &ordinals.iter().copied().collect())
+    member_config::config_files_for_existing_cluster(
+        desired,
+        &ids,
+        &ordinals.iter().copied().collect(),
+    )
 }
 
 /// What a comparison tells after etcd's alarm.
-pub(crate) fn found_corrupt(corruption: &mut Corruption, id: u64) {
+pub(crate) fn found_corrupt(corruption: &mut CorruptionVerdict, id: u64) {
     let mut found = match corruption {
-        Corruption::Of(found) => std::mem::take(found),
+        CorruptionVerdict::Of(found) => std::mem::take(found),
         _ => BTreeSet::new(),
     };
     found.insert(id);
-    *corruption = Corruption::Of(found);
+    *corruption = CorruptionVerdict::Of(found);
 }

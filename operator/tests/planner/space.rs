@@ -91,7 +91,7 @@ fn defragmentation_waits_for_compaction_unless_out_of_space() {
 fn defragmentation_waits_for_backups_learners_and_unhealthy_members() {
     let free = [(900, 300); 3];
     let (desired, mut observed) = cluster_with_databases(THREE_VOTERS, 2048, &free);
-    observed.is_backed_up = true;
+    observed.is_backup_running = true;
     let told = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let expected = "demo-2 will be defragmented once no backup is in progress";
     assert_eq!(told.to_string(), expected);

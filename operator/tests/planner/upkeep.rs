@@ -151,10 +151,10 @@ fn pod_template_is_unchanged_until_the_window_opens() {
     let pod = observed.pods.get_mut(&1).expect("there");
     pod.running = false;
     pod.created = Some(NOW - jiff::SignedDuration::from_mins(5));
-    pod.trouble = Some("ContainerCreating".to_owned());
+    pod.not_running_reason = Some("ContainerCreating".to_owned());
     assert!(keeps(&desired, &observed));
     let pod = observed.pods.get_mut(&1).expect("there");
-    pod.trouble = Some("ImagePullBackOff: not found".to_owned());
+    pod.not_running_reason = Some("ImagePullBackOff: not found".to_owned());
     assert!(!keeps(&desired, &observed));
     observed.pods.get_mut(&1).expect("there").running = true;
     desired.approved_at = Some("2027-01-15T07:00:00Z".to_owned());

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
-    etcd::{Member, MemberReport},
+    etcd::{Member, MemberStatusResponse},
     observe::{ClaimView, Membership, Observed, PodView, StatefulSetView},
-    plan::{Action, Plan, Seeding, audit::audit, plan},
+    plan::{Action, EmptyClusterBootstrapStep, Plan, audit::audit, plan},
     resources::member_config,
     validate::Desired,
 };
@@ -151,7 +151,7 @@ impl World {
         for member in self.members.iter().filter(|member| self.answers(self.ordinal(member))) {
             observed.reports.insert(
                 self.ordinal(member),
-                Ok(MemberReport {
+                Ok(MemberStatusResponse {
                     member_id: member.id,
                     cluster_id: 0xc,
                     leader: quorum.then_some(self.leader),
@@ -225,10 +225,14 @@ impl World {
     }
 
     fn declare(&mut self, plan: &Plan) {
-        if let Some(Seeding::Create { cluster, .. }) = &plan.seeding {
+        if let Some(EmptyClusterBootstrapStep::Create { cluster, .. }) = &plan.seeding {
             let members = cluster.members;
             let ids = (0..members).map(|it| (it, u64::from(it) + 0x10)).collect();
-            self.config = Some(member_config::files(&self.desired, &ids, &(0..members).collect()));
+            self.config = Some(member_config::config_files_for_existing_cluster(
+                &self.desired,
+                &ids,
+                &(0..members).collect(),
+            ));
         }
         if let Some(config) = &plan.config {
             self.config = Some(config.clone());
@@ -311,7 +315,7 @@ impl World {
             self.members = (0..founders)
                 .map(|ordinal| Member {
                     id: u64::from(ordinal) + 0x10,
-                    name: self.desired.identity.member(ordinal),
+                    name: self.desired.identity.member_name(ordinal),
                     peer_urls: vec![self.desired.identity.peer_url(ordinal)],
                     client_urls: vec![self.desired.identity.client_url(ordinal)],
                     learner: false,
@@ -321,7 +325,7 @@ impl World {
         for index in 0..self.members.len() {
             let ordinal = self.ordinal(&self.members[index]);
             if self.answers(ordinal) {
-                self.members[index].name = self.desired.identity.member(ordinal);
+                self.members[index].name = self.desired.identity.member_name(ordinal);
                 self.members[index].client_urls = vec![self.desired.identity.client_url(ordinal)];
             }
         }

@@ -25,7 +25,7 @@ pub enum Error {
          files are already instrumented. Run `mutation instrument` and the stages again in a new \
          clone of the repository"
     )]
-    Results(#[from] serde_json::Error),
+    DamagedResultsFile(#[from] serde_json::Error),
     #[error("cannot run `{0}`: {1}")]
     Command(String, io::Error),
     #[error(

@@ -24,7 +24,6 @@ pub use args::{
     soak::{CompareSoakRunsArgs, SoakArgs},
 };
 
-pub use crate::compat::cli::*;
 pub use crate::fuzz::{BUILD_VERSION, Shard};
 use crate::worlds::kube::KubeOptions;
 

@@ -67,6 +67,7 @@ use self::{
     endpoint::EtcdEndpointConnector, member_connections::MemberConnections, members::MemberClients,
 };
 use crate::oracles::advice::RecommendedCommandScheduler;
+use crate::scenario::aliases::fault_syntax_in_traces;
 
 /// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
 /// etcd members that the operator does not manage.
@@ -131,7 +132,11 @@ impl User {
             cache: Mutex::default(),
             external_cache: Mutex::default(),
             external_security: Mutex::default(),
-            faults: FaultInjector::new(Arc::clone(&world), namespace),
+            faults: FaultInjector::with_trace_syntax(
+                Arc::clone(&world),
+                namespace,
+                fault_syntax_in_traces,
+            ),
             last_observed: Mutex::default(),
             saved_approval: Mutex::default(),
             user_objects: Mutex::default(),
@@ -202,7 +207,7 @@ impl User {
             self.member_connections.update(&*self.world, &pods, &addresses);
         }
         let mut forbidden_acts =
-            self.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
+            self.world.operator_interceptor().map(|it| it.forbidden_requests()).unwrap_or_default();
         // Scanning the store is slow, and incomplete backups can only appear while one is running.
         let volume = self.backup_volume().filter(|_| self.is_backup_running());
         forbidden_acts.extend(volume.as_deref().into_iter().flat_map(incomplete_backup_violations));
@@ -211,9 +216,10 @@ impl User {
             at: self.elapsed(),
             resource,
             pods,
-            others: external,
-            asked: true,
-            hindered: self.faults.is_operator_impaired() || self.members.is_locked_out(),
+            external_pods: external,
+            were_members_queried: true,
+            is_status_unreliable: self.faults.is_operator_impaired()
+                || self.members.is_locked_out(),
             is_operator_suspended: self.faults.is_operator_suspended(),
             forbidden_acts,
             backups: self.observe_backups(cluster).await?,
@@ -251,7 +257,7 @@ impl User {
 
     async fn query_members(&self, pods: Vec<PodWithAddress>) -> Vec<ObservedPod> {
         let uids: Vec<&str> = pods.iter().map(|(pod, _)| pod.uid.as_str()).collect();
-        let Some(snapshots) = self.world.glances(&uids) else {
+        let Some(snapshots) = self.world.direct_member_statuses(&uids) else {
             return self.members.query_members_of_pods(&self.endpoint, pods).await;
         };
         let members = observe::member_statuses(&pods, snapshots);

@@ -153,6 +153,6 @@ impl User {
 
     /// Returns fuzzing coverage counters: how often the operator's API calls met each special case, like a stale read.
     pub(crate) fn special_case_hit_counts(&self) -> BTreeMap<String, u64> {
-        self.world.wire().map(|it| it.fuzz_coverage_counts()).unwrap_or_default()
+        self.world.operator_interceptor().map(|it| it.fuzz_coverage_counts()).unwrap_or_default()
     }
 }

@@ -48,7 +48,10 @@ pub fn reproduce_command(file: &Path, seed: u64, planted: Option<&'static Plante
 
 #[must_use]
 pub fn fault_count(scenario: &Scenario) -> usize {
-    scenario.instructions().filter(|it| matches!(it, Instruction::Do(Action::Strike(_)))).count()
+    scenario
+        .instructions()
+        .filter(|it| matches!(it, Instruction::Do(Action::InjectFault(_))))
+        .count()
 }
 
 pub(crate) fn instruction_count(scenario: &Scenario) -> usize {

@@ -4,7 +4,6 @@
 
 use chaos::targeting::{FaultTarget, FaultTrigger};
 
-pub use crate::compat::fuzz_fairness::*;
 use crate::scenario::{
     Action, Expectation, Instruction, Scenario, actions::data::APPROVE_RECOVERY,
     state::ScenarioState,
@@ -76,7 +75,7 @@ struct ScenarioFairnessChecker {
 impl ScenarioFairnessChecker {
     fn check_instruction(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
         match instruction {
-            Instruction::Do(Action::Strike(scheduled)) => {
+            Instruction::Do(Action::InjectFault(scheduled)) => {
                 let is_many =
                     scheduled.fault.target().is_some_and(FaultTarget::selects_multiple_members)
                         || matches!(scheduled.trigger, FaultTrigger::Every(..));

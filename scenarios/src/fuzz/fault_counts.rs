@@ -116,7 +116,7 @@ impl<'a> FaultInjectionTracker<'a> {
     ) -> FaultCounts {
         let (mut landings, mut kills) = (FaultCounts::default(), situation_counts.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
-            let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
+            let Instruction::Do(Action::InjectFault(scheduled)) = line else { continue };
             if self.take_matching_injected_fault(scheduled, step)
                 && confirm_operator_kill_happened(scheduled, &mut kills)
             {
@@ -163,7 +163,7 @@ fn confirm_operator_kill_happened(
 ) -> bool {
     let fault = &scheduled.fault;
     let Some((_, call)) = fault.triggering_call_number_and_kind() else { return true };
-    let Some(situation) = (fault.definition().meets)(call) else { return true };
+    let Some(situation) = (fault.definition().coverage_target)(call) else { return true };
     kills.get_mut(&situation).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
 }
 

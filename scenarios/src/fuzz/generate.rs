@@ -22,7 +22,6 @@ use super::{
     swarm::FaultGenerator,
     theme::Theme,
 };
-pub use crate::compat::fuzz_generate::*;
 use crate::scenario::{
     Cluster, EtcdVersion, Expectation, KubernetesSetup, Scenario, ScenarioOptions, Step, Traffic,
     VolumeRetention,
@@ -272,7 +271,7 @@ mod tests {
         step.instructions.iter().all(|instruction| {
             match instruction {
                 Instruction::Do(Action::Wait(span)) => now += span.duration(),
-                Instruction::Do(Action::Strike(scheduled)) => {
+                Instruction::Do(Action::InjectFault(scheduled)) => {
                     if let FaultTrigger::In(span) = scheduled.trigger {
                         due = due.max(now + span.duration());
                     }

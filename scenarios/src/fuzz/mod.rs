@@ -54,7 +54,6 @@ use self::{
     cause::{FailureCause, OperatorActivityLog},
     coverage::PlannerCoverage,
 };
-pub use crate::compat::fuzz::*;
 use crate::{
     report::{
         Verdict, explain_failure,

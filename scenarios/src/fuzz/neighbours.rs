@@ -68,7 +68,7 @@ fn instructions_for_join_attempt(is_unscripted: bool, random: &mut SmallRng) -> 
 }
 
 fn deletes_cluster(line: &Instruction) -> bool {
-    matches!(line, Instruction::Do(Action::User(it)) if it.row.data == EffectOnClusterData::Ends)
+    matches!(line, Instruction::Do(Action::User(it)) if it.row.data == EffectOnClusterData::Deleted)
 }
 
 #[cfg(test)]

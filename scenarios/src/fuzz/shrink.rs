@@ -8,7 +8,6 @@ use std::ops::Range;
 use chaos::{Span, faults::ScheduledFault, targeting::FaultTrigger};
 
 use super::{failure::instruction_count, fairness};
-pub use crate::compat::fuzz_shrink::*;
 use crate::scenario::{
     Action, Expectation, Instruction, KubernetesSetup, Scenario, Step,
     actions::{EffectOnClusterData, cluster::CREATE},
@@ -90,7 +89,7 @@ impl Shrinker<'_> {
             }
         }
         let is_fault =
-            |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal));
+            |it: &Instruction| matches!(it, Instruction::Do(Action::InjectFault(_) | Action::Heal));
         self.try_edit(|scenario| remove_instructions_if(scenario, is_fault));
         self.try_edit(|scenario| {
             scenario.traffic = None;
@@ -193,12 +192,14 @@ fn remove_instruction_range(scenario: &mut Scenario, range: Range<usize>) {
 /// Sets the cluster's initial size. Also updates the member count in each expectation that comes before the first
 /// resize or deletion of the cluster.
 fn set_initial_size(scenario: &mut Scenario, size: u32) {
-    use EffectOnClusterData::{Ends, Moves};
+    use EffectOnClusterData::{Deleted, MembersChange};
     use Expectation::{Members, Stays};
     scenario.cluster.size = size;
     for instruction in scenario.steps.iter_mut().flat_map(|it| &mut it.instructions) {
         match instruction {
-            Instruction::Do(Action::User(it)) if matches!(it.row.data, Moves | Ends) => return,
+            Instruction::Do(Action::User(it)) if matches!(it.row.data, MembersChange | Deleted) => {
+                return;
+            }
             Instruction::Expect(Members { count, .. } | Stays { count, .. }) => *count = size,
             _ => {}
         }
@@ -210,7 +211,9 @@ fn simpler_variants_of_instruction(instruction: &Instruction) -> Vec<Instruction
     let Instruction::Do(action) = instruction else { return Vec::new() };
     let simpler: Vec<Action> = match action {
         Action::Wait(span) => shorter_durations(*span).into_iter().map(Action::Wait).collect(),
-        Action::Strike(fault) => simpler_faults(*fault).into_iter().map(Action::Strike).collect(),
+        Action::InjectFault(fault) => {
+            simpler_faults(*fault).into_iter().map(Action::InjectFault).collect()
+        }
         _ => Vec::new(),
     };
     simpler.into_iter().map(Instruction::Do).collect()

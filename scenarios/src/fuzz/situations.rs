@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-pub use crate::compat::fuzz_situations::*;
 use chaos::{
     faults::Fault,
     targeting::{ClusterStateAtFault, OperatorCall},
@@ -16,14 +15,15 @@ use chaos::{
 #[must_use]
 pub fn fault_combinations_to_cover(kinds: &[Fault]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
-    let is_drawn = |kind: &&Fault| kind.definition().is_drawn && kind.definition().odds > 0.0;
+    let is_drawn =
+        |kind: &&Fault| kind.definition().is_drawn && kind.definition().probability > 0.0;
     for kind in kinds.iter().filter(is_drawn) {
         let met = ClusterStateAtFault::ALL
             .into_iter()
             .filter(|(_, it)| must_fuzzer_cover_fault_in_state(kind, *it));
         all.extend(met.map(|(name, _)| format!("{} {name}", kind.kind_name())));
         let calls = OperatorCall::ALL.into_iter();
-        all.extend(calls.filter_map(|(_, call)| (kind.definition().meets)(call)));
+        all.extend(calls.filter_map(|(_, call)| (kind.definition().coverage_target)(call)));
     }
     all
 }

@@ -8,7 +8,6 @@ use rand::Rng;
 use simulator::determinism::Seed;
 
 use super::{generator::ScenarioGenerator, swarm::FaultGenerator, unscripted};
-pub use crate::compat::fuzz_soak::*;
 use crate::{
     report::run::SoakStepGenerator,
     scenario::{

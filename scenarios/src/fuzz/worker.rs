@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
 use simulator::determinism::real_monotonic_time;
 
 use super::FuzzRunResult;
-pub use crate::compat::fuzz_worker::*;
 use crate::stop_signal::StopSignal;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

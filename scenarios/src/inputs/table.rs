@@ -62,7 +62,7 @@ pub(crate) struct TestValuesForSpecField {
     /// Whether setting this field to any of its valid values gives the pods a toleration for tainted nodes.
     pub(crate) tolerates: bool,
     /// Whether the nodes may be unable to satisfy the field, so that the user removes it before the final checks.
-    pub(crate) blocks: bool,
+    pub(crate) may_block_progress: bool,
     /// Whether this setting selects a backup store that the simulator does not provide.
     pub(crate) unreachable: bool,
 }
@@ -101,7 +101,7 @@ pub(crate) struct AnnotationTestInputs {
     /// Whether the annotation is set on a member's pod instead of the EtcdCluster.
     pub(crate) pod: bool,
     /// Whether the annotation may keep the cluster from converging while it is set.
-    pub(crate) blocks: bool,
+    pub(crate) may_block_progress: bool,
 }
 
 /// A user action on something other than the EtcdCluster. To perform it, the generator picks one of the scenario lines

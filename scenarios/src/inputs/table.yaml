@@ -99,7 +99,7 @@ fields:
       - {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}}]}
     odds: 0.15
     opaque: true
-    blocks: true
+    may_block_progress: true
   podTemplate.affinity.podAffinity:
     valid:
       - {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 10, podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: {app: shop}}}}]}
@@ -258,8 +258,8 @@ exemptions:
   resources.claims: the simulated scheduler has no dynamic resource allocation
 
 annotations:
-  etcd.etcd.io/paused: {valid: ["true"], odds: 0.25, blocks: true}
-  etcd.etcd.io/fenced: {valid: [demo-0, demo-1, demo-2, "demo-1,demo-2", demo-7], odds: 0.35, blocks: true}
+  etcd.etcd.io/paused: {valid: ["true"], odds: 0.25, may_block_progress: true}
+  etcd.etcd.io/fenced: {valid: [demo-0, demo-1, demo-2, "demo-1,demo-2", demo-7], odds: 0.35, may_block_progress: true}
   etcd.etcd.io/maintenance-approved-at: {valid: ["${time}", "${time-23h58m}", yesterday], needs: [maintenance], odds: 0.2}
   etcd.etcd.io/restore:
     valid:
@@ -272,7 +272,7 @@ annotations:
       - 1f/${backup}
     needs: [backup.store]
     odds: 0.4
-    blocks: true
+    may_block_progress: true
   # Valid values for the next two come from the commands that condition messages suggest.
   etcd.etcd.io/recover-quorum: {valid: ["${clusterID}/1", 1f/1, "yes"], odds: 0.08}
   etcd.etcd.io/remove-members: {valid: [1f2e3d4c/1f], odds: 0.03}
@@ -287,17 +287,17 @@ actions:
   - lines: ['apply {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdBackup, metadata: {name: "manual-${unique}"}, spec: {clusterRef: {name: demo}}}']
     needs: [backup.store]
     odds: 0.8
-  - {lines: [delete the Secrets by hand, delete the Secret of the certificate authority], needs: [tls], odds: 0.4}
-  - {lines: [give the issuer another authority], needs: [tls.issuerRef], odds: 0.5}
+  - {lines: [delete the Secrets by hand, delete the CA Secret], needs: [tls], odds: 0.4}
+  - {lines: [rotate the issuer's CA], needs: [tls.issuerRef], odds: 0.5}
   - {lines: [create an EtcdUser, delete the EtcdUser], needs: [tls], odds: 0.2, irreversible: true}
   - {lines: [run kubectl rollout restart on the StatefulSet], odds: 0.08}
   - {lines: [delete the ConfigMap by hand, empty the ConfigMap by hand], odds: 0.08}
   - {lines: [delete the StatefulSet by hand, set the StatefulSet to 1 replicas by hand, set the StatefulSet to 7 replicas by hand], odds: 0.08}
-  - {lines: [delete the Services by hand, delete the disruption budget by hand], odds: 0.08}
-  - {lines: [allow no more pods than the cluster has members, allow more pods again], odds: 0.08}
-  - {lines: [fill the database with 60 MiB, delete what fills the database], odds: 0.05, irreversible: true}
+  - {lines: [delete the Services by hand, delete the PodDisruptionBudget by hand], odds: 0.08}
+  - {lines: [set a pod quota equal to the cluster size, remove the pod quota], odds: 0.08}
+  - {lines: [fill the database with 60 MiB, delete the filler data], odds: 0.05, irreversible: true}
   - {lines: [delete the external members], needs: [bootstrap.join], odds: 0.7}
-  - {lines: [delete all volume claims], odds: 0.05, irreversible: true}
+  - {lines: [delete all PVCs], odds: 0.05, irreversible: true}
   # Unrelated pods, whose requests change the scheduler's choice among equal nodes.
   - lines: ['apply {apiVersion: apps/v1, kind: Deployment, metadata: {name: "web-${unique}"}, spec: {selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: "mesh-proxy:v1", resources: {requests: {cpu: 200m}}}]}}}}']
     odds: 0.15
@@ -313,12 +313,12 @@ prefixes:
     spec: {size: 5, version: "3.5.26", image: null, maintenance: null}
     lines:
       - wait 10s
-      - take the image registry away for 1m
+      - stop the image registry for 1m
       - 'patch the spec with {image: "registry.example.org:5000/mirror/etcd"}'
       - wait 10s
-      - delete the pod and the volume of member 1
+      - delete the pod and the PVC of member 1
       - wait 10s
-      - delete the volume claim of member 1
+      - delete the PVC of member 1
       - wait 2s
       - "patch the spec with {image: null}"
       - wait 10s
@@ -326,10 +326,10 @@ prefixes:
     spec: {size: 3, image: null, maintenance: null}
     lines:
       - wait 10s
-      - take the image registry away for 1m
+      - stop the image registry for 1m
       - 'patch the spec with {image: "registry.example.org:5000/mirror/etcd"}'
       - wait 10s
-      - delete the volume claim of member 2
+      - delete the PVC of member 2
       - wait 2s
       - "patch the spec with {image: null}"
       - wait 5s
@@ -362,7 +362,7 @@ prefixes:
 
 # Prerequisites for a row's value. One line of an entry is chosen per scenario.
 prerequisites:
-  external-etcd: [an etcd cluster of 1 runs already, an etcd cluster of 3 runs already]
+  external-etcd: [start an external etcd cluster of size 1, start an external etcd cluster of size 3]
   external-etcd-with-tls:
     - start an external etcd cluster with TLS of size 1
     - start an external etcd cluster with TLS of size 3

@@ -12,7 +12,7 @@ use crate::scenario::{
     Action, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioInfrastructure,
     UserAction, VolumeRetention,
     actions::{
-        EffectOnClusterData::{Begins, BeginsAgain, Returns},
+        EffectOnClusterData::{Created, Recreated, RestoredIntoNewCluster},
         cluster::SCALE,
         generic::{APPLY_MANIFEST, CREATE_WITH_SPEC, PATCH_SPEC},
     },
@@ -105,7 +105,7 @@ impl Manifest {
                     section.unwrap_or_default()
                 )
             })?;
-            let is_join = action.row.words.contains("external");
+            let is_join = action.row.syntax.contains("external");
             refuse_if(is_join, || "it migrates from another cluster".to_owned())?;
             let grows = action.matches_definition(&SCALE) && action.number_arg() > given.size;
             refuse_if(grows && (self.nodes.are_required || differs("podTemplate")), || {
@@ -114,8 +114,8 @@ impl Manifest {
                 )
             })?;
         }
-        let creations =
-            actions(scenario).filter(|it| matches!(it.row.data, Begins | BeginsAgain | Returns));
+        let creations = actions(scenario)
+            .filter(|it| matches!(it.row.data, Created | Recreated | RestoredIntoNewCluster));
         refuse_if(own.volumes != given.volumes && creations.count() > 1, || {
             "it recreates the cluster, and assumes another `spec.storage.retentionPolicy`"
                 .to_owned()
@@ -165,7 +165,8 @@ impl Manifest {
                     return std::mem::replace(&mut is_resized, true) || it.number_arg() != size;
                 }
                 Instruction::Do(Action::User(it)) => {
-                    is_resized &= !matches!(it.row.data, Begins | BeginsAgain | Returns);
+                    is_resized &=
+                        !matches!(it.row.data, Created | Recreated | RestoredIntoNewCluster);
                     is_resized |= it.yaml_argument().value()["size"].is_number();
                 }
                 Instruction::Expect(Members { count, .. } | Stays { count, .. }) => {
@@ -212,7 +213,7 @@ fn sections_of(action: &UserAction) -> Vec<&str> {
     if action.matches_definition(&PATCH_SPEC) || action.matches_definition(&CREATE_WITH_SPEC) {
         return yaml.as_object().into_iter().flatten().map(|(key, _)| key.as_str()).collect();
     }
-    let is_about = |words: &[&str]| words.iter().any(|it| action.row.words.contains(it));
+    let is_about = |words: &[&str]| words.iter().any(|it| action.row.syntax.contains(it));
     SECTIONS_BY_WORD
         .iter()
         .filter(|(_, words)| is_about(words))
@@ -228,7 +229,7 @@ fn depends_on_size(scenario: &Scenario, size: u32) -> bool {
             is_fragile
         }
         Instruction::Expect(it) => it.is_about_trouble(),
-        Instruction::Do(Action::Strike(it)) => {
+        Instruction::Do(Action::InjectFault(it)) => {
             is_fragile || size < scenario.cluster.size && it.fault.target().is_some()
         }
         Instruction::Do(_) => false,

@@ -157,7 +157,7 @@ impl Manifest {
 impl ManifestInput {
     pub(crate) fn resolve(self, mut notes: Notes) -> Result<Manifest, ManifestError> {
         let mut spec = self.spec.clone();
-        let mut objects = objects::applicable_objects(&self, &mut notes);
+        let mut objects = objects::objects_to_apply(&self, &mut notes);
         let count =
             objects.len() + self.objects.iter().filter(|it| it["kind"] == "StorageClass").count();
         if count > MAX_APPLIED_OBJECTS {

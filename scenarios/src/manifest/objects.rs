@@ -93,7 +93,7 @@ fn group_by_kind<'a>(objects: impl IntoIterator<Item = &'a Value>) -> Vec<String
 }
 
 /// Returns the objects to apply, without the fields that a server has set.
-pub(super) fn applicable_objects(input: &ManifestInput, notes: &mut Notes) -> Vec<Value> {
+pub(super) fn objects_to_apply(input: &ManifestInput, notes: &mut Notes) -> Vec<Value> {
     let (mut applied, mut ignored) = (Vec::new(), Vec::new());
     for object in &input.objects {
         let (kind, name) = (object.text("/kind"), object.name());

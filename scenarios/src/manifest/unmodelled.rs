@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Notes, notes::list_names};
 
 /// The fields of `podTemplate.spec` that a run keeps. The others need objects or programs that it does not have.
-const KEPT_POD_FIELDS: [&str; 2] = ["nodeSelector", "terminationGracePeriodSeconds"];
+const SIMULATED_POD_SPEC_FIELDS: [&str; 2] = ["nodeSelector", "terminationGracePeriodSeconds"];
 
 /// The settings that no run keeps, each with the consequence.
 const NEVER_APPLIED: [(&str, &str); 7] = [
@@ -48,7 +48,7 @@ pub(super) fn remove_unmodelled_settings(spec: &mut Value, is_simulated: bool, n
     }
     if let Some(Value::Object(pod)) = spec.pointer_mut("/podTemplate/spec") {
         pod.retain(|field, value| {
-            let is_kept = KEPT_POD_FIELDS.contains(&field.as_str());
+            let is_kept = SIMULATED_POD_SPEC_FIELDS.contains(&field.as_str());
             if !is_kept {
                 notes.add_not_modelled(describe_pod_field(field, value));
             }

@@ -26,7 +26,6 @@ pub use impact::ClientImpact;
 use serde::{Deserialize, Serialize};
 
 pub use self::untested::{UntestedFault, UntestedFaultReason};
-pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
 /// How long a fuzzing run continues after an invariant violation, to show the immediate effects. Minimized scenarios

@@ -88,7 +88,12 @@ impl ScenarioRun<'_> {
         run_result: &StepResult,
     ) -> Option<AdapterNotes> {
         self.user.world.adapter()?;
-        let acts = self.user.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
+        let acts = self
+            .user
+            .world
+            .operator_interceptor()
+            .map(|it| it.forbidden_requests())
+            .unwrap_or_default();
         use ForbiddenBehavior::*;
         let acts = acts.iter().filter_map(|act| match act {
             BlindDeletion(_) => Some("deletes objects without a UID precondition"),

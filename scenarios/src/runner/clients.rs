@@ -7,7 +7,7 @@ use chaos::{history::History, traffic::TrafficRates};
 use super::ScenarioRun;
 use crate::scenario::{
     self, Action, Instruction,
-    actions::EffectOnClusterData::{GoesBack, Returns},
+    actions::EffectOnClusterData::{RestoredInPlace, RestoredIntoNewCluster},
 };
 
 impl ScenarioRun<'_> {
@@ -18,7 +18,7 @@ impl ScenarioRun<'_> {
             Instruction::Do(Action::User(action)) => Some(action.row.data),
             _ => None,
         });
-        let is_restored = effects.any(|it| matches!(it, Returns | GoesBack));
+        let is_restored = effects.any(|it| matches!(it, RestoredIntoNewCluster | RestoredInPlace));
         let watches = is_restored && self.scenario.traffic.is_some();
         self.watcher = watches.then(|| self.user.start_key_watcher());
     }

@@ -113,14 +113,14 @@ impl ScenarioRun<'_> {
         request: impl AsyncFn(&User, &Cluster) -> Result<T, WorldOperationError>,
     ) -> Result<T, RunFailure> {
         let (user, cluster) = (self.user, &self.scenario.cluster);
-        let deadline = user.elapsed() + user.world.patience();
+        let deadline = user.elapsed() + user.world.request_retry_timeout();
         loop {
             let next = self.faults.next_end_time().unwrap_or(Duration::MAX);
             let next = next.saturating_sub(user.elapsed());
             let answer = tokio::select! {
                 biased;
                 answer = request(user, cluster) => Some(answer),
-                () = user.sleep_for(next), if !user.world.patience().is_zero() => None,
+                () = user.sleep_for(next), if !user.world.request_retry_timeout().is_zero() => None,
             };
             match answer {
                 Some(Err(Kubernetes { .. })) if user.elapsed() < deadline => {
@@ -175,7 +175,9 @@ impl ScenarioRun<'_> {
                 ));
                 return Ok(());
             }
-            Err(failed @ Kubernetes { .. }) if !must_inject && !world.patience().is_zero() => {
+            Err(failed @ Kubernetes { .. })
+                if !must_inject && !world.request_retry_timeout().is_zero() =>
+            {
                 self.add_fault_note(format!("could not inject the fault `{fault}`: {failed}"));
                 return Ok(());
             }
@@ -274,7 +276,9 @@ impl ScenarioRun<'_> {
         let now = self.user.elapsed();
         match self.user.faults.end_fault(fault, victim).await {
             // Retry later: another fault may be blocking the API server.
-            Err(Kubernetes { .. }) if now < injected.until + self.user.world.patience() => {
+            Err(Kubernetes { .. })
+                if now < injected.until + self.user.world.request_retry_timeout() =>
+            {
                 self.faults.track_active_fault(injected);
             }
             healed => {

@@ -39,7 +39,6 @@ use self::{
     failure::{RunFailure, StepResult, can_slow_host_explain, timeout_failure},
     schedule::FaultSchedule,
 };
-pub use crate::compat::runner::*;
 pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
     client::User,
@@ -52,7 +51,8 @@ use crate::{
     scenario::{
         Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
         actions::EffectOnClusterData::{
-            Begins, BeginsAgain, Ends, GoesBack, Moves, Returns, Stays,
+            Created, Deleted, MembersChange, Recreated, RestoredInPlace, RestoredIntoNewCluster,
+            Unchanged,
         },
         actions::{external::CREATE_UNMANAGED_OBJECT, manual_changes::DELETE_PVCS},
         slot::SlotValue,
@@ -233,7 +233,7 @@ impl<'a> ScenarioRun<'a> {
         for action in preparations.iter().filter(|it| it.yaml_argument().value()["kind"] != "Node")
         {
             self.with_api_retries(async |user, cluster| {
-                (action.row.act)(user, cluster, action).await
+                (action.row.perform)(user, cluster, action).await
             })
             .await?;
         }
@@ -293,7 +293,7 @@ impl<'a> ScenarioRun<'a> {
 
     async fn perform_action(&mut self, action: &Action) -> StepResult {
         match action {
-            Action::Strike(fault) => self.inject_or_schedule_fault(*fault).await,
+            Action::InjectFault(fault) => self.inject_or_schedule_fault(*fault).await,
             Action::Heal => {
                 self.record_cancelled_faults_as_untested();
                 self.heal_all_faults().await
@@ -323,26 +323,28 @@ impl<'a> ScenarioRun<'a> {
             return self.perform_user_action_if_allowed(action).await;
         }
         match action.row.data {
-            Ends => {
+            Deleted => {
                 self.stop_traffic().await;
                 self.cluster_deleted_at = Some(self.user.elapsed());
             }
-            GoesBack => {
+            RestoredInPlace => {
                 self.stop_traffic().await;
                 self.allowed_cluster_id_changes += 1;
             }
             _ => {}
         }
-        self.with_api_retries(async |user, cluster| (action.row.act)(user, cluster, action).await)
-            .await?;
+        self.with_api_retries(async |user, cluster| {
+            (action.row.perform)(user, cluster, action).await
+        })
+        .await?;
         let retains_volumes = self.scenario.cluster.volumes == VolumeRetention::Kept;
         match action.row.data {
-            Moves => self.record_time_and_size_before_resize(),
+            MembersChange => self.record_time_and_size_before_resize(),
             // The new cluster may start with data from a backup or from retained volumes.
-            BeginsAgain if self.bootstraps_from_backup || retains_volumes => {
+            Recreated if self.bootstraps_from_backup || retains_volumes => {
                 self.start_traffic_with_empty_history();
             }
-            Begins | BeginsAgain => {
+            Created | Recreated => {
                 self.bootstraps_from_backup = false;
                 self.highest_revision = 0;
                 if retains_volumes && self.cluster_deleted_at.is_some() {
@@ -352,11 +354,11 @@ impl<'a> ScenarioRun<'a> {
                 }
                 self.start_key_watcher();
             }
-            Returns => {
+            RestoredIntoNewCluster => {
                 self.bootstraps_from_backup = true;
                 self.start_traffic_with_empty_history();
             }
-            Stays | GoesBack | Ends => {}
+            Unchanged | RestoredInPlace | Deleted => {}
         }
         Ok(())
     }
@@ -367,7 +369,7 @@ impl<'a> ScenarioRun<'a> {
     }
 
     async fn observe_and_check_invariants(&mut self) -> StepResult {
-        if let Some(reason) = self.user.world.crashed() {
+        if let Some(reason) = self.user.world.operator_crash_reason() {
             self.handle_operator_exit(reason)?;
         }
         let mut observed =
@@ -375,7 +377,7 @@ impl<'a> ScenarioRun<'a> {
         observed.deleted = self.cluster_deleted_at;
         observed.destroyed = self.data_destroyed_at;
         observed.resized = self.last_resize;
-        observed.went_back = self.allowed_cluster_id_changes;
+        observed.in_place_restores = self.allowed_cluster_id_changes;
         self.retained_volumes.record_observation(&observed);
         let split_brains = self.split_brain.hide_split_brain_member_lists(&mut observed);
         if let Some(previous) = &self.last {
@@ -469,7 +471,7 @@ impl<'a> ScenarioRun<'a> {
         let mut all = self.monitor.violations().to_vec();
         let watched = self.user.member_connections.watch_violation();
         all.extend(watched.filter(|it| !self.monitor.violations().contains(it)));
-        all.extend(self.user.world.noticed());
+        all.extend(self.user.world.detected_violations());
         all.extend(self.history_violations.iter().cloned());
         all.extend(self.check_history(&self.clone_history()).violations);
         all

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use super::{RunFailure, ScenarioRun, StepResult};
-pub use crate::compat::runner_soak::*;
 use crate::{
     report::{
         Verdict,

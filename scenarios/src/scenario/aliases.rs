@@ -1,11 +1,10 @@
-//! The older wordings of sentences. They still parse, but are never printed.
+//! The older wordings of sentences. Saved scenarios and adapters use them, so they still parse.
 
-use chaos::faults::all_fault_definitions;
+use chaos::faults::FaultDefinition;
 
 /// Older wordings of scenario lines that are still accepted, as `(current pattern, older pattern)`.
 ///
-/// Both patterns must have the same placeholders in the same order. Faults are not listed here, because each fault
-/// definition has its own `older_words`.
+/// Both patterns must have the same placeholders in the same order.
 static ALIASES: &[(&str, &str)] = &[
     // Heading
     ("inject the bug <name>", "an operator with the bug <name>"),
@@ -67,6 +66,64 @@ static ALIASES: &[(&str, &str)] = &[
         "lead clients to the pods by a label of their own",
     ),
     ("delete all PVCs", "delete all volume claims"),
+    // Faults
+    ("delete the pod and the PVC of <member>", "delete the pod and the volume of <member>"),
+    ("delete the PVC of <member>", "delete the volume claim of <member>"),
+    ("force-delete the PVC of <member>", "force-delete the volume claim of <member>"),
+    ("wipe the data of <member>", "lose the data of <member>"),
+    ("partition <member> for <duration>", "cut off <member> for <duration>"),
+    ("drop traffic to <member> for <duration>", "cut what reaches <member> for <duration>"),
+    ("drop traffic from <member> for <duration>", "cut what leaves <member> for <duration>"),
+    (
+        "partition <member> from <peer> for <duration>",
+        "cut the link between <member> and <peer> for <duration>",
+    ),
+    (
+        "power off the node of <member> for <duration>",
+        "switch off the node of <member> for <duration>",
+    ),
+    (
+        "keep the mounted files of <member> stale for <duration>",
+        "leave old files with <member> for <duration>",
+    ),
+    ("cordon the node of <member> for <duration>", "close the node of <member> for <duration>"),
+    (
+        "replace the node of <member> after <duration>",
+        "take away the node of <member> for <duration>",
+    ),
+    ("remove the node of <member> permanently", "remove the node of <member> for good"),
+    (
+        "run a second operator of another version for <duration>",
+        "run an operator of another build beside ours for <duration>",
+    ),
+    ("stop the API server for <duration>", "take the API server away for <duration>"),
+    (
+        "let the API server reject writes for <duration>",
+        "let the API server refuse writes for <duration>",
+    ),
+    (
+        "let the API server reject some writes for <duration>",
+        "let the API server refuse some writes for <duration>",
+    ),
+    ("let a webhook reject writes for <duration>", "let a webhook refuse writes for <duration>"),
+    (
+        "let the API server return conflicts for <duration>",
+        "let the API server see conflicts for <duration>",
+    ),
+    ("drop API server responses for <duration>", "lose answers of the API server for <duration>"),
+    ("stall the watches for <duration>", "silence the watches for <duration>"),
+    ("stop the image registry for <duration>", "take the image registry away for <duration>"),
+    ("stop the backup store for <duration>", "take the store of backups away for <duration>"),
+    ("slow down the backup store for <duration>", "slow down the store of backups for <duration>"),
+    (
+        "let GitOps prune untracked objects for <duration>",
+        "let a tool prune what is not in git for <duration>",
+    ),
+    ("lose an object in the backup store", "lose an object in the store of backups"),
+    (
+        "delay an object in the backup store for <duration>",
+        "delay an object in the store of backups for <duration>",
+    ),
     // Triggers
     ("when a pod is terminating : <fault>", "when a pod is going : <fault>"),
     // Expectations
@@ -96,8 +153,14 @@ static ALIASES: &[(&str, &str)] = &[
 
 pub(crate) fn current_and_legacy_syntax_pairs() -> impl Iterator<Item = (&'static str, &'static str)>
 {
-    let faults = all_fault_definitions().filter_map(|it| Some((it.words, it.older_words?)));
-    ALIASES.iter().copied().chain(faults)
+    ALIASES.iter().copied()
+}
+
+/// Returns the syntax in which traces record `fault`. It is the older one, because saved reports hold the hashes of
+/// their traces, and `scenarios replay` compares them.
+pub(crate) fn fault_syntax_in_traces(fault: &FaultDefinition) -> &'static str {
+    let alias = ALIASES.iter().find(|(current, _)| *current == fault.syntax);
+    alias.map_or(fault.syntax, |(_, older)| older)
 }
 
 /// Rewrites a scenario line in its older wording. For example, `resume the cluster` becomes `end the pause`. Returns

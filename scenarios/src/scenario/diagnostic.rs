@@ -1,6 +1,5 @@
 //! Errors in scenario files, formatted like rustc diagnostics with file, line, column and suggestions.
 
-pub use crate::compat::scenario_diagnostic::*;
 use std::fmt;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -32,7 +32,7 @@ impl FaultTargetValidator {
                 self.pods = self.pods.map(|pods| pods.max(it.number_arg()));
             }
             Instruction::Do(Action::User(_)) => self.pods = None,
-            Instruction::Do(Action::Strike(scheduled)) => {
+            Instruction::Do(Action::InjectFault(scheduled)) => {
                 self.check_fault_target_and_rate(scheduled)?;
                 self.pods = None;
             }

@@ -8,7 +8,7 @@ use super::slot::SlotValue;
 /// target and the duration. Returns `None` if an argument has the wrong type.
 pub(super) fn build_fault_from_template(template: Fault, values: &[SlotValue]) -> Option<Fault> {
     let mut fault = template;
-    let slots = template.definition().words.split(' ').filter(|word| word.starts_with('<'));
+    let slots = template.definition().syntax.split(' ').filter(|word| word.starts_with('<'));
     for (slot, value) in slots.zip(values) {
         fault = match (value, fault.triggering_call_number_and_kind()) {
             (SlotValue::Member(peer), _) if slot == "<peer>" => fault.with_other_end_of_link(*peer),

@@ -9,7 +9,6 @@ use super::{
     },
     slot::{SlotValue, count_placeholder_words, describe_expected_value, parse_placeholder_value},
 };
-pub use crate::compat::scenario_matching::*;
 
 /// Describes why a line matches no sentence pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -162,7 +161,7 @@ fn invalid_placeholder_error(
 fn parse_fault(words: &[Word], word_index: usize) -> ParseResult<SlotValue> {
     let rest = words.get(word_index..).unwrap_or_default();
     match parse_with_current_or_older_patterns(rest, Sentence::is_fault_without_trigger) {
-        Ok(Statement::Do(Action::Strike(scheduled))) => Ok(SlotValue::Fault(scheduled.fault)),
+        Ok(Statement::Do(Action::InjectFault(scheduled))) => Ok(SlotValue::Fault(scheduled.fault)),
         Ok(_) => Err(invalid_placeholder_error("fault", words, word_index, None)),
         Err(mismatch) => Err(SentencePatternMismatch { at: word_index + mismatch.at, ..mismatch }),
     }
@@ -172,7 +171,9 @@ fn parse_fault(words: &[Word], word_index: usize) -> ParseResult<SlotValue> {
 mod tests {
     use super::*;
     use crate::scenario::{
-        aliases::{current_and_legacy_syntax_pairs, sentence_in_older_wording},
+        aliases::{
+            current_and_legacy_syntax_pairs, fault_syntax_in_traces, sentence_in_older_wording,
+        },
         lexer::split_words,
     };
 
@@ -222,13 +223,15 @@ mod tests {
     #[test]
     fn an_older_fault_prints_in_standard_terms_and_keeps_its_name_and_trace_text() {
         let older = "cut the link between member 2 and the leader for 5s";
-        let Ok(Statement::Do(Action::Strike(it))) = parse_sample(older, ScenarioFileSection::Step)
+        let Ok(Statement::Do(Action::InjectFault(it))) =
+            parse_sample(older, ScenarioFileSection::Step)
         else {
             panic!("not a fault");
         };
         assert_eq!(it.to_string(), "partition member 2 from the leader for 5s");
         assert_eq!(it.fault.kind_name(), "cut the link between");
-        assert_eq!(format!("{:#}", it.fault), older);
+        let in_traces = fault_syntax_in_traces(it.fault.definition());
+        assert_eq!(in_traces, "cut the link between <member> and <peer> for <duration>");
         assert_eq!(sentence_in_older_wording(&it.to_string()).as_deref(), Some(older));
     }
 

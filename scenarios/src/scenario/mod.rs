@@ -58,7 +58,6 @@ pub use crate::client::{
     Cluster, VolumeRetention,
     objects::{UserObjectKind, UserOwnedObject},
 };
-pub use crate::compat::scenario::*;
 
 /// Maximum cluster size in a scenario. Matches the limit in the EtcdCluster schema.
 pub const MAX_CLUSTER_SIZE: u32 = 9;
@@ -150,7 +149,7 @@ impl Instruction {
     }
 
     pub(crate) fn scheduled_fault(&self) -> Option<&ScheduledFault> {
-        if let Self::Do(Action::Strike(scheduled)) = self { Some(scheduled) } else { None }
+        if let Self::Do(Action::InjectFault(scheduled)) = self { Some(scheduled) } else { None }
     }
 }
 
@@ -159,7 +158,7 @@ pub enum Action {
     User(UserAction),
     Wait(Span),
     /// Injects a fault, immediately or when its trigger fires.
-    Strike(ScheduledFault),
+    InjectFault(ScheduledFault),
     /// Ends all active faults and cancels the scheduled ones.
     Heal,
 }

@@ -1,6 +1,5 @@
 //! "Did you mean" suggestions based on edit distance.
 
-pub use crate::compat::scenario_nearest::*;
 /// Returns the candidate closest to `text`, if it is close enough to be a typo.
 #[must_use]
 pub fn closest_match<'a>(text: &str, candidates: &[&'a str]) -> Option<&'a str> {

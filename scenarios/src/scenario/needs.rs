@@ -211,7 +211,7 @@ impl Instruction {
     fn needs(&self) -> Vec<Ability> {
         match self {
             Self::Do(Action::User(action)) => action.needs(),
-            Self::Do(Action::Strike(scheduled)) => scheduled.fault.definition().needs.to_vec(),
+            Self::Do(Action::InjectFault(scheduled)) => scheduled.fault.definition().needs.to_vec(),
             Self::Do(Action::Wait(_) | Action::Heal) => Vec::new(),
             Self::Expect(expectation) => expectation.needs(),
         }
@@ -222,7 +222,7 @@ impl UserAction {
     fn can_restore_in_place(&self) -> bool {
         let follows_status =
             [&APPROVE_RECOVERY, &FOLLOW_ALL_STATUS_ADVICE, &FOLLOW_URGENT_STATUS_ADVICE];
-        matches!(self.row.data, EffectOnClusterData::GoesBack)
+        matches!(self.row.data, EffectOnClusterData::RestoredInPlace)
             || follows_status.into_iter().any(|it| self.matches_definition(it))
             || (self.matches_definition(&ANNOTATE_CLUSTER)
                 && self.annotation_key() == RESTORE_ANNOTATION)

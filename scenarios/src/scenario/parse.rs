@@ -125,7 +125,7 @@ impl<'a> ScenarioParser<'a> {
         }
         match matching::parse_statement(&words, self.place) {
             Ok(statement) => {
-                if let Statement::Do(Action::Strike(_)) = &statement
+                if let Statement::Do(Action::InjectFault(_)) = &statement
                     && let Some(cluster) = &self.cluster
                     && let Some(why) = find_wrong_cluster_name_problem(&words, &cluster.name)
                 {

@@ -81,7 +81,7 @@ impl fmt::Display for Action {
         match self {
             Self::User(action) => action.fmt(f),
             Self::Wait(span) => write!(f, "wait {span}"),
-            Self::Strike(scheduled) => scheduled.fmt(f),
+            Self::InjectFault(scheduled) => scheduled.fmt(f),
             Self::Heal => f.write_str("heal everything"),
         }
     }

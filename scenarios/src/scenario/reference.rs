@@ -83,7 +83,7 @@ fn group_of(sentence: &Sentence) -> &'static str {
             group.map_or(STRUCTURE, |(_, title)| title)
         }
         StatementBuilder::User(action) => {
-            let has = |all: &[&ActionDefinition]| all.iter().any(|it| it.words == action.words);
+            let has = |all: &[&ActionDefinition]| all.iter().any(|it| it.syntax == action.syntax);
             actions::GROUPS.iter().find(|(_, all)| has(all)).map_or(STRUCTURE, |(title, _)| title)
         }
         StatementBuilder::Always(Statement::Do(Action::Heal)) => TRIGGERS,

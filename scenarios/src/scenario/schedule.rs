@@ -1,6 +1,5 @@
 //! Converts an interval such as `every 6h` to a cron schedule.
 
-pub use crate::compat::scenario_schedule::*;
 use chaos::Span;
 
 const MINUTE_MS: u64 = 60_000;

@@ -12,7 +12,6 @@ use super::{
     Condition, EtcdVersion, MAX_CLUSTER_SIZE, ScenarioInvariant, Span, UserObjectKind, lexer::Word,
     parse_version,
 };
-pub use crate::compat::scenario_slot::*;
 use crate::inputs::{YamlFlowMapping, placeholder};
 
 /// The spelled-out numbers that a scenario line may use instead of digits, indexed by value.

@@ -112,16 +112,18 @@ impl ScenarioState {
     /// Fails if the instruction is invalid at this point. The message says why and how to fix it.
     pub fn apply_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
-            Instruction::Do(Action::User(action)) => (action.row.tell)(self, action),
-            Instruction::Do(Action::Strike(it)) if it.fault.target().is_some() => {
+            Instruction::Do(Action::User(action)) => {
+                (action.row.check_and_update_state)(self, action)
+            }
+            Instruction::Do(Action::InjectFault(it)) if it.fault.target().is_some() => {
                 self.require_cluster()
             }
-            Instruction::Do(Action::Strike(it))
+            Instruction::Do(Action::InjectFault(it))
                 if it.fault.client_traffic_multiplier().is_some() =>
             {
                 self.require_client_traffic()
             }
-            Instruction::Do(Action::Strike(_) | Action::Wait(_) | Action::Heal) => Ok(()),
+            Instruction::Do(Action::InjectFault(_) | Action::Wait(_) | Action::Heal) => Ok(()),
             Instruction::Expect(expectation) => self.apply_expectation(expectation),
         }
     }

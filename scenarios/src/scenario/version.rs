@@ -3,7 +3,6 @@
 use operator::api::version::{EtcdVersion as Supported, SUPPORTED_VERSIONS};
 
 pub use super::EtcdVersion;
-pub use crate::compat::scenario_version::*;
 
 /// Parses an etcd version that the operator supports.
 ///

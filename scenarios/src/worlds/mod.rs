@@ -33,7 +33,6 @@ use process::{EtcdBinary, NamespaceSandbox, SandboxProcessRole, enter_sandbox};
 use third_party::ThirdPartyOperator;
 
 pub(crate) use self::abilities::{MissingAbilities, WorldAbilities};
-pub use crate::compat::worlds::*;
 pub use crate::report::{SimulationCost, run::RunRequest};
 use crate::{
     report::run::{EventSink, RunOutcomeWithTrace, WorldKind},

@@ -215,7 +215,7 @@ impl World for SimulatedWorld {
         Some(self.pods.access())
     }
 
-    fn glances(&self, pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
+    fn direct_member_statuses(&self, pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         let simulated = self.pods.simulated_pods()?;
         let see = |uid: &&str| {
             let (host, status) = simulated.runtime.member_status(uid)?;
@@ -229,7 +229,7 @@ impl World for SimulatedWorld {
         Some(self.interceptor.without_calls_for_other_tenant(&calls))
     }
 
-    fn crashed(&self) -> Option<String> {
+    fn operator_crash_reason(&self) -> Option<String> {
         self.operator.crashed()
     }
 
@@ -241,7 +241,7 @@ impl World for SimulatedWorld {
         self.operator.program()
     }
 
-    fn lacks_its_operator(&self) -> bool {
+    fn is_operator_down(&self) -> bool {
         self.operator.is_dead()
     }
 
@@ -253,7 +253,7 @@ impl World for SimulatedWorld {
         Some(&self.recorder)
     }
 
-    fn noticed(&self) -> Vec<Violation> {
+    fn detected_violations(&self) -> Vec<Violation> {
         let bugs = log_capture::captured_errors().into_iter().map(|evidence| Violation {
             invariant: log_capture::NO_ERROR_LOGGED_INVARIANT,
             at: self.kubernetes.clock().elapsed(),
@@ -262,7 +262,7 @@ impl World for SimulatedWorld {
         bugs.collect()
     }
 
-    fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
+    fn operator_interceptor(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         Ok(&self.interceptor)
     }
 
@@ -313,7 +313,7 @@ impl World for SimulatedWorld {
         self.pods.freeze(it)
     }
 
-    async fn disturb(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
+    async fn impair_network(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
         let mut hosts = self.operator.replica_hosts();
         hosts.push(self.host);
         self.pods.inject_network_fault(it, packets, &hosts)

@@ -4,7 +4,7 @@
 //! are followed, and a re-export by itself is not a dependency.
 //!
 //! Items that a file's own ancestor modules define are exempt, because a `mod.rs` both holds the types that its
-//! submodules share and calls those submodules. Test code and `compat.rs` are ignored.
+//! submodules share and calls those submodules. Test code is ignored.
 
 mod tokens;
 
@@ -115,7 +115,7 @@ impl CrateSources {
             let found = names.find_map(|name| Some((read_file(&name)?, name)));
             let (code, name) = found.unwrap_or_else(|| panic!("the module {stem} has no file"));
             let file = SourceFile::parse(name, &code);
-            let submodules = file.submodules.iter().filter(|name| *name != "compat");
+            let submodules = file.submodules.iter();
             pending.extend(submodules.map(|name| [&module[..], &[name.clone()][..]].concat()));
             files.insert(module, file);
         }

@@ -13,7 +13,9 @@ use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::ConfigMap};
 use kube::Api;
 use simulator::{
     determinism::simulate,
-    world::{Outgoing, Refusal, Ruling, Side, Wire},
+    world::{
+        CallDestination, InjectedError, InterceptDecision, OutgoingCall, OutgoingCallInterceptor,
+    },
 };
 use tokio::time::sleep;
 
@@ -27,17 +29,19 @@ struct Way {
     no_members: AtomicBool,
 }
 
-impl Wire for Way {
-    fn rule(&self, call: &Outgoing) -> Ruling {
+impl OutgoingCallInterceptor for Way {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let watches_configuration = call.watches && call.path.contains("/configmaps");
         let refused = match call.to {
-            Side::Kubernetes => watches_configuration && self.no_news_of_configuration.load(SeqCst),
-            Side::Etcd => self.no_members.load(SeqCst),
+            CallDestination::Kubernetes => {
+                watches_configuration && self.no_news_of_configuration.load(SeqCst)
+            }
+            CallDestination::Etcd => self.no_members.load(SeqCst),
         };
         if !refused {
-            return Ruling::Pass;
+            return InterceptDecision::Pass;
         }
-        Ruling::Refuse(Refusal {
+        InterceptDecision::Refuse(InjectedError {
             code: 503,
             reason: "ServiceUnavailable",
             message: "not now".to_owned(),
@@ -51,7 +55,8 @@ fn no_pods_are_made_for_members_that_an_old_configuration_names() {
     simulate(5, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let way = Arc::new(Way::default());
-        let operator = stage.sim.world.start_operator_on(options("only"), Some(way.clone()));
+        let operator =
+            stage.sim.world.start_intercepted_operator(options("only"), Some(way.clone()));
         let _operator = operator.unwrap();
         stage.create("demo", 3).await;
         stage.until_ready(3).await;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crate::stage::{Stage, options};
-use simulator::{determinism::simulate, net::Death, world::Operator};
+use simulator::{determinism::simulate, net::HostKillMode, world::Operator};
 use tokio::time::{Instant, sleep};
 
 /// What an operator has done to clusters: calls to members, and writes but those of the lease.
 fn deeds(operator: &Operator) -> u64 {
-    let calls = operator.counter().calls();
+    let calls = operator.call_counter().counts();
     let harmless = |call: &str| {
         ["GET", "WATCH"].iter().any(|verb| call.starts_with(verb)) || call.ends_with(" leases")
     };
@@ -39,7 +39,7 @@ fn one_of_two_acts_and_the_other_takes_over_within_6_s_of_a_kill() {
             sleep(Duration::from_millis(400 * seed)).await;
             assert_eq!(deeds(&second), 0);
             stage.scale(3).await;
-            first.kill(Death::Node);
+            first.kill(HostKillMode::Node);
             let waited = until_deed(&second).await;
             assert!(waited > Duration::from_secs(1), "{waited:?}: nobody waited");
             assert!(waited <= Duration::from_secs(6), "{waited:?}");
@@ -113,7 +113,7 @@ fn an_operator_without_the_api_server_stops_before_another_starts() {
             stage.cut(&first, false);
             stage.until_ready(3).await;
             assert_eq!(deeds(&first), last);
-            assert_eq!((first.ended(), stage.holder().await), (None, "second".into()));
+            assert_eq!((first.exit_status(), stage.holder().await), (None, "second".into()));
         })
         .unwrap();
     }
@@ -126,7 +126,7 @@ fn an_api_server_that_freezes_costs_little_more_than_the_freeze() {
         let only = stage.operator("only");
         stage.create("demo", 3).await;
         stage.until_ready(3).await;
-        let host = stage.sim.world.api_host();
+        let host = stage.sim.world.api_server_host();
         stage.sim.world.net().pause(host);
         sleep(Duration::from_secs(5)).await;
         let idle = deeds(&only);
@@ -135,7 +135,7 @@ fn an_api_server_that_freezes_costs_little_more_than_the_freeze() {
         stage.sim.world.net().resume(host);
         let waited = until_deed(&only).await;
         assert!(waited <= Duration::from_secs(2), "{waited:?}");
-        assert_eq!(only.ended(), None);
+        assert_eq!(only.exit_status(), None);
     })
     .unwrap();
 }
@@ -148,9 +148,9 @@ fn an_idle_operator_writes_its_lease_and_nothing_else() {
         stage.create("demo", 3).await;
         stage.until_ready(3).await;
         sleep(Duration::from_secs(60)).await;
-        let before = only.counter().calls().kubernetes;
+        let before = only.call_counter().counts().kubernetes;
         sleep(Duration::from_secs(600)).await;
-        let mut made = only.counter().calls().kubernetes;
+        let mut made = only.call_counter().counts().kubernetes;
         for (call, count) in &mut made {
             *count -= before.get(call).copied().unwrap_or(0);
         }

@@ -10,7 +10,6 @@ mod client_checks;
 mod common_habits;
 mod contested_labels;
 mod deferred_actions;
-#[allow(deprecated)]
 #[path = "../effort.rs"]
 mod effort;
 mod encrypted;
@@ -19,20 +18,14 @@ mod explained;
 mod hanging_calls;
 mod issuer;
 mod kept_volumes;
-#[allow(deprecated)]
 mod lagging;
 mod leader_transfers;
-#[allow(deprecated)]
 mod leadership;
-#[allow(deprecated)]
 mod metrics;
 mod network_policy;
-#[allow(deprecated)]
 mod one_cluster;
-#[allow(deprecated)]
 mod permissions;
 mod plugin;
-#[allow(deprecated)]
 mod repair;
 mod restore_edge_cases;
 mod restores;
@@ -42,15 +35,12 @@ mod runs;
 mod scale_up;
 mod slow_api_server;
 mod snapshots;
-#[allow(deprecated)]
 mod stage;
 mod stale_annotations;
-#[allow(deprecated)]
 mod status;
 #[path = "../tenants/main.rs"]
 mod tenants;
 mod typos;
 mod unready_members;
 mod users;
-#[allow(deprecated)]
 mod world;

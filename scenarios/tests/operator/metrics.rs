@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use crate::stage::{Stage, options};
-use operator::{Metrics, Options, metrics::Standing};
+use operator::{Metrics, Options, metrics::OperatorReadinessState};
 use simulator::determinism::simulate;
 use tokio::time::sleep;
 
 /// The values of all series of a metric.
 fn series(metrics: &Metrics, name: &str) -> Vec<String> {
     let name = format!("etcd_operator_{name}");
-    let text = metrics.text().unwrap();
+    let text = metrics.encode_text().unwrap();
     let lines = text.lines().filter_map(|line| line.strip_prefix(&name));
     lines.map(str::to_owned).collect()
 }
@@ -24,12 +24,12 @@ fn danger_is_seen_and_a_deleted_cluster_is_not() {
         let operator = stage.sim.world.start_operator(options).unwrap();
         stage.create("demo", 3).await;
         stage.until_ready(3).await;
-        assert_eq!(metrics.standing(), Standing::Leading);
+        assert_eq!(metrics.operator_state(), OperatorReadinessState::Leading);
         let labels = "{namespace=\"default\",cluster=\"demo\"}";
         let margin = |value: &str| vec![format!("{labels} {value}")];
         assert_eq!(series(&metrics, "cluster_quorum_margin"), margin("1.0"));
         for (name, left) in [("demo-1", "0.0"), ("demo-2", "-2.0")] {
-            let pod = stage.sim.pods.host_of("default", name).unwrap();
+            let pod = stage.sim.pods.pod_host_id("default", name).unwrap();
             stage.sim.world.net().pause(pod);
             sleep(Duration::from_secs(20)).await;
             assert_eq!(series(&metrics, "cluster_quorum_margin"), margin(left));
@@ -55,7 +55,7 @@ fn passes_that_fail_are_counted_and_the_last_good_one_grows_old() {
         stage.create("demo", 1).await;
         stage.until_ready(1).await;
         stage.cut(&operator, true);
-        stage.sim.world.net().pause(stage.sim.pods.host_of("default", "demo-0").unwrap());
+        stage.sim.world.net().pause(stage.sim.pods.pod_host_id("default", "demo-0").unwrap());
         sleep(Duration::from_secs(100)).await;
         let age = series(&metrics, "cluster_seconds_since_successful_pass");
         let age: f64 = age[0].rsplit(' ').next().unwrap().parse().unwrap();

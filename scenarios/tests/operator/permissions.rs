@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fs, time::Duration};
 
 use crate::stage::{Stage, options};
 use serde_json::{Value, json};
-use simulator::{determinism::simulate, world::Access};
+use simulator::{determinism::simulate, world::RbacRequestAttributes};
 use tokio::time::sleep;
 
 /// Granted, and not seen in the walk below.
@@ -71,12 +71,12 @@ fn words(list: &Value) -> Vec<&str> {
     list.iter().map(|it| it.as_str().unwrap()).collect()
 }
 
-fn name(access: &Access) -> String {
+fn name(access: &RbacRequestAttributes) -> String {
     format!("{} {}.{}", access.verb, access.resource, access.group)
 }
 
 /// A life with everything in it that makes the operator write.
-async fn used(stage: &Stage) -> BTreeSet<Access> {
+async fn used(stage: &Stage) -> BTreeSet<RbacRequestAttributes> {
     let operator = stage.operator("only");
     stage.create("demo", 3).await;
     stage.until_ready(3).await;
@@ -115,7 +115,7 @@ async fn used(stage: &Stage) -> BTreeSet<Access> {
     sleep(Duration::from_secs(30)).await;
     operator.stop();
     sleep(Duration::from_secs(5)).await;
-    operator.counter().calls().accesses
+    operator.call_counter().counts().accesses
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn a_member_that_finds_its_data_corrupt_is_replaced_and_writes_go_on() {
         stage.until_settled(3).await;
         stage.put(0, "kept", "yes").await;
         let before = stage.ids().await;
-        assert!(stage.sim.pods.damage_database("default", "demo-2"));
+        assert!(stage.sim.pods.corrupt_database("default", "demo-2"));
         alarm(&stage, Some(&before[2].1)).await;
         until_replaced(&stage, &before).await;
     })
@@ -124,7 +124,7 @@ fn where_etcd_does_not_tell_whose_data_is_wrong_a_majority_does() {
         let stage = Stage::set(&simulation).await;
         three(&stage).await;
         let before = stage.ids().await;
-        assert!(stage.sim.pods.damage_database("default", "demo-2"));
+        assert!(stage.sim.pods.corrupt_database("default", "demo-2"));
         alarm(&stage, None).await;
         until_replaced(&stage, &before).await;
     })
@@ -153,7 +153,7 @@ fn of_two_members_that_differ_none_is_replaced() {
         stage.until_settled(2).await;
         stage.put(0, "kept", "yes").await;
         let before = stage.ids().await;
-        assert!(stage.sim.pods.damage_database("default", "demo-1"));
+        assert!(stage.sim.pods.corrupt_database("default", "demo-1"));
         alarm(&stage, None).await;
         stage.until("told", async || stage.condition("Degraded").await.1 == "DataCorrupt").await;
         sleep(Duration::from_secs(60)).await;
@@ -183,7 +183,7 @@ fn what_is_added_to_the_pod_template_by_hand_goes_and_a_restart_that_was_asked_f
                 spec.host_network.is_none() && spec.host_aliases.unwrap_or_default().is_empty()
             })
             .await;
-        let patches = || stage.operator.counter().calls().kubernetes["PATCH statefulsets"];
+        let patches = || stage.operator.call_counter().counts().kubernetes["PATCH statefulsets"];
         let before = patches();
         sleep(Duration::from_secs(60)).await;
         assert_eq!(patches(), before, "there is nothing left to do");
@@ -227,7 +227,7 @@ fn items_that_are_added_to_lists_by_hand_go_and_whoever_added_them_is_told() {
             })
             .await;
         let patches = || {
-            let calls = stage.operator.counter().calls().kubernetes;
+            let calls = stage.operator.call_counter().counts().kubernetes;
             ["PATCH statefulsets", "PATCH services"].map(|call| calls.get(call).copied())
         };
         let before = patches();
@@ -411,7 +411,7 @@ fn an_operator_that_dies_anywhere_in_a_recovery_brings_it_to_its_end() {
             let cluster = stage.status().await["clusterID"].as_str().unwrap().to_owned();
             stage.annotate(WORD, &format!("{cluster}/1")).await;
             sleep(Duration::from_millis(millis)).await;
-            stage.operator.kill(simulator::net::Death::Process);
+            stage.operator.kill(simulator::net::HostKillMode::Process);
             sleep(Duration::from_secs(3)).await;
             stage.operator.restart(operator::Options::default());
             stage.until_settled(3).await;

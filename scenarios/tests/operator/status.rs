@@ -12,8 +12,8 @@ use operator::Options;
 use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,
-    net::{Death, HostId},
-    world::{Counter, SimWorld, WorldOptions},
+    net::{HostId, HostKillMode},
+    world::{CallCounter, SimWorld, WorldOptions},
 };
 use tokio::time::{Instant, sleep};
 
@@ -28,7 +28,7 @@ fn is(status: &Value, kind: &str) -> bool {
 
 impl Stage {
     fn pod(&self, name: &str) -> HostId {
-        self.sim.pods.host_of("default", name).unwrap()
+        self.sim.pods.pod_host_id("default", name).unwrap()
     }
 
     async fn member(&self, role: &str) -> String {
@@ -77,7 +77,7 @@ fn an_election_is_no_outage() {
             sleep(Duration::from_millis(777 * seed)).await;
             let leader = stage.member("Leader").await;
             // Its process dies; the kubelet starts it again.
-            stage.sim.world.net().kill(stage.pod(&leader), Death::Process);
+            stage.sim.world.net().kill(stage.pod(&leader), HostKillMode::Process);
             let died = Instant::now();
             let mut lowered = None;
             while died.elapsed() < Duration::from_secs(8) {
@@ -288,7 +288,7 @@ fn what_storage_refuses_is_asked_for_seldom() {
             |status: &Value| condition(status, "Progressing")["reason"] == "VolumeExpansionRefused";
         stage.until("demo", refused).await;
         let asked = || {
-            let calls = operator.counter().calls().kubernetes;
+            let calls = operator.call_counter().counts().kubernetes;
             calls.get("PATCH persistentvolumeclaims").copied().unwrap_or_default()
         };
         // The status is seen, and nothing more changes of the new pod.
@@ -336,15 +336,15 @@ fn an_operator_that_comes_before_its_crd_waits_for_it() {
         let early = Options { metrics: metrics.clone(), ..Options::default() };
         let operator = sim.world.start_operator(early).unwrap();
         sleep(Duration::from_secs(20)).await;
-        let standing = format!("{:?}", metrics.standing());
+        let standing = format!("{:?}", metrics.operator_state());
         assert!(standing.contains("install the CRD"), "{standing}");
-        sim.world.install_crd().unwrap();
+        sim.world.install_crds().unwrap();
         let host = sim.world.net().add_host("user").unwrap();
-        let user = sim.world.kube_client(host, "kubectl", &Counter::default());
+        let user = sim.world.kube_client(host, "kubectl", &CallCounter::default());
         let stage = Stage { sim, user };
         stage.create("demo", 1).await;
         stage.until_ready(1).await;
-        assert_eq!(operator.ended(), None);
+        assert_eq!(operator.exit_status(), None);
     })
     .unwrap();
 }

@@ -7,7 +7,7 @@ use crate::one_cluster::Stage;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::json;
-use simulator::{determinism::simulate, net::Death};
+use simulator::{determinism::simulate, net::HostKillMode};
 use tokio::time::sleep;
 
 /// Set in the child processes of these tests: the seed to run.
@@ -23,9 +23,9 @@ fn a_cluster_walks_from_1_to_5_and_back() {
             stage.scale(size).await;
             stage.until_members(size as usize).await;
         }
-        assert_eq!(stage.operator.ended(), None);
-        assert_eq!(simulation.net.leftovers(), []);
-        let calls = stage.operator.counter().calls();
+        assert_eq!(stage.operator.exit_status(), None);
+        assert_eq!(simulation.net.leaked_tasks(), []);
+        let calls = stage.operator.call_counter().counts();
         // Additions are refused while a voter is connected for less than 5 s, and tried again.
         assert_eq!(calls.etcd["MemberPromote"], 4, "{calls:#?}");
         assert_eq!(calls.etcd["MemberRemove"], 4, "{calls:#?}");
@@ -41,10 +41,10 @@ fn an_operator_that_dies_goes_on_where_it_was() {
         stage.until_members(1).await;
         stage.scale(3).await;
         sleep(Duration::from_secs(2)).await;
-        stage.operator.kill(Death::Process);
+        stage.operator.kill(HostKillMode::Process);
         tokio::task::yield_now().await;
         sleep(Duration::from_millis(1)).await;
-        assert_eq!(simulation.net.live_tasks(stage.operator.host()), 0);
+        assert_eq!(simulation.net.live_task_count(stage.operator.host()), 0);
         stage.operator.restart(operator::Options::default());
         stage.until_members(3).await;
     })
@@ -58,7 +58,7 @@ fn members_keep_the_domain_that_they_were_born_in() {
         stage.create(1).await;
         stage.until_members(1).await;
         let endpoints = stage.status().await["endpoints"].clone();
-        stage.operator.kill(Death::Process);
+        stage.operator.kill(HostKillMode::Process);
         let elsewhere =
             operator::Options { domain: "k8s.example".to_owned(), ..operator::Options::default() };
         stage.operator.restart(elsewhere);
@@ -76,7 +76,7 @@ fn the_api_server_comes_back_with_what_it_had() {
         let maps: Api<ConfigMap> = Api::default_namespaced(stage.user.clone());
         let map: ConfigMap = serde_json::from_value(json!({"metadata": {"name": "kept"}})).unwrap();
         maps.create(&PostParams::default(), &map).await.unwrap();
-        stage.sim.world.net().kill(stage.sim.world.api_host(), Death::Process);
+        stage.sim.world.net().kill(stage.sim.world.api_server_host(), HostKillMode::Process);
         assert!(maps.get("kept").await.is_err());
         stage.sim.world.start_api_server().await.unwrap();
         assert_eq!(maps.get("kept").await.unwrap().name_any(), "kept");
@@ -94,11 +94,11 @@ fn run(seed: u64) -> u64 {
         stage.until_members(1).await;
         stage.scale(3).await;
         sleep(Duration::from_millis(1500)).await;
-        stage.operator.kill(Death::Node);
+        stage.operator.kill(HostKillMode::Node);
         sleep(Duration::from_secs(1)).await;
         stage.operator.restart(operator::Options::default());
         stage.until_members(3).await;
-        simulation.trace.record("end", simulation.net.packets());
+        simulation.trace.record("end", simulation.net.packet_count());
         simulation.trace.hash()
     })
     .unwrap()
@@ -138,13 +138,13 @@ fn a_calm_world_stays_as_it_is() {
         stage.until_members(3).await;
         sleep(Duration::from_secs(60)).await;
         let before = (
-            stage.operator.counter().calls().kubernetes,
-            stage.sim.world.with_api(|api| api.revision()),
+            stage.operator.call_counter().counts().kubernetes,
+            stage.sim.world.with_api_server_state(|api| api.revision()),
         );
         sleep(Duration::from_secs(600)).await;
         let mut after = (
-            stage.operator.counter().calls().kubernetes,
-            stage.sim.world.with_api(|api| api.revision()),
+            stage.operator.call_counter().counts().kubernetes,
+            stage.sim.world.with_api_server_state(|api| api.revision()),
         );
         // Watches are renewed every few minutes.
         after.0.retain(|call, _| !call.starts_with("WATCH"));

@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
 use etcd_client::{Channel, Client};
 use parking_lot::Mutex;
-use scenarios::process::{Enclosure, EtcdBinary, ProcessRuntime};
+use scenarios::worlds::process::{EtcdBinary, NamespaceSandbox, ProcessRuntime};
 use simulator::{
     clock::Clock,
     kubernetes::runtime::{
-        Container, ContainerId, ContainerRuntime, HttpProbe, Observation, Sandbox, Volume,
+        Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Volume,
     },
     net::Resolve,
     trace::Trace,
@@ -37,15 +37,15 @@ pub(crate) struct Cluster {
     pub(crate) etcd: EtcdBinary,
     names: Arc<Names>,
     wake: Arc<Notify>,
-    unread: Vec<Observation>,
+    unread: Vec<RuntimeEvent>,
 }
 
 impl Cluster {
-    pub(crate) fn new(enclosure: &Enclosure) -> Self {
+    pub(crate) fn new(enclosure: &NamespaceSandbox) -> Self {
         let etcd = EtcdBinary::find(None).unwrap();
         let names = Arc::new(Names::default());
         let wake = Arc::new(Notify::new());
-        enclosure.answer_with(Arc::clone(&names) as Arc<dyn Resolve>);
+        enclosure.set_resolver(Arc::clone(&names) as Arc<dyn Resolve>);
         let clock = Clock::starting_at(jiff::Timestamp::UNIX_EPOCH);
         let trace = Trace::new(clock, 1);
         let programs = vec![etcd.clone()];
@@ -111,7 +111,7 @@ impl Cluster {
     /// Waits for a container's exit code.
     pub(crate) async fn exit(&mut self, of: ContainerId) -> i32 {
         self.wait(|observation| match observation {
-            Observation::Exited { container, code, .. } if *container == of => Some(*code),
+            RuntimeEvent::Exited { container, code, .. } if *container == of => Some(*code),
             _ => None,
         })
         .await
@@ -122,7 +122,7 @@ impl Cluster {
         let probe = HttpProbe { port: 2381, path: path.into(), timeout_seconds: 2 };
         self.runtime.probe(of, &probe, 1);
         self.wait(|observation| match observation {
-            Observation::Probed { container, result, .. } if *container == of => {
+            RuntimeEvent::Probed { container, result, .. } if *container == of => {
                 Some(result.clone())
             }
             _ => None,
@@ -142,7 +142,7 @@ impl Cluster {
         }
     }
 
-    async fn wait<T>(&mut self, mut wanted: impl FnMut(&Observation) -> Option<T>) -> T {
+    async fn wait<T>(&mut self, mut wanted: impl FnMut(&RuntimeEvent) -> Option<T>) -> T {
         let waiting = async {
             loop {
                 self.unread.extend(self.runtime.observe());

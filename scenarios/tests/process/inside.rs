@@ -2,7 +2,7 @@
 
 use std::{fs, io::Write, time::Duration};
 
-use scenarios::process::Enclosure;
+use scenarios::worlds::process::NamespaceSandbox;
 use simulator::kubernetes::runtime::{ContainerRuntime, Signal};
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -12,7 +12,7 @@ use tokio::{
 use crate::cluster::{Cluster, PATIENCE, client};
 
 /// Runs the case of this name, chosen by `outside`.
-pub(crate) async fn run(name: &str, enclosure: &Enclosure) {
+pub(crate) async fn run(name: &str, enclosure: &NamespaceSandbox) {
     match name {
         "one" => one(enclosure).await,
         "three" => three(enclosure).await,
@@ -25,7 +25,7 @@ pub(crate) async fn run(name: &str, enclosure: &Enclosure) {
     }
 }
 
-async fn one(enclosure: &Enclosure) {
+async fn one(enclosure: &NamespaceSandbox) {
     let mut cluster = Cluster::new(enclosure);
     cluster.pod(0);
     let member = cluster.member(0, 1);
@@ -34,7 +34,7 @@ async fn one(enclosure: &Enclosure) {
     assert_eq!(status.version(), cluster.etcd.version);
 }
 
-async fn three(enclosure: &Enclosure) {
+async fn three(enclosure: &NamespaceSandbox) {
     let mut cluster = Cluster::new(enclosure);
     let mut members = Vec::new();
     cluster.pods(3);
@@ -68,14 +68,14 @@ async fn three(enclosure: &Enclosure) {
     assert_eq!(client(0).await.member_list().await.unwrap().members().len(), 3);
 }
 
-async fn faults(enclosure: &Enclosure) {
+async fn faults(enclosure: &NamespaceSandbox) {
     let mut cluster = Cluster::new(enclosure);
     cluster.pods(3);
     let members: Vec<_> = (0..3).map(|ordinal| cluster.member(ordinal, 3)).collect();
     for member in &members {
         cluster.healthy(*member).await;
     }
-    let faults = cluster.runtime.faults();
+    let faults = cluster.runtime.fault_injector();
 
     faults.pause("default", "demo-0").unwrap();
     let silent = cluster.probe(members[0], "/health").await.unwrap_err();
@@ -83,17 +83,17 @@ async fn faults(enclosure: &Enclosure) {
     faults.resume("default", "demo-0").unwrap();
     cluster.healthy(members[0]).await;
 
-    faults.plug("default", "demo-0", false).unwrap();
+    faults.set_link_up("default", "demo-0", false).unwrap();
     let unreachable = cluster.probe(members[0], "/health").await;
     assert!(unreachable.is_err(), "{unreachable:?}");
-    faults.plug("default", "demo-0", true).unwrap();
+    faults.set_link_up("default", "demo-0", true).unwrap();
     cluster.healthy(members[0]).await;
 
     // Cut off from both others, one member has no quorum; the run still reaches it.
     let mut cuts = Vec::new();
     for other in ["demo-1", "demo-2"] {
-        cuts.push(faults.cut(("default", "demo-0"), ("default", other)).unwrap());
-        cuts.push(faults.cut(("default", other), ("default", "demo-0")).unwrap());
+        cuts.push(faults.partition_one_way(("default", "demo-0"), ("default", other)).unwrap());
+        cuts.push(faults.partition_one_way(("default", other), ("default", "demo-0")).unwrap());
     }
     let alone = async {
         while cluster.probe(members[0], "/health").await == Ok(200) {
@@ -103,18 +103,18 @@ async fn faults(enclosure: &Enclosure) {
     timeout(PATIENCE, alone).await.expect("a member that is cut off loses its leader");
     client(1).await.put("during", "cut", None).await.unwrap();
     for cut in &cuts {
-        faults.heal(cut).unwrap();
+        faults.remove_one_way_partition(cut).unwrap();
     }
     cluster.healthy(members[0]).await;
 
     faults.kill("default", "demo-2").unwrap();
     assert_eq!(cluster.exit(members[2]).await, 137);
     faults.wipe_volume("pv-2").unwrap();
-    assert!(fs::read_dir(enclosure.disk().join("volumes/pv-2")).unwrap().next().is_none());
+    assert!(fs::read_dir(enclosure.tmpfs_dir().join("volumes/pv-2")).unwrap().next().is_none());
     assert!(faults.kill("default", "demo-9").is_err());
 }
 
-async fn image(enclosure: &Enclosure) {
+async fn image(enclosure: &NamespaceSandbox) {
     let mut cluster = Cluster::new(enclosure);
     cluster.pod(0);
     let mut container = cluster.container(0, 1);
@@ -145,20 +145,20 @@ async fn image(enclosure: &Enclosure) {
     cluster.healthy(member).await;
     cluster.runtime.signal(member, Signal::Kill);
     assert_eq!(cluster.exit(member).await, 137);
-    assert!(enclosure.disk().join("volumes/pv-0/data").exists());
+    assert!(enclosure.tmpfs_dir().join("volumes/pv-0/data").exists());
     cluster.runtime.delete_volume("pv-0");
-    assert!(!enclosure.disk().join("volumes/pv-0").exists());
+    assert!(!enclosure.tmpfs_dir().join("volumes/pv-0").exists());
 
     // And of a runtime that is gone, nothing at all: the next one finds an empty enclosure.
     drop(cluster);
-    assert_eq!(fs::read_dir(enclosure.disk().join("pods")).unwrap().count(), 0);
+    assert_eq!(fs::read_dir(enclosure.tmpfs_dir().join("pods")).unwrap().count(), 0);
     let links = fs::read_to_string("/proc/self/net/dev").unwrap();
     assert!(!links.contains("pod"), "{links}");
     one(enclosure).await;
 }
 
 /// Three members, then it only waits to be killed.
-async fn linger(enclosure: &Enclosure) {
+async fn linger(enclosure: &NamespaceSandbox) {
     let mut cluster = Cluster::new(enclosure);
     cluster.pods(3);
     let members: Vec<_> = (0..3).map(|ordinal| cluster.member(ordinal, 3)).collect();

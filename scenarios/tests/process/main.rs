@@ -9,15 +9,13 @@
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
-#[allow(deprecated)]
 mod cluster;
-#[allow(deprecated)]
 mod inside;
 mod outside;
 
 use std::{env, path::Path, process::ExitCode};
 
-use scenarios::process::{EtcdBinary, NoEtcd, Side, enter};
+use scenarios::worlds::process::{EtcdBinary, FindEtcdError, SandboxProcessRole, enter_sandbox};
 
 /// First argument of the command that a case runs as.
 const CASE: &str = "case";
@@ -35,8 +33,8 @@ fn main() -> ExitCode {
     let filter = arguments.iter().find(|argument| !argument.starts_with('-'));
     let etcds = match etcds() {
         Ok(etcds) => etcds,
-        Err(NoEtcd::NotFound) => {
-            println!("real arm skipped: no etcd\n{}", NoEtcd::NotFound);
+        Err(FindEtcdError::NotFound) => {
+            println!("real arm skipped: no etcd\n{}", FindEtcdError::NotFound);
             return ExitCode::SUCCESS;
         }
         Err(reason) => {
@@ -48,7 +46,7 @@ fn main() -> ExitCode {
 }
 
 /// The etcd of this machine, and one of another version if `ETCD_BIN_3_6` names it.
-fn etcds() -> Result<Vec<EtcdBinary>, NoEtcd> {
+fn etcds() -> Result<Vec<EtcdBinary>, FindEtcdError> {
     let mut etcds = vec![EtcdBinary::find(None)?];
     if let Some(second) = env::var_os("ETCD_BIN_3_6") {
         etcds.push(EtcdBinary::find(Some(Path::new(&second)))?);
@@ -57,9 +55,9 @@ fn etcds() -> Result<Vec<EtcdBinary>, NoEtcd> {
 }
 
 fn run_case(name: &str) -> ExitCode {
-    let enclosure = match enter() {
-        Ok(Side::Inside(enclosure)) => enclosure,
-        Ok(Side::Outside(code)) => return code,
+    let enclosure = match enter_sandbox() {
+        Ok(SandboxProcessRole::Inside(enclosure)) => enclosure,
+        Ok(SandboxProcessRole::Outside(code)) => return code,
         Err(error) => {
             eprintln!("{error}");
             return ExitCode::FAILURE;

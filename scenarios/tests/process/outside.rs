@@ -19,7 +19,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::{Pid, geteuid},
 };
-use scenarios::process::EtcdBinary;
+use scenarios::worlds::process::EtcdBinary;
 
 use crate::CASE;
 

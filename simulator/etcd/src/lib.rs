@@ -22,7 +22,6 @@
 mod auth;
 mod bootstrap;
 mod command;
-mod compat;
 mod config;
 mod consensus;
 mod contents;
@@ -59,7 +58,6 @@ pub use process::{ProcessExit, ProcessHandle};
 pub use restore::{RestoreError, restore};
 pub use version::{ParseVersionError, Quirks, Version};
 
-pub use crate::compat::root::*;
 use config::Config;
 use process::ProcessEnvironment;
 use simulator_net::{HostId, Net, Resolve, clock::Clock, trace::Trace};
@@ -108,5 +106,4 @@ pub fn launch(
 }
 
 #[cfg(test)]
-#[allow(deprecated)]
 mod tests;

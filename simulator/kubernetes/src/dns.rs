@@ -27,7 +27,6 @@ use super::{
         timings::Timings,
     },
 };
-pub use crate::compat::dns::*;
 
 #[derive(Clone, Debug)]
 enum ServiceRecord {

@@ -7,7 +7,6 @@
 
 pub mod api;
 mod cluster;
-mod compat;
 pub mod control_plane;
 pub mod controllers;
 pub mod dns;

@@ -6,7 +6,6 @@ use serde_json::{Map, Value, json};
 
 use crate::api::condition;
 pub use crate::api::condition::upsert_condition as set_condition;
-pub use crate::compat::object::*;
 
 /// The namespace and name that identify an object within its resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,7 +4,6 @@
 //! Invariants: no call blocks. The runtime wakes the caller when a container exits or a probe finishes, and
 //! [`ContainerRuntime::observe`] returns those events. The kubelet handles probe thresholds, restarts and back-off.
 
-pub use crate::compat::runtime::*;
 use std::{collections::BTreeMap, net::IpAddr};
 
 use jiff::Timestamp;

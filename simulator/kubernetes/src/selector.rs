@@ -2,7 +2,6 @@
 //!
 //! An empty selector selects everything; a missing one selects nothing.
 
-pub use crate::compat::selector::*;
 use serde_json::Value;
 
 #[must_use]

@@ -8,8 +8,6 @@
 //! Without the default feature `determinism`, the crate has only the clock, the trace and the traits.
 
 pub mod clock;
-#[cfg(feature = "determinism")]
-mod compat;
 #[cfg(test)]
 #[cfg(feature = "determinism")]
 mod contract;
@@ -38,8 +36,6 @@ use std::{
     sync::Arc,
 };
 
-#[cfg(feature = "determinism")]
-pub use crate::compat::root::*;
 #[cfg(feature = "determinism")]
 pub use crate::real_listener::RealListener;
 #[cfg(feature = "determinism")]

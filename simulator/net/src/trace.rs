@@ -7,8 +7,6 @@ use std::{collections::VecDeque, fmt::Display, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 
 use crate::clock::Clock;
-#[cfg(feature = "determinism")]
-pub use crate::compat::trace::*;
 
 #[derive(Clone, Debug)]
 pub struct TraceLine {

@@ -32,7 +32,6 @@ pub use program::{ContainerLaunchSpec, ContainerStartRequest, Process};
 pub use stand_in::UnsimulatedImageBehavior;
 
 use self::{stand_in::image_repository, volumes::PodVolumeDisks};
-pub use crate::compat::runtime::*;
 use crate::{
     clock::Clock,
     etcd::{Disk, StatusSnapshot},

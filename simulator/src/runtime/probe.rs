@@ -12,7 +12,6 @@ use tokio::{
     time::timeout,
 };
 
-pub use crate::compat::runtime_probe::*;
 use crate::kubernetes::runtime::HttpProbe;
 
 /// Sends a kubelet HTTP probe to `pod_address`, and returns the HTTP status code. `connect_future` must open the

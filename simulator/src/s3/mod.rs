@@ -17,7 +17,6 @@ use parking_lot::{Mutex, MutexGuard};
 
 pub use bucket::{Bucket, S3Response, UploadRequirement};
 
-pub use crate::compat::s3::*;
 use crate::{clock::Clock, net::Listener};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

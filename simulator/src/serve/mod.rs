@@ -32,7 +32,6 @@ pub use self::{
     playground::{PlaygroundOptions, run_playground_until_stopped},
 };
 use self::{etcd::StandaloneEtcdClusters, hosts::HostsFile, tls::GeneratedCertificates};
-pub use crate::compat::serve::*;
 use crate::{
     clock::Clock,
     determinism::Seed,

@@ -46,7 +46,6 @@ pub use self::{
     simulated::SimWorld,
     tap::CallCounterAndInterceptor,
 };
-pub use crate::compat::world::*;
 use crate::{
     clock::Clock,
     determinism::Seed,

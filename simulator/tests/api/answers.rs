@@ -52,8 +52,8 @@ fn broken_requests_are_refused_and_the_server_goes_on() {
         ("application/vnd.kubernetes.protobuf", b"k8s\0", 400),
     ] {
         let reply = api.send("POST", CONFIG_MAPS, &[("content-type", kind)], body.to_vec());
-        assert_eq!(reply.code, code, "{kind} {body:?}: {}", reply.value());
-        assert_eq!(reply.value()["status"], "Failure");
+        assert_eq!(reply.code, code, "{kind} {body:?}: {}", reply.json_body());
+        assert_eq!(reply.json_body()["status"], "Failure");
     }
     let huge = vec![b' '; 4 * 1024 * 1024];
     assert_eq!(api.send("POST", CONFIG_MAPS, &[], huge).code, 413);
@@ -75,13 +75,13 @@ fn unknown_and_duplicate_fields_are_told_as_the_caller_wants() {
     };
     let strict = send("&fieldValidation=Strict");
     assert_eq!(
-        strict.value()["message"],
+        strict.json_body()["message"],
         "ConfigMap in version \"v1\" cannot be handled as a ConfigMap: strict decoding error: duplicate field \"data.a\", unknown field \"foo\""
     );
     assert_eq!(send("").warnings, ["duplicate field \"data.a\"", "unknown field \"foo\""]);
     let ignored = send("&fieldValidation=Ignore");
     assert_eq!((ignored.code, ignored.warnings.len()), (201, 0));
-    assert_eq!(ignored.value()["data"], json!({"a": "2"}));
+    assert_eq!(ignored.json_body()["data"], json!({"a": "2"}));
     assert_eq!(send("&fieldValidation=Foo").code, 422);
     assert!(api.get(&format!("{CONFIG_MAPS}/b"))["code"] == 404, "a dry run stored something");
 }
@@ -201,7 +201,7 @@ fn tables_and_partial_objects_are_given_to_those_who_ask() {
     let mut api = Direct::new();
     api.must("POST", PODS, &pod("p"));
     let table = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
-    let table = api.send("GET", PODS, &[("accept", table)], "").value();
+    let table = api.send("GET", PODS, &[("accept", table)], "").json_body();
     let names: Vec<&str> = table["columnDefinitions"]
         .as_array()
         .unwrap()
@@ -215,7 +215,7 @@ fn tables_and_partial_objects_are_given_to_those_who_ask() {
     );
     assert_eq!(table["rows"][0]["object"]["kind"], "PartialObjectMetadata");
     let partial = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
-    let partial = api.send("GET", PODS, &[("accept", partial)], "").value();
+    let partial = api.send("GET", PODS, &[("accept", partial)], "").json_body();
     assert_eq!(partial["items"][0].get("spec"), None);
     assert_eq!(partial["items"][0]["metadata"]["name"], "p");
 }

@@ -28,7 +28,7 @@ fn evict(api: &mut Direct) -> (u16, Value) {
     let eviction =
         json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}});
     let reply = api.ask("POST", &format!("{PODS}/p/eviction"), &eviction);
-    (reply.code, reply.value())
+    (reply.code, reply.json_body())
 }
 
 fn counted(api: &mut Direct, allowed: i64) {

@@ -175,7 +175,10 @@ fn a_reflector_keeps_its_cache_current_over_hours_of_watch_restarts() {
 
 fn calls(world: &World, what: &str) -> u64 {
     let api = world.api.lock();
-    api.calls().get(&("test".to_owned(), what.to_owned())).copied().unwrap_or(0)
+    api.request_counts_by_user_agent_and_action()
+        .get(&("test".to_owned(), what.to_owned()))
+        .copied()
+        .unwrap_or(0)
 }
 
 #[test]
@@ -252,7 +255,7 @@ fn each_request_is_one_line_of_the_trace() {
     in_world(|world| async move {
         let maps: Api<ConfigMap> = Api::default_namespaced(world.client.clone());
         maps.get_opt("a").await.unwrap();
-        let lines = world.trace.since(0);
+        let lines = world.trace.lines_since(0);
         assert_eq!(
             lines.iter().map(|line| format!("{} {}", line.who, line.what)).collect::<Vec<_>>(),
             ["api GET /api/v1/namespaces/default/configmaps/a by test → 404"]

@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 use serde_json::{Value, json};
-use simulator::kubernetes::api::Answer;
+use simulator::kubernetes::api::ApiResponse;
 
 use crate::harness::Direct;
 
@@ -83,8 +83,8 @@ fn objects_are_defaulted_pruned_and_validated_by_the_schema() {
     with_status["status"] = json!({"size": 3});
     let reply = api.ask("POST", THINGS, &with_status);
     assert_eq!(reply.warnings, ["unknown field \"spec.foo\""]);
-    assert_eq!(reply.value()["spec"], json!({"size": 1}));
-    assert_eq!(reply.value().get("status"), None);
+    assert_eq!(reply.json_body()["spec"], json!({"size": 1}));
+    assert_eq!(reply.json_body().get("status"), None);
     let cases = [
         (
             json!({"size": 10}),
@@ -149,29 +149,31 @@ fn a_new_kind_lets_those_wait_who_make_objects_of_it() {
     };
     let (arrived, request) = (api.now, post(THINGS));
     let until = arrived + SignedDuration::from_secs(2);
-    assert_eq!(api.api.waits(arrived, arrived, &request), Some(until));
-    assert_eq!(api.api.waits(arrived, until, &request), None);
+    assert_eq!(api.api.request_delayed_until(arrived, arrived, &request), Some(until));
+    assert_eq!(api.api.request_delayed_until(arrived, until, &request), None);
     let later = arrived + SignedDuration::from_secs(5);
-    assert_eq!(api.api.waits(later, later, &request), None);
+    assert_eq!(api.api.request_delayed_until(later, later, &request), None);
     let maps = post("/api/v1/namespaces/default/configmaps");
-    assert_eq!(api.api.waits(arrived, arrived, &maps), None);
+    assert_eq!(api.api.request_delayed_until(arrived, arrived, &maps), None);
 }
 
 #[test]
 fn a_watch_of_a_kind_ends_when_its_definition_changes() {
     let mut api = with_things();
     let path = format!("{THINGS}?watch=true&timeoutSeconds=300");
-    let Answer::Watch(mut watch) = api.answer("GET", &path, &[], "") else { panic!("no watch") };
-    let ends = watch.step(&api.api, api.now).next;
+    let ApiResponse::Watch(mut watch) = api.answer("GET", &path, &[], "") else {
+        panic!("no watch")
+    };
+    let ends = watch.poll_events(&api.api, api.now).next;
     assert_eq!(ends, Some(api.now + SignedDuration::from_secs(300)));
     let labelled = json!({"metadata": {"labels": {"a": "b"}}});
     let definition = format!("{DEFINITIONS}/things.lab.io");
     api.must("PATCH", &definition, &labelled);
-    assert_eq!(watch.step(&api.api, api.now).next, ends);
+    assert_eq!(watch.poll_events(&api.api, api.now).next, ends);
     api.must("PATCH", &definition, &json!({"spec": {"names": {"shortNames": ["t"]}}}));
     let soon = api.now + SignedDuration::from_secs(1);
-    assert_eq!(watch.step(&api.api, api.now).next, Some(soon));
-    assert_eq!(watch.step(&api.api, soon).next, None);
+    assert_eq!(watch.poll_events(&api.api, api.now).next, Some(soon));
+    assert_eq!(watch.poll_events(&api.api, soon).next, None);
 }
 
 #[test]
@@ -179,7 +181,7 @@ fn the_columns_of_the_definition_are_shown() {
     let mut api = with_things();
     api.must("POST", THINGS, &thing("a", json!({"size": 3})));
     let accept = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
-    let table = api.send("GET", THINGS, &accept, "").value();
+    let table = api.send("GET", THINGS, &accept, "").json_body();
     assert_eq!(table["rows"][0]["cells"], json!(["a", 3, null, "0s"]));
 }
 

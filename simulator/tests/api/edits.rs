@@ -43,7 +43,7 @@ fn set(api: &mut Direct, path: &[&str], value: &Value) -> Result<(), String> {
     let field = path.iter().fold(&mut stored["spec"], |at, name| &mut at[*name]);
     *field = value.clone();
     let reply = api.ask("PUT", DEMO, &stored);
-    match reply.value()["message"].as_str() {
+    match reply.json_body()["message"].as_str() {
         Some(message) if reply.code >= 400 => Err(message.to_owned()),
         _ => Ok(()),
     }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use simulator::{
     clock::Clock,
-    kubernetes::api::{Answer, ApiServer, Reply, Request, serve},
+    kubernetes::api::{ApiResponse, ApiServer, Reply, Request, serve},
     net::{Listener, Stream},
     trace::Trace,
 };
@@ -58,7 +58,7 @@ pub fn in_world<F: Future<Output = ()>>(test: impl FnOnce(World) -> F) {
         .unwrap();
     runtime.block_on(async {
         let clock = Clock::starting_at(start());
-        let api = Arc::new(Mutex::new(ApiServer::starting_at(7, start())));
+        let api = Arc::new(Mutex::new(ApiServer::new_at_time(7, start())));
         let trace = Trace::new(clock, 10_000);
         let (dial, pipes) = mpsc::unbounded_channel();
         tokio::spawn(serve(Arc::clone(&api), Box::new(Pipes(pipes)), clock, trace.clone()));
@@ -91,7 +91,7 @@ pub struct Direct {
 
 impl Direct {
     pub fn new() -> Self {
-        Self { api: ApiServer::starting_at(7, start()), now: start() }
+        Self { api: ApiServer::new_at_time(7, start()), now: start() }
     }
 
     pub fn ask(&mut self, method: &str, path: &str, body: &Value) -> Reply {
@@ -113,8 +113,8 @@ impl Direct {
         body: impl Into<Bytes>,
     ) -> Reply {
         match self.answer(method, path, headers, body) {
-            Answer::Reply(reply) => reply,
-            Answer::Watch(_) => panic!("{path} is a watch"),
+            ApiResponse::Reply(reply) => reply,
+            ApiResponse::Watch(_) => panic!("{path} is a watch"),
         }
     }
 
@@ -124,7 +124,7 @@ impl Direct {
         path: &str,
         headers: &[(&str, &str)],
         body: impl Into<Bytes>,
-    ) -> Answer {
+    ) -> ApiResponse {
         let mut request = Request::new(body.into());
         *request.method_mut() = method.parse().unwrap();
         *request.uri_mut() = path.parse().unwrap();
@@ -137,7 +137,7 @@ impl Direct {
     }
 
     pub fn get(&mut self, path: &str) -> Value {
-        self.ask("GET", path, &Value::Null).value()
+        self.ask("GET", path, &Value::Null).json_body()
     }
 
     /// Makes a definition, and waits until its kind is served.
@@ -150,15 +150,15 @@ impl Direct {
     /// Sends what must be accepted.
     pub fn must(&mut self, method: &str, path: &str, body: &Value) -> Value {
         let reply = self.ask(method, path, body);
-        assert!(reply.code < 300, "{method} {path}: {} {}", reply.code, reply.value());
-        reply.value()
+        assert!(reply.code < 300, "{method} {path}: {} {}", reply.code, reply.json_body());
+        reply.json_body()
     }
 
     /// Sends what must be refused, and gives code and message.
     pub fn refused(&mut self, method: &str, path: &str, body: &Value) -> (u16, String) {
         let reply = self.ask(method, path, body);
-        assert!(reply.code >= 400, "{method} {path}: {} {}", reply.code, reply.value());
-        (reply.code, reply.value()["message"].as_str().unwrap_or_default().to_owned())
+        assert!(reply.code >= 400, "{method} {path}: {} {}", reply.code, reply.json_body());
+        (reply.code, reply.json_body()["message"].as_str().unwrap_or_default().to_owned())
     }
 }
 

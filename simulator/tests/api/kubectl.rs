@@ -80,7 +80,7 @@ fn with_kubectl(test: impl FnOnce(&Kubectl)) {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             tell.send(listener.local_addr().unwrap().port()).unwrap();
             let clock = Clock::starting_at(start());
-            let api = Arc::new(Mutex::new(ApiServer::starting_at(1, start())));
+            let api = Arc::new(Mutex::new(ApiServer::new_at_time(1, start())));
             let trace = Trace::new(clock, 1000);
             serve(api, Box::new(Tcp(listener)), clock, trace).await;
         });

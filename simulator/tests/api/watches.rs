@@ -2,20 +2,20 @@
 
 use jiff::SignedDuration;
 use serde_json::{Value, json};
-use simulator::kubernetes::api::{Answer, Watch};
+use simulator::kubernetes::api::{ApiResponse, Watch};
 
 use crate::harness::{CONFIG_MAPS, Direct, config_map};
 
 fn watch(api: &mut Direct, query: &str) -> Box<Watch> {
     match api.answer("GET", &format!("{CONFIG_MAPS}?watch=true{query}"), &[], "") {
-        Answer::Watch(watch) => watch,
-        Answer::Reply(reply) => panic!("{}", reply.value()),
+        ApiResponse::Watch(watch) => watch,
+        ApiResponse::Reply(reply) => panic!("{}", reply.json_body()),
     }
 }
 
 /// What a watch says now, as `TYPE name value`.
 fn said(api: &Direct, watch: &mut Watch) -> Vec<String> {
-    let lines = watch.step(&api.api, api.now).lines;
+    let lines = watch.poll_events(&api.api, api.now).lines;
     let events = lines.iter().map(|line| serde_json::from_slice::<Value>(line).unwrap());
     events
         .map(|event| {
@@ -103,7 +103,7 @@ fn bookmarks_come_every_minute_and_carry_the_revision_reached() {
         // Of another kind, so that nothing but the revision is new.
         let account = json!({"metadata": {"name": format!("a{seconds}")}});
         api.must("POST", "/api/v1/namespaces/default/serviceaccounts", &account);
-        let next = watch.step(&api.api, api.now).next.unwrap();
+        let next = watch.poll_events(&api.api, api.now).next.unwrap();
         assert_eq!(next, api.now + SignedDuration::from_secs(seconds));
         api.now = next;
         assert_eq!(said(&api, &mut watch), expected);
@@ -123,9 +123,12 @@ fn who_knows_where_the_server_stands_is_not_told_again() {
 fn a_watch_ends_when_its_time_is_up() {
     let mut api = Direct::new();
     let mut watch = watch(&mut api, "&timeoutSeconds=10");
-    assert_eq!(watch.step(&api.api, api.now).next, Some(api.now + SignedDuration::from_secs(10)));
+    assert_eq!(
+        watch.poll_events(&api.api, api.now).next,
+        Some(api.now + SignedDuration::from_secs(10))
+    );
     api.now += SignedDuration::from_secs(10);
-    assert_eq!(watch.step(&api.api, api.now).next, None);
+    assert_eq!(watch.poll_events(&api.api, api.now).next, None);
 }
 
 #[test]
@@ -137,7 +140,7 @@ fn a_revision_that_is_no_longer_known_has_expired() {
     api.api.compact(latest);
     let mut old = watch(&mut api, &format!("&resourceVersion={}", latest - 1));
     assert_eq!(said(&api, &mut old), ["ERROR 410 Expired"]);
-    assert_eq!(old.step(&api.api, api.now).next, None);
+    assert_eq!(old.poll_events(&api.api, api.now).next, None);
     let mut current = watch(&mut api, &format!("&resourceVersion={latest}"));
     assert!(said(&api, &mut current).is_empty());
     let mut future = watch(
@@ -154,10 +157,10 @@ fn a_watch_can_be_a_table_and_can_be_of_one_object() {
     set(&mut api, "b", "1", "x");
     let path = format!("{CONFIG_MAPS}?watch=true&fieldSelector=metadata.name%3Db");
     let accept = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
-    let Answer::Watch(mut watch) = api.answer("GET", &path, &accept, "") else {
+    let ApiResponse::Watch(mut watch) = api.answer("GET", &path, &accept, "") else {
         panic!("no watch")
     };
-    let lines = watch.step(&api.api, api.now).lines;
+    let lines = watch.poll_events(&api.api, api.now).lines;
     assert_eq!(lines.len(), 1);
     let event: Value = serde_json::from_slice(&lines[0]).unwrap();
     assert_eq!(event["object"]["kind"], "Table");

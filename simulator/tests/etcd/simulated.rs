@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 use hyper_util::rt::TokioIo;
 use simulator::{
     determinism::{Simulation, simulate},
-    etcd::{Disk, Launch, Running, Version, launch},
-    net::{Death, HostId, Net, Resolve, connect_by_name},
+    etcd::{Disk, LaunchOptions, ProcessHandle, Version, launch},
+    net::{HostId, HostKillMode, Net, Resolve, connect_by_name},
 };
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
@@ -40,7 +40,7 @@ pub(crate) fn play_broken(version: &str, script: &[String], liar: &'static Liar)
 struct Place {
     host: HostId,
     disk: Disk,
-    running: Option<Running>,
+    running: Option<ProcessHandle>,
 }
 
 pub(crate) struct Simulated {
@@ -91,7 +91,7 @@ impl Arm for Simulated {
         let mut argv = vec!["etcd".to_owned(), "--data-dir=/data/etcd".to_owned()];
         argv.extend(flags.iter().cloned());
         let (host, disk) = (place.host, place.disk.clone());
-        let start = Launch {
+        let start = LaunchOptions {
             argv,
             env: BTreeMap::new(),
             files: BTreeMap::new(),
@@ -110,7 +110,7 @@ impl Arm for Simulated {
         let place = self.place(name);
         place.running = None;
         let host = place.host;
-        self.net.kill(host, Death::Process);
+        self.net.kill(host, HostKillMode::Process);
     }
 
     fn terminate(&mut self, name: &str) {
@@ -139,7 +139,7 @@ impl Arm for Simulated {
         let running = place.running.as_ref()?;
         let exit = timeout(Duration::from_secs(60), running.exited()).await.ok()?;
         place.running = None;
-        self.net.kill(host, Death::Process);
+        self.net.kill(host, HostKillMode::Process);
         Some(Ended { code: exit.code, log: exit.last_words })
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, net::IpAddr};
 
 use simulator::kubernetes::runtime::{
-    Container, ContainerId, ContainerRuntime, HttpProbe, Observation, Sandbox, Signal, StartFailed,
+    Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Signal, StartFailed,
 };
 
 pub(crate) struct NoContainers;
@@ -25,7 +25,7 @@ impl ContainerRuntime for NoContainers {
 
     fn probe(&mut self, _: ContainerId, _: &HttpProbe, _: u64) {}
 
-    fn observe(&mut self) -> Vec<Observation> {
+    fn observe(&mut self) -> Vec<RuntimeEvent> {
         Vec::new()
     }
 

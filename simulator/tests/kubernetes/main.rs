@@ -24,7 +24,6 @@ mod plain;
 mod play;
 mod random;
 mod real;
-#[allow(deprecated)]
 mod simulated;
 mod tables;
 #[path = "../two_arms/mod.rs"]

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use simulator::kubernetes::{
-    api::{Answer, ApiServer, Request},
-    control_plane::{ControlPlane, Options},
+    api::{ApiResponse, ApiServer, Request},
+    control_plane::{ControlPlane, ControlPlaneOptions},
 };
 
 use crate::{
@@ -42,10 +42,14 @@ impl Simulated {
     pub(crate) fn new(script: &[String]) -> Self {
         let now: Timestamp = "2026-01-01T00:00:00Z".parse().expect("a time");
         let mut arm = Self {
-            api: ApiServer::starting_at(7, now),
+            api: ApiServer::new_at_time(7, now),
             now,
-            plane: wants_controllers(script)
-                .then(|| ControlPlane::new(Options { nodes: 0, ..Options::default() })),
+            plane: wants_controllers(script).then(|| {
+                ControlPlane::new(ControlPlaneOptions {
+                    nodes: 0,
+                    ..ControlPlaneOptions::default()
+                })
+            }),
         };
         let told = arm.ask(&definition());
         assert_eq!(told.code, 201, "{}", told.body);
@@ -75,24 +79,24 @@ impl Arm for Simulated {
             request.headers_mut().insert(*name, value);
         }
         let arrived = self.now;
-        while let Some(until) = self.api.waits(arrived, self.now, &request) {
+        while let Some(until) = self.api.request_delayed_until(arrived, self.now, &request) {
             self.now = until;
         }
         match self.api.handle(self.now, &request) {
-            Answer::Reply(reply) => Told {
+            ApiResponse::Reply(reply) => Told {
                 code: reply.code,
                 warnings: reply.warnings,
                 body: String::from_utf8_lossy(&reply.body).into_owned(),
             },
-            Answer::Watch(mut watch) => {
+            ApiResponse::Watch(mut watch) => {
                 let mut lines = Vec::new();
                 loop {
-                    let step = watch.step(&self.api, self.now);
+                    let step = watch.poll_events(&self.api, self.now);
                     lines.extend(step.lines);
                     let Some(next) = step.next else { break };
-                    let due = *self.api.due().borrow();
+                    let due = *self.api.subscribe_to_next_crd_reconcile_time().borrow();
                     self.now = self.now.max(due.map_or(next, |due| due.min(next)));
-                    self.api.step(self.now);
+                    self.api.reconcile_due_crds(self.now);
                 }
                 Told {
                     code: 200,

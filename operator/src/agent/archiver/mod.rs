@@ -247,7 +247,7 @@ impl LogArchiver<'_> {
             let why = "the store has no full backup that continuous backup can start from";
             return needed(why.to_owned());
         };
-        let (last, origin) = (position.last, position.origin);
+        let (last, origin) = (position.last, position.resume_mode);
         if revision - last > MAX_REVISIONS_BEHIND_TO_RESUME {
             self.start_change_log_at_current_revision(member, history).await?;
             return needed(format!(

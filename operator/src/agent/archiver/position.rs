@@ -34,7 +34,7 @@ pub(super) struct ResumePosition {
     pub(super) fingerprint: Option<RevisionPutsFingerprint>,
     /// The etcd version that took the newest full backup. Used to detect a downgrade that makes the backup unreadable.
     pub(super) made_by: Option<String>,
-    pub(super) origin: ArchiverResumeMode,
+    pub(super) resume_mode: ArchiverResumeMode,
 }
 
 /// Whether the log archiver resumes after a full backup or at the end of an existing change log.
@@ -58,7 +58,14 @@ impl ResumePosition {
     /// Creates a position that resumes after revision `last`. The store has every acknowledged write up to the time
     /// `until`. Leaves `writes`, `fingerprint` and `made_by` empty.
     pub(super) fn new(last: i64, until: Timestamp, origin: ArchiverResumeMode) -> Self {
-        Self { last, until, writes: Vec::new(), fingerprint: None, made_by: None, origin }
+        Self {
+            last,
+            until,
+            writes: Vec::new(),
+            fingerprint: None,
+            made_by: None,
+            resume_mode: origin,
+        }
     }
 }
 
@@ -100,7 +107,8 @@ pub(super) async fn find_resume_position(
         Some((_, file)) => read_writes_at_revision(store, file, last).await,
         None => Ok(WriteEventsInRevision::new()),
     };
-    let position = |writes| ResumePosition { last, until, writes, fingerprint, made_by, origin };
+    let position =
+        |writes| ResumePosition { last, until, writes, fingerprint, made_by, resume_mode: origin };
     match writes {
         Ok(writes) => Ok(Some(position(writes))),
         Err(damaged) => later_backup.map(Some).ok_or(damaged),
@@ -210,7 +218,7 @@ mod tests {
         let job: ArchiveChangeLogJob = parse_job("");
         let found = find_resume_position(&store, &job, TEST_HISTORY_ID, |_| true).await?;
         let found = found.expect("a position");
-        Ok((found.last, found.origin))
+        Ok((found.last, found.resume_mode))
     }
 
     #[tokio::test]

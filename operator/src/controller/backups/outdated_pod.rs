@@ -34,7 +34,8 @@ pub(super) struct BackupPodSettings<'a> {
 }
 
 impl BackupPodSettings<'_> {
-    /// Adds the annotations that [`Self::mark_failed_if_pod_outdated`] reads.
+    /// Records on the pod the settings and the number of quorum recoveries that it starts with, so that a later
+    /// reconcile can detect that the pod is outdated.
     pub(super) fn annotate_pod_with_settings(&self, pod: &mut Value) {
         let annotations = &mut pod["metadata"]["annotations"];
         let recoveries = quorum_recovery_count(self.cluster);

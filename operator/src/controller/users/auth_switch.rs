@@ -47,7 +47,7 @@ impl ReconcileRound<'_> {
         let is_due = (observed.is_config_missing() || is_client_cert_auth_in_live_config(observed))
             && observed.membership.members().is_some()
             && !observed.status.join.authentication
-            && observed.others.urls.is_empty();
+            && observed.external_members.urls.is_empty();
         let Some((pod, _)) = voter.filter(|_| is_due) else { return Ok(true) };
         if let Err(error) = self.disable_auth_if_enabled_by_operator(pod, observed).await? {
             let cluster = &self.desired.identity.name;

@@ -104,7 +104,8 @@ impl ReconcileRound<'_> {
             UserSyncOutcome::Unsettled
         });
         // In these clusters the operator never disables auth, so restarts have nothing to wait for.
-        let keeps_auth = observed.status.join.authentication || !observed.others.urls.is_empty();
+        let keeps_auth =
+            observed.status.join.authentication || !observed.external_members.urls.is_empty();
         let may_act = requires_certs || keeps_auth || outcome != UserSyncOutcome::Unsettled;
         if may_act {
             memory.record_user_sync(self.cluster, fingerprint, outcome);
@@ -210,7 +211,7 @@ impl ReconcileRound<'_> {
         if is_ours && !self.desired.requires_client_certificates() {
             next.changes.push(AccessChange::Disable);
         }
-        if !observed.others.urls.is_empty() {
+        if !observed.external_members.urls.is_empty() {
             // External members may belong to another EtcdCluster with its own EtcdUsers, so never reduce access or
             // enable auth.
             next.keep_only_additions();
@@ -314,7 +315,7 @@ fn condition_if_auth_cannot_be_enabled(
     let why = "cannot enable etcd authentication while the cluster has external members (those \
         not run by this operator). Clients of those members have no certificates and would be \
         locked out";
-    (!observed.others.urls.is_empty())
+    (!observed.external_members.urls.is_empty())
         .then(|| EtcdUserReadyCondition::not_ready("OtherMembers", why))
 }
 

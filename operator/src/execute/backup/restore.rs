@@ -44,7 +44,7 @@ impl Executor<'_> {
         }
         match step {
             RestoreStep::TakeOver { ordinal, claim, held_back_member } => {
-                let version = observed.left.get(ordinal).map(|it| it.revision.as_str());
+                let version = observed.unadopted_claims.get(ordinal).map(|it| it.revision.as_str());
                 let by = &self.desired.identity.uid;
                 let now = self.backend.clock.now();
                 let (version, held) = (version.unwrap_or_default(), held_back_member.as_deref());
@@ -52,7 +52,7 @@ impl Executor<'_> {
                 self.patch_member_pvc(*ordinal, change).await
             }
             RestoreStep::DeleteLeftPod { ordinal, pod } => {
-                let version = observed.left_pods.get(ordinal).map(|it| &it.revision);
+                let version = observed.unadopted_pods.get(ordinal).map(|it| &it.revision);
                 let name = self.desired.identity.member_name(*ordinal);
                 self.delete_if_unchanged::<Pod>(name, ObservedVersion::new(pod, version), "the pod")
                     .await

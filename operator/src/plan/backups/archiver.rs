@@ -54,7 +54,7 @@ pub(in crate::plan) fn task_to_start_or_stop_archiver(
         let task = || Task::EndFollower { pod: pod.clone(), uid: it.uid.clone(), is_lost };
         (is_lost || it.gone_by.is_none()).then(task)
     };
-    if let Some(unwanted) = &observed.unwanted_follower {
+    if let Some(unwanted) = &observed.leftover_log_archiver {
         return end(unwanted);
     }
     let backups = observed.backups.as_ref().filter(|it| it.options.continuous.is_some())?;

@@ -72,7 +72,7 @@ fn is_repeat_premature(backups: &ObservedBackupState, observed: &Observed) -> bo
 fn task_to_stop_restore(observed: &Observed, is_restoring: bool) -> Option<Task> {
     let is_pending = observed.restore_request.is_some() && !is_restoring;
     let outdated = observed.restore.as_ref().filter(|_| is_pending).and_then(|it| it.pod.as_ref());
-    let pod = observed.unwanted_restore.as_ref().or(outdated).filter(|pod| !pod.terminating)?;
+    let pod = observed.leftover_restore_pod.as_ref().or(outdated).filter(|pod| !pod.terminating)?;
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
@@ -175,6 +175,6 @@ fn next_restore_drill_task(
 fn task_to_compare_drill_with_backup(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_reported = observed.status.backup.is_some();
-    let backup = observed.proves.as_ref().filter(|_| serves && !is_reported)?;
+    let backup = observed.backup_under_test.as_ref().filter(|_| serves && !is_reported)?;
     Some(Task::CompareWithBackup(backup.clone()))
 }

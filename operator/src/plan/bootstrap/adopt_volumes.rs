@@ -21,14 +21,14 @@ pub(in crate::plan) fn plan_volume_adoption(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Plan> {
-    let (ordinal, next) = observed.left.first_key_value()?;
+    let (ordinal, next) = observed.unadopted_claims.first_key_value()?;
     let name = desired.identity.name.clone();
     let wait = |why| Plan::wait(Waiting::VolumesNotTaken { name, why });
     if let Some(why) = why_volumes_cannot_be_adopted(desired, observed) {
         return Some(wait(why));
     }
     // Pods go first, because they would start as soon as the ConfigMap exists.
-    let step = match observed.left_pods.first_key_value() {
+    let step = match observed.unadopted_pods.first_key_value() {
         Some((ordinal, pod)) => {
             RestoreStep::DeleteLeftPod { ordinal: *ordinal, pod: pod.uid.clone() }
         }
@@ -45,7 +45,7 @@ pub(in crate::plan) fn plan_volume_adoption(
 /// Returns the ID of the member on the PVC `next`, if that PVC was recreated and a quorum starts without it.
 fn member_to_hold_back(desired: &Desired, observed: &Observed, next: u32) -> Option<String> {
     let mut claims = observed.claims.clone();
-    claims.extend(observed.left.clone());
+    claims.extend(observed.unadopted_claims.clone());
     let members = claims_of_last_members(&claims);
     let (_, claim, data) = members.iter().find(|(ordinal, ..)| *ordinal == next)?;
     let starting = members.iter().filter(|(ordinal, claim, data)| {
@@ -84,7 +84,7 @@ fn may_be_copy_from_other_namespace(
 
 fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Option<String> {
     let identity = &desired.identity;
-    let doomed = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
+    let doomed = observed.unadopted_claims.iter().find(|(_, it)| it.terminating || it.owned);
     if let Some((ordinal, view)) = doomed {
         let claim = identity.pvc_name(*ordinal);
         let state = match view.terminating {
@@ -95,12 +95,12 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             "PVC {claim} {state}. The operator cannot adopt such a PVC, and waits until it is gone"
         ));
     }
-    let annotated = observed.left.values().filter(|it| it.data_of.is_some()).count();
-    for (ordinal, claim) in &observed.left {
+    let annotated = observed.unadopted_claims.values().filter(|it| it.data_of.is_some()).count();
+    for (ordinal, claim) in &observed.unadopted_claims {
         let name = identity.pvc_name(*ordinal);
         match &claim.data_of {
             // A new member's PVC is annotated only once the member answers. Half of the members overlap every quorum.
-            None if annotated * 2 >= observed.left.len() => {
+            None if annotated * 2 >= observed.unadopted_claims.len() => {
                 return Some(format!(
                     "PVC {name} has no member ID annotation, probably because its member had just \
                      joined. If all other PVCs of that cluster still exist, delete this PVC. The \
@@ -145,7 +145,7 @@ const RESTORE_FROM_PVC_ADVICE: &str = "To use the old data, create an EtcdCluste
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.
 fn why_version_is_incompatible(desired: &Desired, observed: &Observed) -> Option<String> {
-    let data = observed.left.values().filter_map(|it| it.data_of.as_ref());
+    let data = observed.unadopted_claims.values().filter_map(|it| it.data_of.as_ref());
     let versions: Vec<EtcdVersion> = data.filter_map(|it| it.version.parse().ok()).collect();
     let latest = versions.iter().copied().max()?;
     let running = RunningVersionRange { latest, earliest: versions.into_iter().min()? };

@@ -37,7 +37,7 @@ pub(in crate::plan) fn plan_join_if_requested(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Plan> {
-    let host = observed.others.host.as_ref()?;
+    let host = observed.external_members.host.as_ref()?;
     if let Some(earlier) = bootstrap::wait_reason_for_leftover_pvcs(desired, observed) {
         return Some(Plan::wait(earlier));
     }

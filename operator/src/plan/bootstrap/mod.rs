@@ -53,7 +53,7 @@ pub(super) fn wait_reason_for_leftover_pvcs(
         return None;
     }
     let ClusterIdentity { name, namespace, uid, .. } = desired.identity.clone();
-    let Some(earlier) = observed.earlier.clone() else {
+    let Some(earlier) = observed.deleted_cluster.clone() else {
         return observed.awaits_restored_pvcs.then(|| {
             let approval = Approval { annotation: START_EMPTY_ANNOTATION, value: uid };
             let why = format!(
@@ -64,7 +64,7 @@ pub(super) fn wait_reason_for_leftover_pvcs(
             Waiting::VolumesNotTaken { name, why }
         });
     };
-    let others = observed.still_earlier.clone();
+    let others = observed.older_deleted_clusters.clone();
     Some(Waiting::EarlierCluster { name, namespace, earlier, others, size: desired.size })
 }
 

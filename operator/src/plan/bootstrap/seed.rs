@@ -216,7 +216,7 @@ fn is_waiting_for_member(observed: &Observed, ordinal: u32, seed: &DataDirSeedPo
 
 /// Whether the scheduler has neither placed the pod nor found it unschedulable.
 fn is_new_to_scheduler(pod: &PodView) -> bool {
-    pod.node.is_none() && pod.trouble.is_none()
+    pod.node.is_none() && pod.not_running_reason.is_none()
 }
 
 fn uids_by_ordinal<'a>(
@@ -310,7 +310,7 @@ impl InitialDataDirectoryPlanner<'_> {
             .clone()
             .any(|(it, seed)| self.has_volume(*it) && self.should_delete_seed_pod(*it, seed));
         let useless = seeds.filter(|(it, seed)| {
-            let is_unschedulable = seed.pod.node.is_none() && seed.pod.trouble.is_some();
+            let is_unschedulable = seed.pod.node.is_none() && seed.pod.not_running_reason.is_some();
             self.should_delete_seed_pod(**it, seed)
                 || vacates_node && is_unschedulable && !self.has_volume(**it)
         });
@@ -420,7 +420,7 @@ impl InitialDataDirectoryPlanner<'_> {
         if pod.terminating {
             return Some(format!("Pod {name} is being deleted"));
         }
-        let why = pod.trouble.as_ref()?;
+        let why = pod.not_running_reason.as_ref()?;
         if claim.bound && is_volume_unmountable(pod, Some(claim)) {
             return Some(format!(
                 "No node can mount the volume of PVC {claim_name}. Pod {name} reports \"{why}\". If \

@@ -36,9 +36,6 @@ pub enum DataLossEvidence {
     NewerFormat,
     /// The member's PVC was recreated, and the operator started a quorum without it.
     HeldBack,
-    /// The member lost its data and bootstrapped a new, empty cluster.
-    #[deprecated = "never reported: members can no longer bootstrap a cluster"]
-    BegunAgain,
 }
 
 impl fmt::Display for DataLossEvidence {
@@ -53,8 +50,6 @@ impl fmt::Display for DataLossEvidence {
             Self::HeldBack => {
                 "its restored volume is intact but unused, because it may be from another time than the others"
             }
-            #[expect(deprecated)]
-            Self::BegunAgain => "it has bootstrapped an empty cluster of its own",
         })
     }
 }
@@ -136,7 +131,7 @@ fn cluster_accepts_pod_version(observed: &Observed, pod: &PodView) -> bool {
     });
     observed.membership.members().is_some()
         && managed.all(|(report, format)| is_compatible(report, format))
-        && observed.others.reports().all(|report| is_compatible(report, None))
+        && observed.external_members.reports().all(|report| is_compatible(report, None))
 }
 
 /// Whether etcd is running from this member's current PVC. If so, the PVC must hold data, because etcd would have
@@ -161,12 +156,12 @@ pub(in crate::plan) fn last_exit_cause(pod: &PodView) -> Option<ExitCause> {
 }
 
 pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
-    pod.trouble.as_ref().is_some_and(|problem| problem.starts_with("CrashLoopBackOff"))
+    pod.not_running_reason.as_ref().is_some_and(|problem| problem.starts_with("CrashLoopBackOff"))
 }
 
 /// Whether the pod's volume is pinned to a node that no longer exists.
 pub(in crate::plan) fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
-    let Some(text) = pod.trouble.as_deref() else { return false };
+    let Some(text) = pod.not_running_reason.as_deref() else { return false };
     // `home` is known only if the operator has permission to read PVs and Nodes.
     match claim.map(|claim| claim.home) {
         Some(VolumeReachability::Gone) => return true,
@@ -179,7 +174,7 @@ pub(in crate::plan) fn is_volume_unmountable(pod: &PodView, claim: Option<&Claim
 /// Whether the scheduler's message (reworded in Kubernetes 1.33) rules out every node for volume affinity. A node that
 /// is only unreachable does not match, because the message blames its taint instead.
 pub(in crate::plan) fn has_no_node_for_volume(pod: &PodView) -> bool {
-    let Some(text) = pod.trouble.as_deref() else { return false };
+    let Some(text) = pod.not_running_reason.as_deref() else { return false };
     let nodes = text.split_once("0/").and_then(|(_, rest)| rest.split(' ').next());
     [
         " node(s) had volume node affinity conflict",
@@ -195,7 +190,10 @@ mod tests {
     use super::*;
 
     fn unschedulable_pod(message: &str) -> PodView {
-        PodView { trouble: Some(format!("Unschedulable: {message}")), ..PodView::default() }
+        PodView {
+            not_running_reason: Some(format!("Unschedulable: {message}")),
+            ..PodView::default()
+        }
     }
 
     #[test]

@@ -25,7 +25,7 @@ use crate::{
 fn external_members_to_keep<'a>(
     cluster: &ClusterWithKnownMembers<'a>,
 ) -> impl Iterator<Item = &'a Member> {
-    let named = &cluster.observed.others.dismissed;
+    let named = &cluster.observed.external_members.dismissed;
     cluster.external_members.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
@@ -68,10 +68,10 @@ pub(super) fn why_promotion_must_wait_for_backup(
 pub(in crate::plan) fn remove_external_member_if_approved(
     cluster: &ClusterWithKnownMembers<'_>,
 ) -> PlannerRuleOutcome {
-    let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
+    let (leader, named) = (cluster.observed.leader(), &cluster.observed.external_members.dismissed);
     let approved = cluster.external_members.iter().filter(|it| named.contains(&it.id));
     // A member that only the operator cannot query, for example after a failed login, may be serving.
-    let may_serve = |id: u64| !cluster.observed.others.unreached.contains(&id);
+    let may_serve = |id: u64| !cluster.observed.external_members.unreached.contains(&id);
     let next = approved.min_by_key(|it| {
         (cluster.gate.is_healthy(it.id), may_serve(it.id), Some(it.id) == leader, it.id)
     });
@@ -144,7 +144,7 @@ pub(in crate::plan) fn is_any_external_member_on_other_minor(
 ) -> bool {
     let recorded =
         observed.external_members_in_status(&desired.identity).filter_map(|it| it.version.as_ref());
-    let reported = observed.others.reports().map(|it| &it.version);
+    let reported = observed.external_members.reports().map(|it| &it.version);
     let mut versions = recorded.chain(reported).filter_map(|it| it.parse().ok());
     versions.any(|it| {
         desired.version.is_later_minor_than(it) || it.is_later_minor_than(desired.version)
@@ -152,7 +152,10 @@ pub(in crate::plan) fn is_any_external_member_on_other_minor(
 }
 
 fn is_any_external_removal_approved(cluster: &ClusterWithKnownMembers<'_>) -> bool {
-    cluster.external_members.iter().any(|it| cluster.observed.others.dismissed.contains(&it.id))
+    cluster
+        .external_members
+        .iter()
+        .any(|it| cluster.observed.external_members.dismissed.contains(&it.id))
 }
 
 /// Reports the external members and how to remove them, unless a removal is already approved.

@@ -26,7 +26,7 @@ fn approval_to_remove_members(
 /// Returns the approval that removes external members without a backup first: the current value of the `remove-members`
 /// annotation, with `/anyway` appended.
 pub(super) fn approval_to_remove_without_backup(cluster: &ClusterWithKnownMembers<'_>) -> Approval {
-    let ids = cluster.observed.others.dismissed.iter().map(|id| format!("{id:x}"));
+    let ids = cluster.observed.external_members.dismissed.iter().map(|id| format!("{id:x}"));
     let mut approval = approval_to_remove_member_ids(&cluster.desired.identity, ids);
     approval.value += SKIP_BACKUP_ANNOTATION_VALUE_SUFFIX;
     approval
@@ -80,7 +80,7 @@ pub(in crate::plan) fn unapproved_voter_names_and_approval(
     observed: &Observed,
 ) -> Option<(String, Approval)> {
     let voters = || observed.external_members_in_status(identity).filter(|it| !it.learner);
-    let unapproved = voters().filter(|it| !observed.others.is_removal_approved(it));
+    let unapproved = voters().filter(|it| !observed.external_members.is_removal_approved(it));
     let names: Vec<&str> = unapproved.map(|it| it.name.as_str()).collect();
     let approval = approval_to_remove_member_ids(identity, voters().map(|it| it.id.clone()));
     (!names.is_empty()).then(|| (names.join(", "), approval))

@@ -46,7 +46,7 @@ pub(in crate::plan) fn reconcile_learners(
             return remove_learner(ordinal, member, RemovalReason::ScaleDown);
         }
         if !is_needed && has_spare_no_room(cluster, ordinal, member.id, now) {
-            return remove_learner(ordinal, member, RemovalReason::LearnerLate);
+            return remove_learner(ordinal, member, RemovalReason::LearnerTimedOut);
         }
         if let Some(second) = plan_adding_second_learner(desired, cluster, now) {
             return PlannerRuleOutcome::Act(second);
@@ -81,18 +81,20 @@ fn promote_learner_if_ready(
 ) -> PlannerRuleOutcome {
     let name = cluster.desired.identity.member_name(ordinal);
     // With external members, a caught-up learner may have to wait for the user's approval.
-    let (others, serves) =
-        (&cluster.observed.others, cluster.observed.status_response_by_member_id(member.id));
+    let (others, serves) = (
+        &cluster.observed.external_members,
+        cluster.observed.status_response_by_member_id(member.id),
+    );
     let is_reached = !others.unreached.contains(&member.id);
     let waits = member.has_started()
         && serves.is_some()
         && is_reached
         && !cluster.external_members.is_empty();
     if has_learner_timed_out(cluster, ordinal, member.id, now) && !waits {
-        return remove_learner(ordinal, member, RemovalReason::LearnerLate);
+        return remove_learner(ordinal, member, RemovalReason::LearnerTimedOut);
     }
     if has_learner_taken_removed_member_id(cluster, ordinal, member) {
-        return remove_learner(ordinal, member, RemovalReason::LearnerMisled);
+        return remove_learner(ordinal, member, RemovalReason::LearnerHasRemovedId);
     }
     // Until the learner has joined, the pod may be that of the member that it replaces.
     let has_joined = member.has_started() || cluster.is_member_running_and_joined(ordinal);
@@ -144,7 +146,7 @@ fn learner_unreachable_reason(
     id: u64,
     now: Timestamp,
 ) -> Option<String> {
-    let others = &cluster.observed.others;
+    let others = &cluster.observed.external_members;
     let url = cluster.desired.identity.peer_url(ordinal);
     if others.unreached.contains(&id) {
         return Some(format!("the leader cannot reach the learner at {url}"));

@@ -81,7 +81,7 @@ fn is_terminating_and_unannotated(claim: &ClaimView) -> bool {
 /// Whether some responding voter has a durable copy of the data: it is an external member, or its PVC was not deleted.
 pub(super) fn has_voter_with_durable_data(observed: &Observed) -> bool {
     ordinal_of_voter_with_intact_pvc(observed).is_some()
-        || observed.others.reports().any(|it| is_voter(observed, it.member_id))
+        || observed.external_members.reports().any(|it| is_voter(observed, it.member_id))
 }
 
 /// Returns the ordinal of a responding voter that still has the PVC on which it last responded.

@@ -13,7 +13,7 @@ use crate::{
 /// Whether a backup must be taken before the external members are removed.
 fn needs_pre_removal_backup(desired: &Desired, observed: &Observed) -> bool {
     let is_joining = observed.status.guest && desired.size > 0;
-    is_joining && observed.backups.is_some() && !observed.others.skips_backup
+    is_joining && observed.backups.is_some() && !observed.external_members.skips_backup
 }
 
 /// Whether the `remove-members` annotation names a current external member, and the operator must take a backup before
@@ -21,7 +21,7 @@ fn needs_pre_removal_backup(desired: &Desired, observed: &Observed) -> bool {
 pub(crate) fn is_pre_removal_backup_due(desired: &Desired, observed: &Observed) -> bool {
     let mut external = observed.external_members_in_status(&desired.identity);
     needs_pre_removal_backup(desired, observed)
-        && external.any(|it| observed.others.is_removal_approved(it))
+        && external.any(|it| observed.external_members.is_removal_approved(it))
 }
 
 fn pre_removal_backup_name(desired: &Desired, observed: &Observed) -> Option<String> {

@@ -78,5 +78,7 @@ fn unlisted_members_with_newer_data<'a>(
     let known =
         observed.all_reports().filter(|it| members.iter().any(|its| its.id == it.member_id));
     let last = known.map(|it| it.raft_index).max().unwrap_or_default();
-    unknown.filter(|it| !observed.others.urls.is_empty() && it.raft_index > last).collect()
+    unknown
+        .filter(|it| !observed.external_members.urls.is_empty() && it.raft_index > last)
+        .collect()
 }

@@ -95,8 +95,10 @@ pub(super) fn why_external_voter_blocks_member_add(
     let observed = cluster.observed;
     // Not answering the operator is not enough. The leader must have no connection to the voter either, or the user
     // must have approved its removal.
-    let is_down =
-        |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
+    let is_down = |id| {
+        observed.external_members.unreached.contains(&id)
+            || observed.external_members.dismissed.contains(&id)
+    };
     let mut voters = cluster.external_voters().map(|it| it.id);
     let id =
         voters.find(|id| observed.status_response_by_member_id(*id).is_none() && is_down(*id))?;

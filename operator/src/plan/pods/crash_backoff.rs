@@ -89,7 +89,7 @@ pub(in crate::plan) fn is_stuck_in_volume_backoff(
 fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
     let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else { return false };
     let is_overdue = |finished| now.duration_since(finished) >= RESTART_BACKOFF_DETECTION_DELAY;
-    let waits = match &pod.trouble {
+    let waits = match &pod.not_running_reason {
         Some(_) => data_loss::is_crash_looping(pod),
         // The kubelet reports `CrashLoopBackOff` at least 10 s late. A normal restart takes about one second, so a much
         // longer downtime already indicates back-off.

@@ -87,7 +87,7 @@ fn had_leader_recently(observed: &Observed, now: Timestamp, period: SignedDurati
 
 fn is_isolated(observed: &Observed, ordinal: u32, now: Timestamp, timeout: SignedDuration) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
-    let since = pod.and_then(|pod| pod.withdrawn);
+    let since = pod.and_then(|pod| pod.unready_since);
     let answer = observed.status_response_by_ordinal(ordinal);
     let alone = answer.is_some_and(|it| it.leader.is_none() && !it.learner);
     alone && since.is_some_and(|since| now.duration_since(since) >= timeout)

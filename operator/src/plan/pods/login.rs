@@ -19,7 +19,7 @@ pub(in crate::plan) fn would_spec_give_operator_a_login(
         && desired.size > 0
         && desired.requires_client_certificates()
         // The operator cannot tell whether external members are healthy, or whether a quorum recovery has finished.
-        && observed.others.urls.is_empty()
+        && observed.external_members.urls.is_empty()
         && !is_force_new_cluster_set(observed)
 }
 
@@ -30,7 +30,7 @@ pub(in crate::plan) fn restart_member_to_enable_login(
 ) -> Option<Action> {
     let mut ordinals = 0..observed.stateful_set_replicas();
     if !would_spec_give_operator_a_login(desired, observed)
-        || observed.release_waits.is_some()
+        || observed.fleet_rollout_wait_reason.is_some()
         || !ordinals.clone().all(|ordinal| observed.is_member_ready_and_responding(ordinal))
     {
         return None;

@@ -226,7 +226,7 @@ fn restart_healthy_member(
         if let Some(waiting) = reason_to_delay_rollout(cluster, now) {
             return PlannerRuleOutcome::Wait(waiting);
         }
-        if let Some(ahead) = &observed.release_waits {
+        if let Some(ahead) = &observed.fleet_rollout_wait_reason {
             return wait(format!(
                 "the rollout of the new operator release reaches this cluster. For now, {ahead}"
             ));
@@ -309,7 +309,7 @@ fn is_member_rejoining(
     now: Timestamp,
 ) -> bool {
     let long = |since| now.duration_since(since) >= UNREADY_MEMBER_OUTAGE_GRACE_PERIOD;
-    observed.does_member_with_id_see_leader(member.id) && !pod.withdrawn.is_some_and(long)
+    observed.does_member_with_id_see_leader(member.id) && !pod.unready_since.is_some_and(long)
 }
 
 fn is_pod_unready_during_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {

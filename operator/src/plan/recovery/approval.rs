@@ -87,7 +87,7 @@ fn is_recovery_offer_outdated(desired: &Desired, observed: &Observed, now: Times
 pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {
     let serving = observed.reports.values().flatten();
     let serving = serving.filter(|it| !it.learner).map(|it| it.raft_index);
-    serving.chain(observed.unserved.values().copied()).max()
+    serving.chain(observed.applied_index_of_starting_members.values().copied()).max()
 }
 
 /// Whether quorum has been lost for at least `MIN_QUORUM_LOSS_PERIOD`. The `Available` condition alone cannot show this: it

@@ -73,7 +73,10 @@ impl LearnerDataCopy {
             // The status records a volume once the member has answered on it.
             let has_received_data = member.volume.is_some()
                 || observed.status_response_by_member_id(id).is_some()
-                || observed.unserved.get(&ordinal).is_some_and(|applied| *applied > 0);
+                || observed
+                    .applied_index_of_starting_members
+                    .get(&ordinal)
+                    .is_some_and(|applied| *applied > 0);
             let revision = observed.revision_from_metrics(ordinal);
             (has_received_data && data_loss::detect_data_loss(observed, ordinal, id, now).is_none())
                 .then_some(Self { ordinal, id, revision })
@@ -138,7 +141,8 @@ impl QuorumLoss {
             return;
         }
         let knows = report.map(|report| (Some(report.term), report.raft_index));
-        let unserved = observed.unserved.get(&ordinal).map(|index| (None, *index));
+        let unserved =
+            observed.applied_index_of_starting_members.get(&ordinal).map(|index| (None, *index));
         match knows.or(unserved) {
             Some((term, index)) => {
                 self.survivors.push(Survivor { ordinal, member: name, id, term, index })

@@ -74,8 +74,9 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
     let elsewhere = running_external_members_advice(desired, observed);
     let needs_recovery =
         !led && (loss.is_permanent() || is_outage_long_enough_for_recovery(observed, now));
-    let may_act =
-        needs_recovery && elsewhere.is_none() && observed.others.reports().next().is_none();
+    let may_act = needs_recovery
+        && elsewhere.is_none()
+        && observed.external_members.reports().next().is_none();
     let is_expired = is_recovery_approval_expired(desired, observed, now);
     let expected = recovery_approval_value_to_offer(&observed.status, is_expired);
     let is_given = desired.recovery_token == expected && !is_expired;
@@ -183,7 +184,7 @@ fn plan_force_new_cluster(
         Some(pod) => member_config::with_pre_recovery_pod_uid(file, pod),
         None => file,
     };
-    let trouble = observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone());
+    let trouble = observed.pods.get(&ordinal).and_then(|pod| pod.not_running_reason.clone());
     let waiting = Waiting::Recovering { member, trouble };
     Plan { config: Some(config), protected_voters: 1, ..Plan::wait(waiting) }
 }

@@ -40,7 +40,7 @@ fn are_all_pods_stopping(observed: &Observed) -> bool {
 
 pub(in crate::plan) fn is_first_member_failing(observed: &Observed) -> bool {
     match observed.pods.get(&0) {
-        Some(pod) => pod.trouble.is_some() && !pod.joined && !pod.ready,
+        Some(pod) => pod.not_running_reason.is_some() && !pod.joined && !pod.ready,
         None => observed.refused_pods.contains_key(&0),
     }
 }

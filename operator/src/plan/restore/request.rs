@@ -62,7 +62,8 @@ pub(crate) fn why_restore_request_is_rejected(
     }
     // An unavailable cluster accepts no writes, so waiting loses nothing, and the request may be the only way to
     // recover.
-    let runs = observed.stateful_set_replicas() > 0 || observed.others.reports().next().is_some();
+    let runs = observed.stateful_set_replicas() > 0
+        || observed.external_members.reports().next().is_some();
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_outage_ended(observed, outage) => {
@@ -118,7 +119,7 @@ fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
 fn is_target_revision_unverifiable(observed: &Observed) -> bool {
     matches!(observed.restore_target_revision_or_time(), Some(RestoreTarget::Revision(_)))
         && observed.databases.is_empty()
-        && observed.others.reports().next().is_some()
+        && observed.external_members.reports().next().is_some()
 }
 
 fn why_restore_target_is_in_future(

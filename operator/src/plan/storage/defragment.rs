@@ -44,7 +44,7 @@ pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
         return PlannerRuleOutcome::Settled;
     }
     let mut pods = observed.pods.values();
-    let restarts_wait = observed.release_waits.is_some()
+    let restarts_wait = observed.fleet_rollout_wait_reason.is_some()
         || maintenance::must_defer_maintenance(desired, observed, now);
     if !restarts_wait && pods.any(|pod| template::is_pod_outdated(desired, pod)) {
         // The pending rollout may change the quota.
@@ -71,7 +71,7 @@ pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
     // While an alarm blocks writes, defragmenting before the compaction ends delays no client.
     let awaits_compaction = observed.is_compacting && !has_nospace_alarm(observed);
     let compaction = awaits_compaction.then_some("the compaction is done");
-    let busy = compaction.or(observed.is_backed_up.then_some("no backup is in progress"));
+    let busy = compaction.or(observed.is_backup_running.then_some("no backup is in progress"));
     let why = rollout::describe_wait_before_disruption(cluster).or_else(|| busy.map(str::to_owned));
     if let Some(why) = why {
         let member = desired.identity.member_name(ordinal);

@@ -144,7 +144,7 @@ fn faults_at_intervals(
 ) -> CommandResult<Vec<ScheduledFault>> {
     let line = lexer::split_words(fault_text).unwrap_or_default();
     let read = matching::parse_statement(&line, sentence::ScenarioFileSection::Step);
-    let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
+    let Ok(sentence::Statement::Do(Action::InjectFault(ScheduledFault { fault, trigger }))) = read
     else {
         return Err(bad_input_error(format!(
             "`{fault_text}` is not a fault. To list the valid faults, \
@@ -173,7 +173,7 @@ fn insert_fault(scenario: &Scenario, scheduled: ScheduledFault) -> Scenario {
         // A fault that targets a member has to come after the cluster's creation.
         let after = usize::from(scheduled.fault.target().is_some());
         let at = after.min(step.instructions.len());
-        step.instructions.insert(at, Instruction::Do(Action::Strike(scheduled)));
+        step.instructions.insert(at, Instruction::Do(Action::InjectFault(scheduled)));
     }
     with_fault
 }

@@ -235,7 +235,7 @@ impl ScenarioGenerator {
         let lose = |ordinal| {
             let (trigger, fault) =
                 (FaultTrigger::Now, lost?.with_target(FaultTarget::Ordinal(ordinal)));
-            Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
+            Some(Instruction::Do(Action::InjectFault(ScheduledFault { trigger, fault })))
         };
         (0..=self.desired_size() / 2).filter_map(lose).collect()
     }

@@ -269,7 +269,7 @@ impl ScenarioGenerator {
             }
             self.node_gone |=
                 destroys_node(&scheduled.fault) && scheduled.fault.duration().is_none();
-            faults.push(Instruction::Do(Action::Strike(scheduled)));
+            faults.push(Instruction::Do(Action::InjectFault(scheduled)));
             if faults.len() == count {
                 break;
             }
@@ -285,7 +285,7 @@ impl ScenarioGenerator {
         let fault = fault.with_duration(Span::from_millis(1_200_000)?);
         // Delayed by 1 ms, because an immediate fault fails the run if the member's pod is missing.
         let trigger = FaultTrigger::In(Span::from_millis(1)?);
-        Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
+        Some(Instruction::Do(Action::InjectFault(ScheduledFault { trigger, fault })))
     }
 
     fn push_convergence_checks(&mut self, instructions: &mut Vec<Instruction>, has_faults: bool) {
@@ -313,7 +313,7 @@ impl ScenarioGenerator {
 }
 
 fn runs_other_operator_version(instruction: &Instruction) -> bool {
-    let Instruction::Do(Action::Strike(scheduled)) = instruction else { return false };
+    let Instruction::Do(Action::InjectFault(scheduled)) = instruction else { return false };
     *scheduled.fault.definition() == RUN_OTHER_OPERATOR_VERSION
 }
 
@@ -342,7 +342,7 @@ fn push_heal(instructions: &mut Vec<Instruction>) {
     for instruction in &instructions[healed..] {
         match instruction {
             Instruction::Do(Action::Wait(span)) => left = left.saturating_sub(span.duration()),
-            Instruction::Do(Action::Strike(scheduled)) => {
+            Instruction::Do(Action::InjectFault(scheduled)) => {
                 if let FaultTrigger::In(span) = scheduled.trigger {
                     left = left.max(span.duration());
                 }

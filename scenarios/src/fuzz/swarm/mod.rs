@@ -19,7 +19,6 @@ use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use self::unscripted::UnscriptedFaultPicker;
-pub use crate::compat::fuzz_swarm::*;
 
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(60);
 
@@ -42,7 +41,7 @@ impl FaultGenerator {
         let drawable: Vec<Fault> =
             allowed_kinds.iter().copied().filter(|kind| kind.definition().is_drawn).collect();
         let mut kinds = drawable.clone();
-        kinds.retain(|kind| random.random_bool(kind.definition().odds));
+        kinds.retain(|kind| random.random_bool(kind.definition().probability));
         if kinds.is_empty() {
             kinds.extend(drawable.choose(&mut random));
         }
@@ -164,7 +163,7 @@ mod tests {
         let all: BTreeSet<_> = (0..200).flat_map(kinds).collect();
         let drawn = Fault::one_of_each_kind()
             .into_iter()
-            .filter(|kind| kind.definition().is_drawn && kind.definition().odds > 0.0);
+            .filter(|kind| kind.definition().is_drawn && kind.definition().probability > 0.0);
         assert_eq!(all.len(), drawn.count());
         assert!((0..20).all(|seed| kinds(seed).len() < all.len()));
     }

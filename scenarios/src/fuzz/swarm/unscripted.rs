@@ -41,7 +41,7 @@ impl UnscriptedFaultPicker {
         let mut random = seed.stream("unscripted faults");
         let mut kinds = allowed.to_vec();
         kinds.retain(|kind| {
-            let odds = kind.definition().odds;
+            let odds = kind.definition().probability;
             random.random_bool(if odds > 0.0 { odds } else { DEFAULT_FAULT_KIND_PROBABILITY })
         });
         if kinds.is_empty() {
@@ -132,7 +132,7 @@ mod tests {
     fn every_kind_is_drawn_and_parses_back_for_a_cluster_of_one() {
         let mut kinds = BTreeSet::new();
         let is_new =
-            |it: &Fault| kinds.insert((it.kind_name(), it.definition().words, it.target()));
+            |it: &Fault| kinds.insert((it.kind_name(), it.definition().syntax, it.target()));
         for fault in (0..100).flat_map(draw_faults).filter(is_new) {
             let text = format!(
                 "cluster demo: size 1, version 3.6.16\n\
@@ -140,7 +140,7 @@ mod tests {
                  step \"a\"\ncreate the cluster\n{fault}"
             );
             let read = parse(&text).unwrap_or_else(|wrong| panic!("{wrong:?}"));
-            let Instruction::Do(Action::Strike(read)) = &read.steps[0].instructions[1] else {
+            let Instruction::Do(Action::InjectFault(read)) = &read.steps[0].instructions[1] else {
                 panic!("{fault} is not read as a fault");
             };
             assert_eq!(read.fault, fault);

@@ -36,7 +36,7 @@ impl UnscriptedGenerator {
         if self.damages.contains(&FaultDamageKind::Schema) {
             self.try_push_patch(Some(self.spec.patch_rewriting_whole_spec()));
         }
-        let is_blocking = |key: &&&str| INPUT_TABLE.annotations[**key].blocks;
+        let is_blocking = |key: &&&str| INPUT_TABLE.annotations[**key].may_block_progress;
         let blocking: Vec<&str> = self.annotations.iter().filter(is_blocking).copied().collect();
         if !blocking.is_empty() {
             // Give a pending request time to take effect before its annotation is removed.

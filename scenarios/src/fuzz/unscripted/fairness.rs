@@ -26,7 +26,7 @@ pub(in crate::fuzz) fn check_scenario_is_feasible(scenario: &Scenario) -> Result
     for line in scenario.instructions() {
         match line {
             Instruction::Do(Action::User(action)) => state.apply_action(action)?,
-            Instruction::Do(Action::Strike(_)) => {
+            Instruction::Do(Action::InjectFault(_)) => {
                 state.obstacles.insert(ObstacleToOperator::Fault);
             }
             Instruction::Do(Action::Heal) => {
@@ -58,12 +58,16 @@ struct ScenarioFeasibilityChecker<'a> {
 
 impl<'a> ScenarioFeasibilityChecker<'a> {
     fn apply_action(&mut self, action: &'a UserAction) -> Result<(), &'static str> {
-        if action.row.data == EffectOnClusterData::Begins {
+        if action.row.data == EffectOnClusterData::Created {
             self.spec = self.scenario.cluster.to_etcd_cluster_spec();
             self.obstacles.retain(|it| !matches!(it, ObstacleToOperator::Annotation(_)));
         }
-        let blocks =
-            || INPUT_TABLE.annotations.get(action.annotation_key()).is_some_and(|it| it.blocks);
+        let blocks = || {
+            INPUT_TABLE
+                .annotations
+                .get(action.annotation_key())
+                .is_some_and(|it| it.may_block_progress)
+        };
         if action.matches_definition(&CREATE_WITH_SPEC) || action.matches_definition(&PATCH_SPEC) {
             return self.apply_patch(action.yaml_argument());
         } else if action.matches_definition(&generic::ANNOTATE_CLUSTER) && blocks() {
@@ -123,7 +127,7 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
             return Err("the scenario checks the cluster while a fault, a quota or an annotation \
              still blocks the operator");
         }
-        if INPUT_TABLE.fields_set_in_spec(&self.spec).any(|(_, field)| field.blocks) {
+        if INPUT_TABLE.fields_set_in_spec(&self.spec).any(|(_, field)| field.may_block_progress) {
             return Err(
                 "the scenario expects a running cluster, but the nodes may not satisfy its \
                 spec. Remove the fields that scenarios/src/inputs/table.yaml marks with `blocks`",

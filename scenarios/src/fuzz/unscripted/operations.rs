@@ -227,8 +227,10 @@ impl UnscriptedGenerator {
                 self.spec.cluster_size() >= members
             }
         };
-        let line =
-            Instruction::Do(Action::Strike(ScheduledFault { trigger: FaultTrigger::Now, fault }));
+        let line = Instruction::Do(Action::InjectFault(ScheduledFault {
+            trigger: FaultTrigger::Now,
+            fault,
+        }));
         self.damages.extend(damage.filter(|_| has_victim));
         has_victim && self.push_if_valid(line)
     }
@@ -236,7 +238,8 @@ impl UnscriptedGenerator {
     fn try_push_corruption_fault(&mut self, is_wanted: fn(FaultDamageKind) -> bool) -> bool {
         let mut kinds = self.kinds.clone();
         kinds.retain(|it| it.definition().damage.is_some_and(is_wanted));
-        let kind = choose_weighted(&mut self.random, &kinds, |it| it.definition().odds.max(0.3));
+        let kind =
+            choose_weighted(&mut self.random, &kinds, |it| it.definition().probability.max(0.3));
         let hits_any = self.random.random_bool(0.5);
         let target =
             if hits_any { FaultTarget::Any } else { FaultTarget::OrAny(TargetRole::Leader) };
@@ -258,7 +261,7 @@ impl UnscriptedGenerator {
             row.destroys_data && row.place == FaultLocation::Member && row.damage.is_none()
         };
         let faults: Vec<Fault> = self.kinds.iter().filter(destroys).copied().collect();
-        let fault = choose_weighted(&mut self.random, &faults, |it| it.definition().odds);
+        let fault = choose_weighted(&mut self.random, &faults, |it| it.definition().probability);
         let [leader, majority] = [TargetRole::Leader, TargetRole::Majority].map(FaultTarget::OrAny);
         let targets = [leader, majority, majority, FaultTarget::All];
         let target = targets.choose(&mut self.random).copied();

@@ -20,7 +20,7 @@ pub(super) fn maybe_choose_scenario_prefix(
     spec: &mut SpecGenerator,
 ) -> Option<&'static ScenarioOpeningLines> {
     let is_allowed = |line: Instruction| {
-        let Instruction::Do(Action::Strike(it)) = line else { return true };
+        let Instruction::Do(Action::InjectFault(it)) = line else { return true };
         kinds.iter().any(|kind| kind.kind_name() == it.fault.kind_name())
     };
     let prefix = INPUT_TABLE.prefixes.choose(random);
@@ -39,7 +39,9 @@ impl UnscriptedGenerator {
     pub(super) fn push_prefix_instructions(&mut self, prefix: &ScenarioOpeningLines) {
         for line in prefix_instructions(prefix) {
             match &line {
-                Instruction::Do(Action::Strike(scheduled)) => self.try_push_fault(scheduled.fault),
+                Instruction::Do(Action::InjectFault(scheduled)) => {
+                    self.try_push_fault(scheduled.fault)
+                }
                 Instruction::Do(Action::User(action)) if action.matches_definition(&PATCH_SPEC) => {
                     let patch = action.yaml_argument().value();
                     self.spec.apply_merge_patch_if_allowed(patch, WhenInputCanBeSet::Always)

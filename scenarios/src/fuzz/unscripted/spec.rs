@@ -236,7 +236,7 @@ impl SpecGenerator {
                 && nested.any(|(path, field)| field.latent && self.has_field(path));
             let is_visible = !replaces_section
                 && !row.1.permanent
-                && !row.1.blocks
+                && !row.1.may_block_progress
                 && candidate["size"] != 0
                 && self.is_change_allowed(&candidate, Always);
             is_visible.then(|| self.edit_as_patch(|spec| spec.valid = candidate))?
@@ -251,7 +251,7 @@ impl SpecGenerator {
             if spec.cluster_size() == 0 {
                 spec.valid["size"] = json!(3);
             }
-            for (path, _) in INPUT_TABLE.fields.iter().filter(|(_, it)| it.blocks) {
+            for (path, _) in INPUT_TABLE.fields.iter().filter(|(_, it)| it.may_block_progress) {
                 json_path::remove(&mut spec.valid, path);
             }
             let is_edited = spec.rows.iter().any(|it| it.0 == "storage.size");

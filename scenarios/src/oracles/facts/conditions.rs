@@ -30,7 +30,7 @@ pub(super) fn check_ready(facts: Facts, lie: &mut Stopwatch) -> Option<String> {
 
 fn find_other_members(Facts { observed, resource, .. }: Facts) -> Option<String> {
     let mut lists = observed.member_statuses().filter_map(|it| it.list.as_ref());
-    let list = lists.find(|it| it.linearizable && observed.others.is_empty())?;
+    let list = lists.find(|it| it.linearizable && observed.external_pods.is_empty())?;
     let (voters, wanted) = (list.voter_ids().len(), resource.wanted as usize);
     let learners = list.members.len() - voters;
     (voters != wanted || learners > 0)

@@ -69,7 +69,7 @@ impl<'a> Facts<'a> {
 
     /// Whether the status says `kind=True`, and nothing keeps the operator from correcting that.
     fn claims(self, kind: &str) -> bool {
-        self.resource.condition_status(kind) == Some(true) && !self.observed.hindered
+        self.resource.condition_status(kind) == Some(true) && !self.observed.is_status_unreliable
     }
 
     fn is_status_current(self) -> bool {

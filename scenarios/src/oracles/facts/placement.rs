@@ -50,7 +50,7 @@ impl PlacementCheck {
         if self.has_lost_voter(facts) && size < self.size {
             self.tolerated = None;
         }
-        if !facts.is_converged() || !facts.observed.others.is_empty() {
+        if !facts.is_converged() || !facts.observed.external_pods.is_empty() {
             return None;
         }
         let places = DOMAINS.map(|(_, label)| {

@@ -91,8 +91,12 @@ impl Example {
             ..ObservedCluster::default()
         };
         let pods = (0..3).map(observed_pod).collect();
-        let observed =
-            Observation { resource: Some(resource), pods, asked: true, ..Observation::default() };
+        let observed = Observation {
+            resource: Some(resource),
+            pods,
+            were_members_queried: true,
+            ..Observation::default()
+        };
         let mut example =
             Self { observed, objects, store: Vec::new(), checks: FactChecks::default() };
         assert_eq!(example.broken_rule_within(60), None);

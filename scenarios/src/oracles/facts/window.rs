@@ -65,7 +65,7 @@ impl WindowCheck {
         let hash = template_hash(&set["spec"]["template"]);
         let is_settled = resource.awaits_approval
             && hash != self.doomed_hash.as_deref()
-            && !facts.observed.hindered
+            && !facts.observed.is_status_unreliable
             && !resource.annotations.contains_key(PAUSED_ANNOTATION)
             && facts.is_status_current()
             && facts.is_converged()

@@ -38,8 +38,10 @@ pub fn is_on_score_card_by_default(scenario: &Scenario) -> bool {
         _ => Duration::ZERO,
     });
     let is_special = |instruction: &Instruction| match instruction {
-        Instruction::Do(Action::Strike(it)) => *it.fault.definition() == RUN_OTHER_OPERATOR_VERSION,
-        Instruction::Do(Action::User(it)) => it.row.words == DELETE_PVCS.words,
+        Instruction::Do(Action::InjectFault(it)) => {
+            *it.fault.definition() == RUN_OTHER_OPERATOR_VERSION
+        }
+        Instruction::Do(Action::User(it)) => it.row.syntax == DELETE_PVCS.syntax,
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
     first_line_needing_our_operator(scenario).is_none()
@@ -50,7 +52,7 @@ pub fn is_on_score_card_by_default(scenario: &Scenario) -> bool {
 /// Returns `scenario` with the relaxed timeouts and expectations of a score card.
 #[must_use]
 pub fn relax_timeouts_and_expectations(mut scenario: Scenario) -> Scenario {
-    let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(it)) if it.fault.definition().destroys_data);
+    let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::InjectFault(it)) if it.fault.definition().destroys_data);
     let needs_repair = scenario.instructions().any(destroys);
     let more = if needs_repair { EXTRA_TIME_FOR_DATA_REPAIR } else { EXTRA_TIMEOUT_FOR_SCORING };
     for step in &mut scenario.steps {

@@ -93,7 +93,7 @@ pub fn first_line_needing_our_operator(scenario: &Scenario) -> Option<String> {
 }
 
 fn change_if_portable(action: &UserAction) -> Option<Option<ChangeableClusterSetting>> {
-    let found = OPERATOR_INDEPENDENT_ACTIONS.iter().find(|(words, _)| *words == action.row.words);
+    let found = OPERATOR_INDEPENDENT_ACTIONS.iter().find(|(words, _)| *words == action.row.syntax);
     found.map(|(_, change)| *change)
 }
 
@@ -121,11 +121,11 @@ pub fn remove_unsupported_scenario_lines(
             let sentence = instruction.to_string();
             let data = match &instruction {
                 Instruction::Do(Action::User(action)) => action.row.data,
-                _ => EffectOnClusterData::Stays,
+                _ => EffectOnClusterData::Unchanged,
             };
-            was_deleted |= data == EffectOnClusterData::Ends;
+            was_deleted |= data == EffectOnClusterData::Deleted;
             let begins =
-                matches!(data, EffectOnClusterData::Begins | EffectOnClusterData::BeginsAgain);
+                matches!(data, EffectOnClusterData::Created | EffectOnClusterData::Recreated);
             if was_deleted && begins && is_unsupported(adapter, volumes) {
                 return Err(UnsupportedScenarioLine(volumes.to_owned()));
             }
@@ -135,7 +135,7 @@ pub fn remove_unsupported_scenario_lines(
                     unjudged.push(sentence);
                 }
                 Instruction::Do(it) if !supports_action(adapter, &it) => {
-                    if data != EffectOnClusterData::Stays {
+                    if data != EffectOnClusterData::Unchanged {
                         return Err(UnsupportedScenarioLine(sentence));
                     }
                     if !matches!(&it, Action::User(action) if action.row.is_manual_edit) {
@@ -167,7 +167,7 @@ fn supports_action(adapter: &Adapter, action: &Action) -> bool {
     };
     match action {
         Action::User(action) if lacks_template(action) => false,
-        Action::Strike(strike) => !is_unsupported(adapter, &strike.fault.to_string()),
+        Action::InjectFault(strike) => !is_unsupported(adapter, &strike.fault.to_string()),
         _ => !is_unsupported(adapter, &action.to_string()),
     }
 }
@@ -231,8 +231,8 @@ fn starts_with_words(sentence: &str, words: &str) -> bool {
 #[must_use]
 pub fn find_typo_in_unsupported_lines(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
-        let actions = actions::action_definitions().map(|row| row.words);
-        let faults = faults::all_fault_definitions().map(|row| row.words);
+        let actions = actions::action_definitions().map(|row| row.syntax);
+        let faults = faults::all_fault_definitions().map(|row| row.syntax);
         let sentences =
             actions.chain(faults).chain(current_and_legacy_syntax_pairs().map(|(_, alias)| alias));
         let features =
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn portable_actions_are_valid_sentences() {
         for (words, _) in OPERATOR_INDEPENDENT_ACTIONS {
-            assert!(actions::action_definitions().any(|row| row.words == words), "{words}");
+            assert!(actions::action_definitions().any(|row| row.syntax == words), "{words}");
         }
     }
 

@@ -90,7 +90,7 @@ fn raft_roles_by_pod_name(observed: &Observation) -> BTreeMap<String, PodRole> {
         None => PodRole::Down,
     };
     let reported = observed.resource.iter().flat_map(|it| it.member_names.values());
-    let own = reported.filter(|name| observed.others.iter().all(|pod| pod.name != **name));
+    let own = reported.filter(|name| observed.external_pods.iter().all(|pod| pod.name != **name));
     let missing = own.map(|name| (name.clone(), PodRole::Missing));
     missing.chain(observed.pods.iter().map(|pod| (pod.name.clone(), role(pod)))).collect()
 }

@@ -117,14 +117,14 @@ impl ScenarioRun<'_> {
             }
             // While it rejects the spec, the operator does not finish a resize or a join. Nor does it finish a join
             // before an edit that waits for the maintenance window.
-            let join_waits = !observed.others.is_empty()
+            let join_waits = !observed.external_pods.is_empty()
                 && observed.pods.len() == resource.wanted as usize
                 && resource.conditions.iter().any(|it| it.reason == "OutsideWindow");
             // An unfinished join can leave a learner, and a learner's pod is never ready.
             let mut unready = observed.pods.iter().filter(|pod| !pod.ready);
             let keeps_members = (join_waits || spec::spec_rejection(&run.oracles.object).is_some())
                 && unready.all(|pod| {
-                    !observed.others.is_empty() && pod.member.as_ref().is_some_and(|it| it.learner)
+                    !observed.external_pods.is_empty() && pod.member.as_ref().is_some_and(|it| it.learner)
                 });
             if !keeps_members
                 && observed.check_voters_healthy_and_agreeing(resource.wanted).is_err()
@@ -185,7 +185,7 @@ impl ScenarioRun<'_> {
         let voters = observed.newest_voter_ids()?;
         let is_voter =
             |pod: &&ObservedPod| pod.member.as_ref().is_some_and(|it| voters.contains(&it.id));
-        let external = observed.others.iter().filter(is_voter).count();
+        let external = observed.external_pods.iter().filter(is_voter).count();
         let managed = observed.pods.iter().filter(is_voter);
         let corrupt = managed.filter(|pod| self.user.pod_has_bit_flip(pod)).count();
         let intact = voters.len().checked_sub(external + corrupt)?;
@@ -229,9 +229,9 @@ impl ScenarioRun<'_> {
     fn why_join_is_impossible(&self, observed: &Observation) -> Option<&'static str> {
         let spec = &self.oracles.object["spec"];
         let minor = spec["version"].as_str().and_then(parse_major_minor);
-        let mut external = observed.others.iter().map(|it| it.member.as_ref());
+        let mut external = observed.external_pods.iter().map(|it| it.member.as_ref());
         let uses_tls = spec["tls"].is_object() && spec["tls"]["mode"] != "Disabled";
-        if observed.others.is_empty() || external.clone().any(|it| it.is_none()) {
+        if observed.external_pods.is_empty() || external.clone().any(|it| it.is_none()) {
             Some("an external member is down")
         } else if external.any(|it| it.is_some_and(|it| parse_major_minor(&it.version) != minor)) {
             Some("the spec asks for another minor version than the external members run")
@@ -299,7 +299,7 @@ impl ScenarioRun<'_> {
         if let Some((kind, cause)) = cause {
             return Some(DeadEnd(kind, format!("{cause}. See the condition with reason {reason}")));
         }
-        let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
+        let has_external_copy = observed.external_pods.iter().any(|pod| pod.member.is_some());
         if (reason == "QuorumLost" || reason == "MembershipUnknown" && oracles.is_damaged)
             && has_external_copy
             && advice::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_ADVICE)

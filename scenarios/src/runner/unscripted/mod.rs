@@ -29,7 +29,9 @@ use crate::{
     scenario::{
         Step, UserAction,
         actions::{
-            EffectOnClusterData::{Begins, BeginsAgain, Ends, GoesBack, Moves, Returns},
+            EffectOnClusterData::{
+                Created, Deleted, MembersChange, Recreated, RestoredInPlace, RestoredIntoNewCluster,
+            },
             external::DELETE_EXTERNAL_MEMBERS,
             generic::ANNOTATE_CLUSTER,
             manual_changes::DELETE_PVCS,
@@ -69,12 +71,12 @@ impl ScenarioRun<'_> {
             return self.observe_and_check_invariants().await;
         }
         match action.row.data {
-            Ends => {
+            Deleted => {
                 self.stop_traffic().await;
                 self.cluster_deleted_at = Some(self.user.elapsed());
             }
-            GoesBack => self.track_recovery_request(Restore, action.to_string(), None).await,
-            Moves => self.record_time_and_size_before_resize(),
+            RestoredInPlace => self.track_recovery_request(Restore, action.to_string(), None).await,
+            MembersChange => self.record_time_and_size_before_resize(),
             _ if action.matches_definition(&DELETE_PVCS)
                 || action.matches_definition(&DELETE_EXTERNAL_MEMBERS) =>
             {
@@ -82,10 +84,11 @@ impl ScenarioRun<'_> {
             }
             _ => {}
         }
-        let act =
-            async |user: &User, cluster: &Cluster| (action.row.act)(user, cluster, action).await;
+        let act = async |user: &User, cluster: &Cluster| {
+            (action.row.perform)(user, cluster, action).await
+        };
         let is_done = self.try_action_or_record_skip(action, act).await?;
-        if matches!(action.row.data, Begins | BeginsAgain | Returns) {
+        if matches!(action.row.data, Created | Recreated | RestoredIntoNewCluster) {
             self.oracles.is_creation_rejected =
                 !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
             let is_recreated = self.cluster_deleted_at.is_some();
@@ -130,7 +133,7 @@ impl ScenarioRun<'_> {
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
         self.allowed_cluster_id_changes += u32::from(self.oracles.requests.has_pending_restore());
         let is_serving = self.oracles.has_recent_acknowledged_write(observed.at);
-        let is_there = observed.resource.is_some() || !observed.others.is_empty();
+        let is_there = observed.resource.is_some() || !observed.external_pods.is_empty();
         let can_resume =
             self.traffic.is_none() && !self.oracles.requests.may_still_discard_writes();
         if is_serving && is_there && can_resume {

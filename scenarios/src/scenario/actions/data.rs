@@ -3,7 +3,6 @@
 use chaos::world::Ability;
 
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData};
-pub use crate::compat::scenario_actions_data::*;
 use crate::scenario::{
     cron_schedule,
     state::{PointInTimeRestorePreparationStage, require_condition},
@@ -26,30 +25,30 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 ];
 
 pub static BACK_UP: ActionDefinition = ActionDefinition {
-    words: "back up the cluster",
+    syntax: "back up the cluster",
     meaning: "the user requests a backup to a PVC. A test key is written first, so that later \
               checks can recognize the backup's data",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         state.backed_up = true;
         Ok(())
     },
     needs: &[Ability::RunBackupPods],
-    act: |user, cluster, _| Box::pin(user.request_backup(cluster)),
+    perform: |user, cluster, _| Box::pin(user.request_backup(cluster)),
     ..ACTION_DEFAULTS
 };
 
 pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
-    words: "schedule backups and drills every <duration>",
+    syntax: "schedule backups and drills every <duration>",
     meaning: "the user schedules backups and drills (restore tests of the latest backup) at this \
          interval",
-    tell: |state, it| {
+    check_and_update_state: |state, it| {
         state.require_cluster()?;
         state.has_drills = true;
         cron_schedule(it.duration_arg()).map(drop)
     },
     needs: &[Ability::RunBackupPods],
-    act: |user, cluster, it| {
+    perform: |user, cluster, it| {
         // The parser has already rejected intervals that have no cron schedule.
         let schedule = cron_schedule(it.duration_arg()).unwrap_or_default();
         Box::pin(user.schedule_backups(cluster, schedule))
@@ -58,15 +57,15 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
 };
 
 pub static CREATE_CLUSTER_FROM_BACKUP: ActionDefinition = ActionDefinition {
-    words: "create the cluster from its backup",
+    syntax: "create the cluster from its backup",
     meaning: "the user recreates the cluster from its last backup, with the spec in the scenario header",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_no_cluster()?;
         state.require_backup()?;
         state.create_cluster()
     },
-    data: EffectOnClusterData::Returns,
-    act: |user, cluster, _| {
+    data: EffectOnClusterData::RestoredIntoNewCluster,
+    perform: |user, cluster, _| {
         Box::pin(user.create_cluster(cluster, user.bootstrap_spec_from_last_backup()))
     },
     ..ACTION_DEFAULTS
@@ -75,25 +74,25 @@ pub static CREATE_CLUSTER_FROM_BACKUP: ActionDefinition = ActionDefinition {
 const CLUSTER_STOPPED_ERROR: &str = "the cluster has size 0 at this point: scale it up first";
 
 pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
-    words: "restore the cluster in place",
+    syntax: "restore the cluster in place",
     meaning: "the user restores the last backup into the existing cluster. Clients stop until \
         the restore completes",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         require_condition(state.require_cluster_and_get_size()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_backup()?;
         state.goes_back = true;
         Ok(())
     },
-    data: EffectOnClusterData::GoesBack,
-    act: |user, cluster, _| Box::pin(user.restore_latest_backup(cluster)),
+    data: EffectOnClusterData::RestoredInPlace,
+    perform: |user, cluster, _| Box::pin(user.restore_latest_backup(cluster)),
     ..ACTION_DEFAULTS
 };
 
 pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
-    words: "enable continuous backup every <duration>",
+    syntax: "enable continuous backup every <duration>",
     meaning: "the user enables continuous backup, which copies each write to the backup store \
         within the given duration (1s to 5m)",
-    tell: |state, it| {
+    check_and_update_state: |state, it| {
         state.require_cluster()?;
         let seconds = it.duration_arg().duration().as_secs();
         require_condition((1..=300).contains(&seconds), "the duration must be between 1s and 5m")?;
@@ -101,52 +100,54 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
         Ok(())
     },
     needs: &[Ability::RunBackupPods],
-    act: |user, cluster, it| Box::pin(user.enable_continuous_backup(cluster, it.duration_arg())),
+    perform: |user, cluster, it| {
+        Box::pin(user.enable_continuous_backup(cluster, it.duration_arg()))
+    },
     ..ACTION_DEFAULTS
 };
 
 pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
-    words: "record a restore target",
+    syntax: "record a restore target",
     meaning: "the user notes etcd's current revision, in order to restore to it later. A copy of \
          all keys is saved to verify that restore",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         let why = "continuous backup is not enabled: add `enable continuous backup every 5s` first";
         state.moment.ok_or(why)?;
         state.moment = Some(PointInTimeRestorePreparationStage::Noted);
         Ok(())
     },
-    act: |user, _, _| Box::pin(user.capture_state_as_restore_target()),
+    perform: |user, _, _| Box::pin(user.capture_state_as_restore_target()),
     ..ACTION_DEFAULTS
 };
 
 pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
-    words: "restore the cluster to the restore target",
+    syntax: "restore the cluster to the restore target",
     meaning: "the user restores the cluster to the revision saved by the line `record a restore \
               target`. To prove that the data comes from the backup, the user first deletes all \
               keys and compacts etcd",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         require_condition(state.require_cluster_and_get_size()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_archived_restore_target()?;
         state.goes_back = true;
         Ok(())
     },
-    data: EffectOnClusterData::GoesBack,
-    act: |user, cluster, _| Box::pin(user.delete_all_keys_and_request_restore(cluster)),
+    data: EffectOnClusterData::RestoredInPlace,
+    perform: |user, cluster, _| Box::pin(user.delete_all_keys_and_request_restore(cluster)),
     ..ACTION_DEFAULTS
 };
 
 pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
-    words: "create the cluster from its continuous backup",
+    syntax: "create the cluster from its continuous backup",
     meaning: "the user recreates the cluster with the spec in the scenario header, and restores \
          every write that continuous backup has stored",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_no_cluster()?;
         state.require_archived_restore_target()?;
         state.create_cluster()
     },
-    data: EffectOnClusterData::Returns,
-    act: |user, cluster, _| {
+    data: EffectOnClusterData::RestoredIntoNewCluster,
+    perform: |user, cluster, _| {
         let bootstrap = user.bootstrap_spec_for_point_in_time_restore(cluster);
         Box::pin(user.create_cluster(cluster, Some(bootstrap)))
     },
@@ -154,52 +155,52 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
 };
 
 pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
-    words: "approve the pending request",
-    also: Some("approve the recovery"),
+    syntax: "approve the pending request",
+    alternative_syntax: Some("approve the recovery"),
     meaning: "the user runs the `kubectl annotate` command that a status condition asks for, \
         such as the command that approves a recovery from quorum loss",
-    act: |user, cluster, _| Box::pin(user.grant_approval_requested_in_status(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.grant_approval_requested_in_status(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 static SAVE_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
-    words: "save the approval command",
+    syntax: "save the approval command",
     meaning: "the user copies the `kubectl annotate` command that a status condition asks for, \
          but does not run it yet",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         state.noted = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.remember_requested_approval_for_later(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.remember_requested_approval_for_later(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 static RUN_SAVED_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
-    words: "run the saved approval command",
+    syntax: "run the saved approval command",
     meaning: "the user runs the `kubectl annotate` command that the line `save the approval \
               command` copied from the status, such as the approval of a quorum recovery. The \
               command runs even if the status no longer asks for it",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         let first = "add `save the approval command` first";
         require_condition(state.noted, &format!("no approval was saved before this point: {first}"))
     },
-    act: |user, cluster, _| Box::pin(user.apply_saved_approval_annotation(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.apply_saved_approval_annotation(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 pub static FILL_DATABASE: ActionDefinition = ActionDefinition {
-    words: "fill the database with <mebibytes> MiB",
+    syntax: "fill the database with <mebibytes> MiB",
     meaning: "clients write this much data, which a new or lagging member must then copy",
-    act: |user, cluster, it| Box::pin(user.fill_database(&cluster.name, it.number_arg())),
+    perform: |user, cluster, it| Box::pin(user.fill_database(&cluster.name, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 
 pub static DELETE_FILLER_DATA: ActionDefinition = ActionDefinition {
-    words: "delete the filler data",
+    syntax: "delete the filler data",
     meaning: "clients delete the data written by `fill the database`, and compact etcd. The \
         database file keeps its size",
-    act: |user, cluster, _| Box::pin(user.delete_filler_data(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.delete_filler_data(&cluster.name)),
     ..ACTION_DEFAULTS
 };

@@ -31,25 +31,25 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 ];
 
 pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
-    words: "create the cluster with <yaml>",
+    syntax: "create the cluster with <yaml>",
     meaning: "the user creates the cluster that the scenario header declares, with this YAML merged \
          into its spec",
-    tell: |state, it| {
+    check_and_update_state: |state, it| {
         state.create_cluster()?;
         state.guest |= json_path::get(it.yaml_argument().value(), "bootstrap.join").is_some();
         track_patch(state, it)
     },
-    data: EffectOnClusterData::Begins,
-    act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml_argument())),
+    data: EffectOnClusterData::Created,
+    perform: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
 pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
-    words: "patch the spec with <yaml>",
+    syntax: "patch the spec with <yaml>",
     meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
-    tell: track_patch,
-    data: EffectOnClusterData::Moves,
-    act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml_argument())),
+    check_and_update_state: track_patch,
+    data: EffectOnClusterData::MembersChange,
+    perform: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
@@ -72,10 +72,10 @@ fn update_size_from_spec(state: &mut ScenarioState, spec: &Value) {
 }
 
 pub(crate) static ANNOTATE_CLUSTER: ActionDefinition = ActionDefinition {
-    words: "set the annotation <key> to <value>",
+    syntax: "set the annotation <key> to <value>",
     meaning: "the user annotates the EtcdCluster. Placeholders in VALUE are filled in at run \
         time: for example, ${clusterID} becomes the value of `status.clusterID`",
-    act: |user, cluster, it| {
+    perform: |user, cluster, it| {
         Box::pin(async move {
             let value = user.expand_placeholders(&cluster.name, it.annotation_value()).await?;
             user.annotate_cluster(&cluster.name, it.annotation_key(), Some(value)).await
@@ -85,9 +85,9 @@ pub(crate) static ANNOTATE_CLUSTER: ActionDefinition = ActionDefinition {
 };
 
 pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
-    words: "set the annotation <key> to <value> on pod <ordinal>",
+    syntax: "set the annotation <key> to <value> on pod <ordinal>",
     meaning: "the user annotates the member pod that has this ordinal",
-    act: |user, cluster, it| {
+    perform: |user, cluster, it| {
         let (key, value) = (it.annotation_key(), it.annotation_value());
         Box::pin(user.annotate_pod(&cluster.name, it.number_arg(), key, value))
     },
@@ -95,23 +95,23 @@ pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
 };
 
 pub(crate) static REMOVE_ANNOTATION: ActionDefinition = ActionDefinition {
-    words: "remove the annotation <key>",
+    syntax: "remove the annotation <key>",
     meaning: "the user removes this annotation from the EtcdCluster, if present",
-    act: |user, cluster, it| {
+    perform: |user, cluster, it| {
         Box::pin(user.annotate_cluster(&cluster.name, it.annotation_key(), None))
     },
     ..ACTION_DEFAULTS
 };
 
 pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
-    words: "apply <yaml>",
+    syntax: "apply <yaml>",
     meaning: "the user applies this manifest, as with `kubectl apply --server-side \
         --force-conflicts`. The object can be of any kind. In the header, Nodes replace the \
         default nodes, and a StorageClass replaces the default class if it is named `standard` or \
         marked as the default",
-    tell: track_manifest,
+    check_and_update_state: track_manifest,
     needs: &[Ability::OwnNamespace],
-    act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
+    perform: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
@@ -137,8 +137,10 @@ fn track_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), 
 ///
 /// That action runs the kubectl commands that status conditions suggest. Such a command can discard data at any time,
 /// which other scenarios do not tolerate.
-const UNSCRIPTED_ONLY_ACTION_DEFAULTS: ActionDefinition =
-    ActionDefinition { tell: |state, _| state.require_unscripted_mode(), ..ACTION_DEFAULTS };
+const UNSCRIPTED_ONLY_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
+    check_and_update_state: |state, _| state.require_unscripted_mode(),
+    ..ACTION_DEFAULTS
+};
 
 async fn follow_advice(
     user: &User,
@@ -151,37 +153,37 @@ async fn follow_advice(
 }
 
 pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
-    words: "follow all advice after <duration>",
+    syntax: "follow all advice after <duration>",
     meaning: "from now on, whenever a status condition recommends a command, the user runs it after \
          this delay",
-    act: |user, _, it| Box::pin(follow_advice(user, it, true)),
+    perform: |user, _, it| Box::pin(follow_advice(user, it, true)),
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
-    words: "follow urgent advice after <duration>",
+    syntax: "follow urgent advice after <duration>",
     meaning: "from now on, the user runs the commands that status conditions recommend, after \
               this delay. Unlike with `follow all advice`, the user never approves routine \
               restarts, which can wait for the maintenance window",
-    act: |user, _, it| Box::pin(follow_advice(user, it, false)),
+    perform: |user, _, it| Box::pin(follow_advice(user, it, false)),
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
-    words: "ignore all advice",
+    syntax: "ignore all advice",
     meaning: "cancels `follow all advice` or `follow urgent advice`, so the user again ignores the \
               commands that status conditions recommend",
-    act: |user, _, _| {
+    perform: |user, _, _| {
         Box::pin(user.configure_recommended_command_scheduler(|reader| reader.set_policy(None)))
     },
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinition {
-    words: "rerun the last advised command",
+    syntax: "rerun the last advised command",
     meaning: "the user repeats the last command that a status condition recommended, even if it is \
          no longer recommended",
-    act: |user, _, _| {
+    perform: |user, _, _| {
         Box::pin(user.configure_recommended_command_scheduler(|reader| {
             reader.schedule_repeat_of_last_command()
         }))

@@ -10,37 +10,39 @@ pub(super) static ACTIONS: &[&ActionDefinition] =
     &[&PAUSE, &RESUME, &REQUIRE_RESTART_APPROVAL, &APPROVE_RESTARTS, &RESTART_ALL];
 
 pub static PAUSE: ActionDefinition = ActionDefinition {
-    words: "pause the cluster",
+    syntax: "pause the cluster",
     meaning: "the user pauses reconciliation, so the operator leaves the members unchanged",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         state.paused = true;
         Ok(())
     },
-    act: |user, cluster, _| {
+    perform: |user, cluster, _| {
         Box::pin(user.annotate_cluster(&cluster.name, PAUSED_ANNOTATION, Some("true".to_owned())))
     },
     ..ACTION_DEFAULTS
 };
 
 pub static RESUME: ActionDefinition = ActionDefinition {
-    words: "resume the cluster",
+    syntax: "resume the cluster",
     meaning: "the user resumes reconciliation",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         let was_paused = std::mem::replace(&mut state.paused, false);
         let why = "the cluster is not paused at this point: add `pause the cluster` first";
         require_condition(was_paused, why)
     },
-    act: |user, cluster, _| Box::pin(user.annotate_cluster(&cluster.name, PAUSED_ANNOTATION, None)),
+    perform: |user, cluster, _| {
+        Box::pin(user.annotate_cluster(&cluster.name, PAUSED_ANNOTATION, None))
+    },
     ..ACTION_DEFAULTS
 };
 
 pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
-    words: "require approval for restarts",
+    syntax: "require approval for restarts",
     meaning: "the user sets `spec.maintenance.windows` to an empty list and removes any earlier \
         approval. The operator then waits for approval before it restarts a healthy member",
-    act: |user, cluster, it| {
+    perform: |user, cluster, it| {
         Box::pin(async move {
             user.annotate_cluster(&cluster.name, MAINTENANCE_ANNOTATION, None).await?;
             user.change_spec(cluster, it, json!({"maintenance": {"windows": []}})).await
@@ -50,11 +52,11 @@ pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
 };
 
 pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
-    words: "approve restarts",
+    syntax: "approve restarts",
     meaning: "the user annotates the EtcdCluster to allow restarts of healthy members for the \
               next 24 hours. This matters only if the spec restricts restarts, for example \
               through `require approval for restarts`",
-    act: |user, cluster, _| {
+    perform: |user, cluster, _| {
         let now = user.now().to_string();
         Box::pin(user.annotate_cluster(&cluster.name, MAINTENANCE_ANNOTATION, Some(now)))
     },
@@ -62,8 +64,8 @@ pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
 };
 
 pub static RESTART_ALL: ActionDefinition = ActionDefinition {
-    words: "request a rolling restart",
+    syntax: "request a rolling restart",
     meaning: "the user annotates all member pods, and the operator restarts them one at a time",
-    act: |user, cluster, _| Box::pin(user.request_member_restarts(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.request_member_restarts(&cluster.name)),
     ..ACTION_DEFAULTS
 };

@@ -18,18 +18,18 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &REMOVE_POD_QUOTA,
     &CREATE_USER_SERVICE,
     &ActionDefinition {
-        words: "set the StatefulSet to <size> replicas by hand",
+        syntax: "set the StatefulSet to <size> replicas by hand",
         meaning: "the user scales the StatefulSet directly, bypassing the EtcdCluster",
-        act: |user, cluster, it| {
+        perform: |user, cluster, it| {
             let replicas = json!({"spec": {"replicas": it.number_arg()}});
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, STATEFUL_SETS, Some(replicas)))
         },
         ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
-        words: "run kubectl rollout restart on the StatefulSet",
+        syntax: "run kubectl rollout restart on the StatefulSet",
         meaning: "the user annotates the StatefulSet's pod template with the current time",
-        act: |user, cluster, it| {
+        perform: |user, cluster, it| {
             let annotations = json!({"kubectl.kubernetes.io/restartedAt": user.now().to_string()});
             let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, STATEFUL_SETS, Some(patch)))
@@ -37,51 +37,51 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
-        words: "delete the StatefulSet by hand",
+        syntax: "delete the StatefulSet by hand",
         meaning: "the user deletes the StatefulSet and its pods",
-        act: |user, cluster, it| {
+        perform: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, STATEFUL_SETS, None))
         },
         ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
-        words: "delete the ConfigMap by hand",
+        syntax: "delete the ConfigMap by hand",
         meaning: "the user deletes the ConfigMap that holds the members' configuration",
-        act: |user, cluster, it| {
+        perform: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, CONFIG_MAPS, None))
         },
         ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
-        words: "empty the ConfigMap by hand",
+        syntax: "empty the ConfigMap by hand",
         meaning: "the user removes all data from the members' ConfigMap",
-        act: |user, cluster, it| {
+        perform: |user, cluster, it| {
             let no_data = json!({"data": null});
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, CONFIG_MAPS, Some(no_data)))
         },
         ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
-        words: "delete the Services by hand",
+        syntax: "delete the Services by hand",
         meaning: "the user deletes the Services, so member and cluster DNS names stop resolving",
-        act: |user, cluster, it| {
+        perform: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, SERVICES, None))
         },
         ..MANUAL_EDIT_DEFAULTS
     },
     &ActionDefinition {
-        words: "delete the PodDisruptionBudget by hand",
+        syntax: "delete the PodDisruptionBudget by hand",
         meaning: "the user deletes the PodDisruptionBudget, so a drain can evict any number of members",
-        act: |user, cluster, it| {
+        perform: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, DISRUPTION_BUDGETS, None))
         },
         ..MANUAL_EDIT_DEFAULTS
     },
     &DELETE_CA_SECRET,
     &ActionDefinition {
-        words: "delete the Secrets by hand",
+        syntax: "delete the Secrets by hand",
         meaning: "the user deletes the cluster's certificates and CA keys",
-        act: |user, cluster, it| {
+        perform: |user, cluster, it| {
             Box::pin(user.patch_or_delete_owned_objects(cluster, it, SECRETS, None))
         },
         ..MANUAL_EDIT_DEFAULTS
@@ -90,99 +90,99 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 ];
 
 pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
-    words: "delete the CA Secret",
+    syntax: "delete the CA Secret",
     meaning: "the user deletes the CA Secret to make the operator create a new CA, as after a \
          key compromise",
-    act: |user, cluster, _| Box::pin(user.delete_ca_secret(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.delete_ca_secret(&cluster.name)),
     ..super::external::CA_CHANGE_ACTION_DEFAULTS
 };
 
 pub static FORCE_APPLY_ORIGINAL_MANIFEST: ActionDefinition = ActionDefinition {
-    words: "force-apply the original manifest",
+    syntax: "force-apply the original manifest",
     meaning: "the user reapplies the original EtcdCluster manifest. If the API server rejects the \
         update, the EtcdCluster is deleted and recreated, as with `kubectl apply --force`",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         state.reset_spec();
         Ok(())
     },
-    data: EffectOnClusterData::Moves,
-    act: |user, cluster, _| Box::pin(user.force_apply_original_manifest(cluster)),
+    data: EffectOnClusterData::MembersChange,
+    perform: |user, cluster, _| Box::pin(user.force_apply_original_manifest(cluster)),
     ..ACTION_DEFAULTS
 };
 
 pub static FORCE_APPLY_INVALID_MANIFEST: ActionDefinition = ActionDefinition {
-    words: "force-apply an invalid manifest",
+    syntax: "force-apply an invalid manifest",
     meaning: "the user applies a manifest with an invalid etcd version. If the API server rejects \
         the update, the user deletes the EtcdCluster and tries to recreate it, as `kubectl apply \
         --force` does",
-    act: |user, cluster, _| Box::pin(user.force_apply_invalid_version(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.force_apply_invalid_version(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 static RESTORE_NAMESPACE: ActionDefinition = ActionDefinition {
-    words: "restore the namespace as Velero does",
+    syntax: "restore the namespace as Velero does",
     meaning: "the user deletes the cluster and its objects, and recreates those that Velero backs \
         up, with new UIDs and without owners or status. The PVCs keep their PersistentVolumes",
-    data: EffectOnClusterData::Moves,
-    act: |user, cluster, _| Box::pin(user.restore_namespace_as_velero(&cluster.name)),
+    data: EffectOnClusterData::MembersChange,
+    perform: |user, cluster, _| Box::pin(user.restore_namespace_as_velero(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 pub static RECREATE_BACKUP_OBJECTS: ActionDefinition = ActionDefinition {
-    words: "recreate the EtcdBackups without their status",
+    syntax: "recreate the EtcdBackups without their status",
     meaning: "the user recreates the EtcdBackups without their status, as happens when a \
         namespace is restored or objects are copied with `kubectl get -o yaml`",
-    tell: |state, _| state.require_backup(),
-    act: |user, _, _| Box::pin(user.recreate_backup_objects()),
+    check_and_update_state: |state, _| state.require_backup(),
+    perform: |user, _, _| Box::pin(user.recreate_backup_objects()),
     ..ACTION_DEFAULTS
 };
 
 pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
-    words: "set a pod quota equal to the cluster size",
+    syntax: "set a pod quota equal to the cluster size",
     meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         require_condition(!state.fits, "a pod quota already exists at this point")?;
         state.fits = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.create_pod_quota(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.create_pod_quota(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
-    words: "remove the pod quota",
+    syntax: "remove the pod quota",
     meaning: "the administrator removes the pod quota",
-    tell: |state, _| {
-        let first = SET_POD_QUOTA.words;
+    check_and_update_state: |state, _| {
+        let first = SET_POD_QUOTA.syntax;
         let why = format!("there is no pod quota at this point: add `{first}` first");
         require_condition(state.fits, &why)?;
         state.fits = false;
         Ok(())
     },
-    act: |user, _, _| Box::pin(user.delete_pod_quota()),
+    perform: |user, _, _| Box::pin(user.delete_pod_quota()),
     ..ACTION_DEFAULTS
 };
 
 pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
-    words: "expose the pods through a custom Service",
+    syntax: "expose the pods through a custom Service",
     meaning: "the user creates a Service that selects pods by a custom label, and adds that label \
         to `spec.podTemplate`",
-    act: |user, cluster, _| Box::pin(user.create_user_service(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.create_user_service(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 /// Deletes all member PVCs. They stay in `Terminating` while pods use them.
 pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
-    words: "delete all PVCs",
+    syntax: "delete all PVCs",
     meaning: "the user deletes the PVCs of running pods. Each PVC stays Terminating until its pod \
         is deleted",
-    tell: |state, _| {
+    check_and_update_state: |state, _| {
         state.require_cluster()?;
         state.claims_go = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.delete_member_pvcs(&cluster.name)),
+    perform: |user, cluster, _| Box::pin(user.delete_member_pvcs(&cluster.name)),
     ..ACTION_DEFAULTS
 };

@@ -31,7 +31,6 @@ use futures::future::LocalBoxFuture;
 use super::{
     Action, EtcdVersion, Instruction, Span, UserOwnedObject, slot::SlotValue, state::ScenarioState,
 };
-pub use crate::compat::scenario_actions::*;
 use crate::{
     client::{Cluster, User},
     inputs::YamlFlowMapping,
@@ -40,9 +39,9 @@ use crate::{
 #[derive(Debug)]
 pub struct ActionDefinition {
     /// The syntax of the scenario line, with a placeholder for each argument, such as `scale to <size>`.
-    pub words: &'static str,
+    pub syntax: &'static str,
     /// An alternative sentence pattern that also parses. The printer always uses `words`.
-    pub also: Option<&'static str>,
+    pub alternative_syntax: Option<&'static str>,
     /// One-line description, shown by `scenarios language`.
     pub meaning: &'static str,
     /// The action's parse-time check. For example, `resume the cluster` is valid only if the cluster is paused.
@@ -52,7 +51,7 @@ pub struct ActionDefinition {
     /// # Errors
     ///
     /// When the action is invalid at this point. The message says why and how to fix it.
-    pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
+    pub check_and_update_state: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
     pub data: EffectOnClusterData,
     /// The abilities that the action needs, besides those that its version or YAML needs.
     pub needs: &'static [Ability],
@@ -60,35 +59,36 @@ pub struct ActionDefinition {
     ///
     /// A third-party operator under test may not create that object. The action is then skipped.
     pub is_manual_edit: bool,
-    pub act: for<'a> fn(&'a User, &'a Cluster, &'a UserAction) -> LocalBoxFuture<'a, WorldResult>,
+    pub perform:
+        for<'a> fn(&'a User, &'a Cluster, &'a UserAction) -> LocalBoxFuture<'a, WorldResult>,
 }
 
 /// How a user action affects the cluster's data. The runner uses this to stop or restart client traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EffectOnClusterData {
-    Stays,
+    Unchanged,
     /// The action may add or remove members, but the cluster keeps its data.
-    Moves,
-    Begins,
+    MembersChange,
+    Created,
     /// The action recreates a deleted cluster from the same manifest. If that manifest bootstraps from a backup, the
     /// new cluster is restored from that backup too.
-    BeginsAgain,
+    Recreated,
     /// A deleted cluster is created again, with its data restored from a backup.
-    Returns,
+    RestoredIntoNewCluster,
     /// The data is replaced by an in-place restore.
-    GoesBack,
-    Ends,
+    RestoredInPlace,
+    Deleted,
 }
 
 const ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
-    words: "",
-    also: None,
+    syntax: "",
+    alternative_syntax: None,
     meaning: "",
-    tell: |state, _| state.require_cluster(),
-    data: EffectOnClusterData::Stays,
+    check_and_update_state: |state, _| state.require_cluster(),
+    data: EffectOnClusterData::Unchanged,
     needs: &[],
     is_manual_edit: false,
-    act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
+    perform: |_, _, _| Box::pin(std::future::ready(Ok(()))),
 };
 
 /// All actions, under their titles in the reference.
@@ -147,7 +147,7 @@ impl UserAction {
     /// Whether this action is of the kind that `definition` defines, whatever its arguments.
     #[must_use]
     pub fn matches_definition(&self, definition: &ActionDefinition) -> bool {
-        self.row.words == definition.words
+        self.row.syntax == definition.syntax
     }
 
     /// Returns the numeric argument, such as 5 in `scale to 5`, or 0 if the action takes none.
@@ -212,7 +212,7 @@ impl Eq for UserAction {}
 impl fmt::Display for UserAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut values = self.values.iter();
-        let words = self.row.words.split(' ').map(|word| match word.starts_with('<') {
+        let words = self.row.syntax.split(' ').map(|word| match word.starts_with('<') {
             true => values.next().map_or_else(|| word.to_owned(), SlotValue::to_string),
             false => word.to_owned(),
         });

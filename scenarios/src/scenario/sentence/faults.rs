@@ -31,7 +31,7 @@ pub(super) fn all_fault_sentences() -> impl Iterator<Item = &'static Sentence> {
 
 fn sentence_for_fault(definition: &'static FaultDefinition) -> Sentence {
     let make = StatementBuilder::Fault(Fault::from_definition(definition));
-    Sentence::new(definition.words, &[ScenarioFileSection::Step], definition.cause, make)
+    Sentence::new(definition.syntax, &[ScenarioFileSection::Step], definition.cause, make)
 }
 
 pub(super) fn immediate_fault(template: Fault, values: &[SlotValue]) -> Option<Statement> {
@@ -48,5 +48,5 @@ pub(super) fn conditional_fault(
 }
 
 fn fault_statement(trigger: FaultTrigger, fault: Fault) -> Statement {
-    Statement::Do(Action::Strike(ScheduledFault { trigger, fault }))
+    Statement::Do(Action::InjectFault(ScheduledFault { trigger, fault }))
 }

@@ -17,7 +17,6 @@ use super::{
     Action, Cluster, EnvironmentSetting, Expectation, ScenarioInvariant, Span, Traffic, actions,
     aliases::current_and_legacy_syntax_pairs, slot::SlotValue,
 };
-pub use crate::compat::scenario_sentence::*;
 use crate::inputs::YamlFlowMapping;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -66,8 +66,8 @@ static BASIC_STEP_SENTENCES: &[Sentence] = &[
 ];
 
 static USER_ACTION_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
-    let forms =
-        action_definitions().flat_map(|row| [Some(row.words), row.also].map(|form| (row, form)));
+    let forms = action_definitions()
+        .flat_map(|row| [Some(row.syntax), row.alternative_syntax].map(|form| (row, form)));
     forms.filter_map(|(row, form)| Some(sentence_for_user_action(row, form?))).collect()
 });
 
@@ -81,7 +81,7 @@ fn sentence_for_user_action(
 ) -> Sentence {
     // Objects may exist before the cluster does, so the heading allows these actions too.
     let prepares = [&CREATE_UNMANAGED_OBJECT, &APPLY_MANIFEST, &INSTALL_CERT_MANAGER_ISSUER];
-    let is_preparation = prepares.iter().any(|it| it.words == definition.words);
+    let is_preparation = prepares.iter().any(|it| it.syntax == definition.syntax);
     let places: &[ScenarioFileSection] = if is_preparation { &[Heading, Step] } else { &[Step] };
     Sentence::new(pattern, places, definition.meaning, StatementBuilder::User(definition))
 }
@@ -93,7 +93,7 @@ fn parse_step(values: &[SlotValue]) -> Option<Statement> {
 fn parse_delayed_fault(values: &[SlotValue]) -> Option<Action> {
     let [Span(span), Fault(fault)] = values else { return None };
     let (trigger, fault) = (FaultTrigger::In(*span), *fault);
-    Some(Action::Strike(ScheduledFault { trigger, fault }))
+    Some(Action::InjectFault(ScheduledFault { trigger, fault }))
 }
 
 fn parse_repeated_fault(values: &[SlotValue]) -> Option<Action> {
@@ -103,5 +103,5 @@ fn parse_repeated_fault(values: &[SlotValue]) -> Option<Action> {
         _ => return None,
     };
     let trigger = FaultTrigger::Every(*span, times);
-    Some(Action::Strike(ScheduledFault { trigger, fault: *fault }))
+    Some(Action::InjectFault(ScheduledFault { trigger, fault: *fault }))
 }

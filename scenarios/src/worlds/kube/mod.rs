@@ -27,7 +27,6 @@ mod s3;
 mod sampler;
 mod world;
 
-pub use crate::compat::worlds_kube::*;
 use chaos::{inspect::format_error_chain, world::WorldSetupError};
 pub use options::{KubeOptions, OperatorChoice, PodConnectionMode};
 

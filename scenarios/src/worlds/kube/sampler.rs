@@ -91,7 +91,11 @@ async fn run_sampling_loop(
         let sample = timeout(STATUS_AND_PODS_READ_TIMEOUT, read).await.ok().and_then(Result::ok);
         let hindered =
             faults.get().and_then(Weak::upgrade).is_some_and(|it| it.is_operator_impaired());
-        let sample = sample.map(|sample| Observation { at: clock.elapsed(), hindered, ..sample });
+        let sample = sample.map(|sample| Observation {
+            at: clock.elapsed(),
+            is_status_unreliable: hindered,
+            ..sample
+        });
         checker.check_sample(sample.as_ref(), &mut results.lock());
     }
 }

@@ -158,7 +158,7 @@ impl World for KubeWorld {
         self.tasks.lock().spawn(task);
     }
 
-    fn patience(&self) -> Duration {
+    fn request_retry_timeout(&self) -> Duration {
         API_RETRY_TIMEOUT
     }
 
@@ -174,22 +174,22 @@ impl World for KubeWorld {
         self.operator.call_counts()
     }
 
-    fn crashed(&self) -> Option<String> {
+    fn operator_crash_reason(&self) -> Option<String> {
         if self.interrupted.load(Ordering::Relaxed) {
             return Some("the run was interrupted".to_owned());
         }
         self.operator.crash_reason()
     }
 
-    fn lacks_its_operator(&self) -> bool {
+    fn is_operator_down(&self) -> bool {
         self.operator.is_down()
     }
 
-    fn noticed(&self) -> Vec<Violation> {
+    fn detected_violations(&self) -> Vec<Violation> {
         self.sampler.results().violations
     }
 
-    fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
+    fn operator_interceptor(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
         interceptor.ok_or_else(|| {
             let remedy = if self.adapter.is_some() {
@@ -263,7 +263,7 @@ impl World for KubeWorld {
     }
 
     /// Partitions the fault's target pod, like a failed overlay network. Probes from the pod's own node still pass.
-    async fn disturb(&self, fault: &ActiveFault, packets: NetworkFault) -> WorldResult {
+    async fn impair_network(&self, fault: &ActiveFault, packets: NetworkFault) -> WorldResult {
         if !matches!(packets, NetworkFault::Lost { .. }) {
             return Err(unsupported_error(""));
         }

@@ -25,10 +25,10 @@ const SNAPSHOT_RECORD: u64 = 5;
 
 /// `raftpb.EntryConfChange`, and the values of `raftpb.ConfChange.type`.
 const CONF_CHANGE_ENTRY: u64 = 1;
-const ADD_NODE: u64 = 0;
-const REMOVE_NODE: u64 = 1;
-const UPDATE_NODE: u64 = 2;
-const ADD_LEARNER_NODE: u64 = 3;
+const CONF_CHANGE_ADD_NODE: u64 = 0;
+const CONF_CHANGE_REMOVE_NODE: u64 = 1;
+const CONF_CHANGE_UPDATE_NODE: u64 = 2;
+const CONF_CHANGE_ADD_LEARNER_NODE: u64 = 3;
 
 /// How much of a record is read. Only entries with client data are longer.
 const MAX_RECORD_PREFIX_BYTES: u64 = 4096;
@@ -177,15 +177,17 @@ impl Membership {
             && !self.removed.contains(&id)
             && self.peer_urls.values().all(|it| it != urls);
         match kind {
-            ADD_NODE if context["isPromote"] == true => {
+            CONF_CHANGE_ADD_NODE if context["isPromote"] == true => {
                 self.is_learner.entry(id).and_modify(|it| *it = false);
             }
-            ADD_NODE | ADD_LEARNER_NODE if is_new => {
-                self.is_learner.insert(id, kind == ADD_LEARNER_NODE);
+            CONF_CHANGE_ADD_NODE | CONF_CHANGE_ADD_LEARNER_NODE if is_new => {
+                self.is_learner.insert(id, kind == CONF_CHANGE_ADD_LEARNER_NODE);
                 self.peer_urls.insert(id, urls.clone());
             }
-            UPDATE_NODE => drop(self.peer_urls.entry(id).and_modify(|it| it.clone_from(urls))),
-            REMOVE_NODE if self.is_learner.contains_key(&id) => {
+            CONF_CHANGE_UPDATE_NODE => {
+                drop(self.peer_urls.entry(id).and_modify(|it| it.clone_from(urls)))
+            }
+            CONF_CHANGE_REMOVE_NODE if self.is_learner.contains_key(&id) => {
                 self.is_learner.remove(&id);
                 self.peer_urls.remove(&id);
                 self.removed.insert(id);
@@ -315,14 +317,14 @@ mod tests {
     fn the_membership_leaves_out_the_changes_that_etcd_rejects() {
         let promote = r#"{"isPromote": true}"#;
         let dir = data_dir(&[
-            conf_change(1, ADD_NODE, 7, r#"{"peerURLs": ["a"]}"#),
-            conf_change(2, ADD_LEARNER_NODE, 300, r#"{"peerURLs": ["b"]}"#),
-            conf_change(3, ADD_LEARNER_NODE, 301, r#"{"peerURLs": ["c"]}"#),
-            conf_change(4, ADD_LEARNER_NODE, 302, r#"{"peerURLs": ["c"]}"#),
-            conf_change(5, REMOVE_NODE, 300, ""),
-            conf_change(6, ADD_LEARNER_NODE, 300, r#"{"peerURLs": ["b"]}"#),
-            conf_change(7, ADD_NODE, 300, promote),
-            conf_change(8, ADD_NODE, 301, promote),
+            conf_change(1, CONF_CHANGE_ADD_NODE, 7, r#"{"peerURLs": ["a"]}"#),
+            conf_change(2, CONF_CHANGE_ADD_LEARNER_NODE, 300, r#"{"peerURLs": ["b"]}"#),
+            conf_change(3, CONF_CHANGE_ADD_LEARNER_NODE, 301, r#"{"peerURLs": ["c"]}"#),
+            conf_change(4, CONF_CHANGE_ADD_LEARNER_NODE, 302, r#"{"peerURLs": ["c"]}"#),
+            conf_change(5, CONF_CHANGE_REMOVE_NODE, 300, ""),
+            conf_change(6, CONF_CHANGE_ADD_LEARNER_NODE, 300, r#"{"peerURLs": ["b"]}"#),
+            conf_change(7, CONF_CHANGE_ADD_NODE, 300, promote),
+            conf_change(8, CONF_CHANGE_ADD_NODE, 301, promote),
         ]);
         let log = WriteAheadLog::read(dir.path()).expect("a log");
         assert_eq!((log.member, log.cluster), (7, 9));

@@ -17,7 +17,9 @@ use kube::{
 use serde_json::{Value, json};
 use simulator::{
     determinism::Simulation,
-    world::{Counter, Operator, SimWorld, Wire, WorldOptions, operator_options},
+    world::{
+        CallCounter, Operator, OutgoingCallInterceptor, SimWorld, WorldOptions, operator_options,
+    },
 };
 use tokio::time::{Instant, sleep};
 
@@ -26,7 +28,7 @@ pub const IMAGE_VERSION: &str = "3.5.21";
 
 /// Generated once: tests look again and again.
 static CLUSTERS: LazyLock<ApiResource> = LazyLock::new(|| {
-    let crd = operator::crd();
+    let crd = operator::cluster_crd();
     let version = &crd.spec.versions[0].name;
     let kind = GroupVersionKind::gvk(&crd.spec.group, version, &crd.spec.names.kind);
     ApiResource::from_gvk(&kind)
@@ -45,17 +47,20 @@ impl Stage {
     }
 
     /// The same, with the operator's calls on a wire.
-    pub async fn set_on(simulation: &Simulation, wire: Option<Arc<dyn Wire>>) -> Self {
+    pub async fn set_on(
+        simulation: &Simulation,
+        wire: Option<Arc<dyn OutgoingCallInterceptor>>,
+    ) -> Self {
         // Set RUST_LOG to see what the operator says.
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         let _ = tracing_subscriber::fmt().without_time().with_env_filter(filter).try_init();
         let options = WorldOptions::new(simulation.seed);
         let sim = SimWorld::start(simulation, options, Vec::new()).await.unwrap();
-        sim.world.install_crd().unwrap();
-        let operator = sim.world.start_operator_on(operator_options(), wire);
+        sim.world.install_crds().unwrap();
+        let operator = sim.world.start_intercepted_operator(operator_options(), wire);
         let operator = operator.unwrap();
         let host = sim.world.net().add_host("user").unwrap();
-        let user = sim.world.kube_client(host, "kubectl", &Counter::default());
+        let user = sim.world.kube_client(host, "kubectl", &CallCounter::default());
         Self { sim, operator, user }
     }
 
@@ -68,7 +73,7 @@ impl Stage {
     }
 
     pub async fn create_with(&self, spec: Value) {
-        let crd = operator::crd();
+        let crd = operator::cluster_crd();
         let cluster: DynamicObject = serde_json::from_value(json!({
             "apiVersion": format!("{}/{}", crd.spec.group, crd.spec.versions[0].name),
             "kind": crd.spec.names.kind,
@@ -105,9 +110,9 @@ impl Stage {
         let mut answers = Vec::new();
         for pod in &pods {
             let ip = pod.status.as_ref()?.pod_ip.clone()?;
-            let host = self.sim.pods.host_of("default", &pod.name_any())?;
+            let host = self.sim.pods.pod_host_id("default", &pod.name_any())?;
             let mut client =
-                self.sim.world.dial_etcd(host, &ip, 2379, &Counter::default()).await.ok()?;
+                self.sim.world.dial_etcd(host, &ip, 2379, &CallCounter::default()).await.ok()?;
             let members = client.member_list().await.ok()?;
             let voters =
                 members.members().iter().filter(|it| !it.is_learner() && !it.name().is_empty());
@@ -172,8 +177,8 @@ impl Stage {
         let name = format!("demo-{ordinal}");
         let pod = self.objects::<Pod>().get(&name).await.ok()?;
         let ip = pod.status?.pod_ip?;
-        let host = self.sim.pods.host_of("default", &name)?;
-        let counter = Counter::default();
+        let host = self.sim.pods.pod_host_id("default", &name)?;
+        let counter = CallCounter::default();
         let dial = self.sim.world.dial_etcd(host, &ip, 2379, &counter);
         dial.await.ok()
     }
@@ -226,7 +231,7 @@ impl Stage {
         let started = Instant::now();
         while !holds().await {
             if started.elapsed() > Duration::from_secs(120) {
-                let mut lines = self.sim.world.trace().since(0);
+                let mut lines = self.sim.world.trace().lines_since(0);
                 lines.retain(|line| !line.what.contains(" by kubectl "));
                 let last = lines.len().saturating_sub(60);
                 for line in &lines[last..] {

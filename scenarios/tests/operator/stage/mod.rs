@@ -13,11 +13,11 @@ use kube::{
     Api, Client,
     api::{DeleteParams, Patch, PatchParams, PostParams, PropagationPolicy},
 };
-use operator::{EtcdCluster, Leadership, Options};
+use operator::{EtcdCluster, LeaderElectionConfig, Options};
 use serde_json::{Value, json};
 use simulator::{
     determinism::Simulation,
-    world::{Counter, Operator, SimWorld, WorldOptions, operator_options},
+    world::{CallCounter, Operator, SimWorld, WorldOptions, operator_options},
 };
 use tokio::time::{Instant, sleep};
 
@@ -32,9 +32,9 @@ impl Stage {
         let _ = tracing_subscriber::fmt().without_time().with_env_filter(filter).try_init();
         let options = WorldOptions::new(simulation.seed);
         let sim = SimWorld::start(simulation, options, Vec::new()).await.unwrap();
-        sim.world.install_crd().unwrap();
+        sim.world.install_crds().unwrap();
         let host = sim.world.net().add_host("user").unwrap();
-        let user = sim.world.kube_client(host, "kubectl", &Counter::default());
+        let user = sim.world.kube_client(host, "kubectl", &CallCounter::default());
         Self { sim, user }
     }
 
@@ -132,7 +132,7 @@ impl Stage {
 
     /// Cuts an operator off from the API server, in both directions, or ends that.
     pub fn cut(&self, operator: &Operator, cut: bool) {
-        let (net, api) = (self.sim.world.net(), self.sim.world.api_host());
+        let (net, api) = (self.sim.world.net(), self.sim.world.api_server_host());
         for (from, to) in [(operator.host(), api), (api, operator.host())] {
             if cut {
                 net.cut(from, to);
@@ -145,7 +145,7 @@ impl Stage {
 
 pub fn options(identity: &str) -> Options {
     Options {
-        leadership: Some(Leadership {
+        leadership: Some(LeaderElectionConfig {
             namespace: "default".to_owned(),
             name: "etcd-operator".to_owned(),
             identity: identity.to_owned(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use etcd_client::MemberAddOptions;
-use simulator_net::{Death, determinism::simulate};
+use simulator_net::{HostKillMode, determinism::simulate};
 use tokio::time::{sleep, timeout};
 use tonic::Code;
 
@@ -152,7 +152,7 @@ fn a_lost_node_counts_as_connected_until_the_kernel_gives_its_connections_up() {
         let id = world.id(&leader, &follower).await;
         let place = world.places.get_mut(&follower).expect("a place");
         place.running = None;
-        world.net.kill(place.host, Death::Node);
+        world.net.kill(place.host, HostKillMode::Node);
         let other = world.follower().await;
         let healthy = world.id(&leader, &other).await;
         sleep(Duration::from_secs(20)).await;
@@ -195,7 +195,7 @@ fn a_lost_voter_is_replaced_by_remove_add_and_an_empty_disk() {
 fn a_slow_disk_delays_writes_and_not_reads() {
     run(BOTH[0], async |mut world| {
         world.cluster(&["m0"]).await;
-        world.places["m0"].disk.set_sync_time(Duration::from_millis(400));
+        world.places["m0"].disk.set_fsync_latency(Duration::from_millis(400));
         let mut client = world.client("m0").await;
         let (put, took) = timed(client.put("k", "v", None)).await;
         put.expect("a put");
@@ -237,12 +237,13 @@ fn an_idle_cluster_of_three_costs_few_packets() {
     run(BOTH[0], async |mut world| {
         world.cluster(&["m0", "m1", "m2"]).await;
         sleep(Duration::from_secs(10)).await;
-        let (before, wall) = (world.sim.packets(), simulator_net::determinism::wall_time());
+        let (before, wall) =
+            (world.sim.packet_count(), simulator_net::determinism::real_monotonic_time());
         sleep(Duration::from_secs(3600)).await;
-        let packets = (world.sim.packets() - before) / 3600;
+        let packets = (world.sim.packet_count() - before) / 3600;
         eprintln!(
             "{packets} packets/s, {:?} per hour",
-            simulator_net::determinism::wall_time() - wall
+            simulator_net::determinism::real_monotonic_time() - wall
         );
         assert!(packets <= 25, "{packets} packets in a simulated second");
     });
@@ -253,10 +254,10 @@ fn a_cluster_at_rest_sends_no_heartbeats_and_loses_no_leader() {
     run(BOTH[1], async |mut world| {
         world.cluster(&["m0", "m1", "m2"]).await;
         sleep(Duration::from_secs(10)).await;
-        let (leader, before) = (world.leader().await, world.sim.packets());
+        let (leader, before) = (world.leader().await, world.sim.packet_count());
         world.net.rest(true);
         sleep(Duration::from_secs(3600)).await;
-        let packets = (world.sim.packets() - before) / 3600;
+        let packets = (world.sim.packet_count() - before) / 3600;
         assert!(packets <= 8, "{packets} packets in a simulated second");
         let mut client = world.client(&world.follower().await).await;
         let (put, took) = timed(client.put("k", "v", None)).await;

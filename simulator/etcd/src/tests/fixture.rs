@@ -6,7 +6,7 @@ use etcd_client::{Channel, Client};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use simulator_net::{
-    Death, HostId, Net, Resolve, SimNet,
+    HostId, HostKillMode, Net, Resolve, SimNet,
     clock::Clock,
     connect_by_name,
     determinism::{Simulation, simulate},
@@ -15,7 +15,7 @@ use simulator_net::{
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, transport::Endpoint};
 
-use crate::{Disk, Exit, Launch, Running, Version, launch};
+use crate::{Disk, LaunchOptions, ProcessExit, ProcessHandle, Version, launch};
 
 /// Names that members and clients know.
 #[derive(Default)]
@@ -42,7 +42,7 @@ impl Names {
 pub(super) struct Place {
     pub(super) host: HostId,
     pub(super) disk: Disk,
-    pub(super) running: Option<Running>,
+    pub(super) running: Option<ProcessHandle>,
 }
 
 pub(super) struct World {
@@ -116,7 +116,7 @@ impl World {
         }
         self.starts += 1;
         let place = self.places.get_mut(name).expect("a place made before");
-        let start = Launch {
+        let start = LaunchOptions {
             argv: line.split_whitespace().map(str::to_owned).collect(),
             env: BTreeMap::new(),
             files: BTreeMap::new(),
@@ -198,15 +198,15 @@ impl World {
     pub(super) fn kill(&mut self, name: &str) {
         let place = self.places.get_mut(name).expect("a known member");
         place.running = None;
-        self.net.kill(place.host, Death::Process);
+        self.net.kill(place.host, HostKillMode::Process);
     }
 
-    pub(super) fn running(&self, name: &str) -> &Running {
+    pub(super) fn running(&self, name: &str) -> &ProcessHandle {
         self.places[name].running.as_ref().expect("a running member")
     }
 
     /// Waits for the member's exit.
-    pub(super) async fn exit(&self, name: &str) -> Exit {
+    pub(super) async fn exit(&self, name: &str) -> ProcessExit {
         match timeout(Duration::from_secs(60), self.running(name).exited()).await {
             Ok(exit) => exit,
             Err(_) => panic!("{name} does not exit within a minute:\n{}", self.story()),
@@ -263,7 +263,7 @@ impl World {
 
     /// Everything that happened, for a failed test.
     pub(super) fn story(&self) -> String {
-        let lines = self.trace.since(0);
+        let lines = self.trace.lines_since(0);
         let lines = lines.iter().filter(|line| !line.who.starts_with("net"));
         lines.map(|line| format!("{:?} {} {}\n", line.at, line.who, line.what)).collect()
     }

@@ -231,7 +231,7 @@ fn a_corrupt_log_does_not_start() {
     run(BOTH[0], async |mut world| {
         world.cluster(&["m0"]).await;
         world.kill("m0");
-        world.places["m0"].disk.corrupt();
+        world.places["m0"].disk.corrupt_wal();
         world.start("m0", &["m0"], "new");
         let (code, words) = refused(&world, "m0").await;
         assert_eq!(code, 1);

@@ -119,8 +119,8 @@ fn what_is_not_modelled_says_so() {
         let (code, message) = refusal(client.lock("k", None).await);
         assert_eq!(code, Code::Unimplemented);
         assert!(message.starts_with("not modelled: /v3lockpb.Lock/Lock"), "{message}");
-        assert_eq!(world.running("m0").calls().get("Put"), None);
+        assert_eq!(world.running("m0").call_counts().get("Put"), None);
         client.put("k", "v", None).await.expect("a put");
-        assert_eq!(world.running("m0").calls().get("Put"), Some(&1));
+        assert_eq!(world.running("m0").call_counts().get("Put"), Some(&1));
     });
 }

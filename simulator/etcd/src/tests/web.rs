@@ -114,10 +114,10 @@ fn what_is_told_at_once_is_what_would_be_answered() {
                 let paths = ["/health", "/livez", "/readyz", "/readyz?exclude=non_learner", "/no"];
                 for path in paths {
                     let asked = world.page(name, path).await.map(|page| page.0);
-                    let told = world.running(name).status_at_once(2381, path);
+                    let told = world.running(name).predict_http_status(2381, path);
                     assert_eq!(told, asked, "{name} {path} of {version}");
                 }
-                assert_eq!(world.running(name).status_at_once(2380, "/livez"), None);
+                assert_eq!(world.running(name).predict_http_status(2380, "/livez"), None);
             }
         });
     }
@@ -128,14 +128,14 @@ fn nothing_is_told_at_once_where_a_read_may_not_be_confirmed() {
     run(BOTH[0], async |mut world| {
         world.cluster(&["m0", "m1", "m2"]).await;
         let leader = world.leader().await;
-        let glance = world.running(&leader).glance().expect("it serves");
+        let glance = world.running(&leader).status_snapshot().expect("it serves");
         assert_eq!((glance.leader, glance.members.len()), (glance.id, 3));
         for name in world.up().into_iter().filter(|name| *name != leader) {
             world.kill(&name);
         }
         sleep(Duration::from_millis(50)).await;
         let running = world.running(&leader);
-        assert_eq!(running.status_at_once(2381, "/readyz"), None);
-        assert!(running.glance().is_some(), "it still tells what it knows");
+        assert_eq!(running.predict_http_status(2381, "/readyz"), None);
+        assert!(running.status_snapshot().is_some(), "it still tells what it knows");
     });
 }

@@ -4,7 +4,6 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::metadata;
-pub use crate::compat::api_condition::*;
 
 #[must_use]
 pub fn find_condition<'a>(object: &'a Value, condition_type: &str) -> Option<&'a Value> {

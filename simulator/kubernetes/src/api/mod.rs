@@ -28,7 +28,6 @@ mod verbs;
 pub(crate) mod webhooks;
 mod wire;
 
-pub use crate::compat::api::*;
 pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
     outage::WriteOutageCause,

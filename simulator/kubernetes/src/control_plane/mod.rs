@@ -8,7 +8,6 @@ mod driver;
 mod machines;
 mod nodes;
 #[cfg(test)]
-#[allow(deprecated)]
 mod tests;
 pub(crate) mod topology;
 
@@ -53,7 +52,6 @@ use super::{
     proxy::Proxy,
     runtime::{ContainerId, ContainerRuntime},
 };
-pub use crate::compat::control_plane::*;
 use crate::controllers::client::{ControlPlaneTraceEntry, ControllerClient};
 pub use driver::{
     ControlPlaneTaskSignals, SharedContainerRuntime, container_log_callback, run_control_plane,

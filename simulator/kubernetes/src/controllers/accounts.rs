@@ -13,7 +13,6 @@ use crate::api::{
     ApiServer, ObjectChange, Resource,
     resource::{CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNTS},
 };
-pub use crate::compat::controllers_accounts::*;
 
 const DEFAULT_SERVICE_ACCOUNT: &str = "default";
 const ROOT_CA_CONFIG_MAP: &str = "kube-root-ca.crt";

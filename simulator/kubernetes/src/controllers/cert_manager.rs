@@ -15,7 +15,6 @@ use crate::api::{
     ApiServer, ObjectChange, Resource, decode_base64,
     resource::{CUSTOM_RESOURCE_DEFINITIONS, SECRETS},
 };
-pub use crate::compat::controllers_cert_manager::*;
 
 const CERT_MANAGER_API_VERSION: &str = "cert-manager.io/v1";
 

@@ -19,7 +19,6 @@ use crate::api::{
     ApiServer, ObjectChange,
     resource::{DEPLOYMENTS, POD_DISRUPTION_BUDGETS, PODS, REPLICA_SETS, STATEFUL_SETS},
 };
-pub use crate::compat::controllers_disruption::*;
 
 /// How long an evicted pod stays in `disruptedPods` if it is not deleted.
 const DISRUPTED_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);

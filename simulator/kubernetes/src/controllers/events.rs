@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 
 use super::object::{Meta, timestamp_to_json};
 use crate::api::{ApiServer, resource::EVENTS};
-pub use crate::compat::controllers_events::*;
 
 const MAX_EVENT_BURST: f64 = 25.0;
 const EVENT_TOKENS_PER_SECOND: f64 = 1.0 / 300.0;

@@ -16,7 +16,6 @@ use super::{
     queue::{Controller, Requeue},
 };
 use crate::api::{ApiError, ApiServer, DeleteOptions, ObjectChange, Propagation, Resource};
-pub use crate::compat::controllers_garbage::*;
 
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 const ORPHAN_FINALIZER: &str = "orphan";

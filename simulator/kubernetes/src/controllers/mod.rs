@@ -32,6 +32,5 @@ pub mod volumes;
 mod workload;
 
 pub use super::{object, selector};
-pub use crate::compat::controllers::*;
 
 pub(crate) use crate::api::NOT_MODELLED_REASON;

@@ -15,7 +15,6 @@ use super::{
 use crate::api::{
     ApiError, ApiServer, DeleteOptions, ObjectChange, Propagation, resource::NAMESPACES,
 };
-pub use crate::compat::controllers_namespaces::*;
 
 /// The controller that empties and finalizes terminating namespaces.
 #[derive(Debug, Default)]

@@ -23,7 +23,6 @@ use crate::api::{
     ApiServer, NOT_READY_TAINT, ObjectChange,
     resource::{LEASES, NODES, PODS},
 };
-pub use crate::compat::controllers_node_lifecycle::*;
 
 /// The container runtime that every simulated kubelet reports.
 pub(crate) const SIMULATED_RUNTIME_VERSION: &str = "simulated://1";

@@ -4,7 +4,6 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::object::{Meta, timestamp_from_json};
-pub use crate::compat::controllers_pods::*;
 
 /// Returns the pod's `status.phase`, or an empty string if it is not set yet.
 #[must_use]

@@ -13,7 +13,6 @@ use super::{
     object::ObjectKey,
 };
 use crate::api::{ApiServer, ObjectChange};
-pub use crate::compat::controllers_queue::*;
 
 /// A simulated Kubernetes controller. It decides which objects a change affects, and reconciles those objects.
 pub trait Controller: Send {

@@ -13,7 +13,6 @@ use crate::api::{
     ApiServer, ObjectChange, namespace_quota_usage,
     resource::{PODS, RESOURCE_QUOTAS},
 };
-pub use crate::compat::controllers_quotas::*;
 
 /// The interval between full recounts of quota usage (`--resource-quota-sync-period`).
 const QUOTA_RESYNC_PERIOD: SignedDuration = SignedDuration::from_mins(5);

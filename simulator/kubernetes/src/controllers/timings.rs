@@ -2,7 +2,6 @@
 //!
 //! Invariants: delays are drawn from the control plane's own seeded RNG, so runs are reproducible.
 
-pub use crate::compat::controllers_timings::*;
 use jiff::SignedDuration;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 

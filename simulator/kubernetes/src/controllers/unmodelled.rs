@@ -9,7 +9,6 @@ use super::{
     queue::{Controller, Requeue},
 };
 use crate::api::{ApiServer, ObjectChange, resource::JOBS};
-pub use crate::compat::controllers_unmodelled::*;
 
 /// Returns the name of a Job setting that the simulator does not model, if `job` uses one. These settings are
 /// immutable, so the result for a Job never changes.

@@ -5,7 +5,6 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-pub use crate::compat::kubelet_container_status::*;
 use crate::{
     controllers::object::{Meta, timestamp_to_json},
     runtime::ContainerId,

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::api::decode_base64;
-pub use crate::compat::kubelet_content::*;
 
 #[must_use]
 pub fn decode_entries(config_map_or_secret: &Value) -> BTreeMap<String, Vec<u8>> {

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::content;
-pub use crate::compat::kubelet_environment::*;
 use crate::{
     api::{
         ApiServer,

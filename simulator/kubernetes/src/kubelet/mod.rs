@@ -46,7 +46,6 @@ use super::{
     },
     runtime::{ContainerId, ContainerRuntime, RuntimeEvent, Signal},
 };
-pub use crate::compat::kubelet::*;
 use crate::controllers::client::{ControlPlaneTraceEntry, ControllerClient};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

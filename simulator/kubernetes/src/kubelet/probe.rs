@@ -6,7 +6,6 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-pub use crate::compat::kubelet_probe::*;
 use crate::runtime::{ContainerId, HttpProbe};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

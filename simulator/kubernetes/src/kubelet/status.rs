@@ -7,7 +7,6 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::container_status::{ReportedContainerState, ReportedContainerStatus, container_status};
-pub use crate::compat::kubelet_status::*;
 use crate::{
     api::pod_qos_class,
     controllers::object::{Meta, set_condition, timestamp_to_json},

@@ -10,7 +10,6 @@ use super::{
     content,
     environment::{PodAddresses, expand_variables, resolve_field_ref},
 };
-pub use crate::compat::kubelet_volumes::*;
 use crate::{
     api::{
         ApiServer,

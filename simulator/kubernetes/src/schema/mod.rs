@@ -11,7 +11,6 @@ mod recorded;
 mod structural;
 mod types;
 
-pub use crate::compat::schema::*;
 pub use ownership::{
     ApplyError, Conflict, Manager, ScaleFieldOwnership, TypeMismatch, apply,
     keep_timestamps_if_unchanged, owns_field, track_update,

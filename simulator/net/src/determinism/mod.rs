@@ -25,7 +25,6 @@ use tokio::runtime::{Builder, RngSeed, Runtime, UnhandledPanic};
 pub use process::run_with_fixed_entropy;
 pub use seed::Seed;
 
-pub use crate::compat::determinism::*;
 use crate::{SimNet, SimNetOptions, clock::Clock, trace::Trace};
 
 /// The start time of every simulation, 2026-01-01T00:00:00Z, as an offset from the Unix epoch.

@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use crate::compat::controller_users_diff::*;
 use crate::{
     api::{Access, EtcdUser, EtcdUserSpec, KeyPermission, version::EtcdVersion},
     etcd::{AccessChange, KeyRange, MANAGED_ROLE_PREFIX, Permissions, SHARED_CLIENT_USER_NAME},

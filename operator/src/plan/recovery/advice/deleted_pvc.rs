@@ -70,14 +70,14 @@ fn options_after_saving_data(
 ) -> Vec<RecoveryOption> {
     let has_lasting_copy = |it: &u32| {
         let has_data = observed.status_response_by_ordinal(*it).is_some()
-            || observed.unserved.contains_key(it);
+            || observed.applied_index_of_starting_members.contains_key(it);
         has_data && !deleted_claim::would_pod_deletion_lose_data(desired, observed, *it)
     };
     let has_backup = observed.latest_backup().is_some_and(|it| it.name.is_some());
     // A response alone is not enough: the external member may have left the cluster.
     let members = observed.membership.members().unwrap_or_default();
     let is_voter = |id: u64| members.iter().any(|it| it.id == id && !it.learner);
-    let has_external_copy = observed.others.reports().any(|it| is_voter(it.member_id));
+    let has_external_copy = observed.external_members.reports().any(|it| is_voter(it.member_id));
     let mut options = vec![option_to_restore_saved_file()];
     if has_backup || has_external_copy || observed.pods.keys().any(has_lasting_copy) {
         let member = desired.identity.member_name(ordinal);

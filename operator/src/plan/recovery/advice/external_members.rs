@@ -22,8 +22,8 @@ pub(in crate::plan) fn external_login_failure_advice(
     observed: &Observed,
 ) -> Option<RecoveryAdvice> {
     let mut voters = observed.status.members.iter().filter(|it| !it.learner);
-    let voter =
-        voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
+    let voter = voters
+        .find(|it| it.endpoints.iter().any(|url| observed.external_members.locked.contains(url)))?;
     let name = &voter.name;
     let problem = format!(
         "the operator cannot log in to the external member {name}, which may have the newest data"
@@ -50,9 +50,9 @@ pub(super) fn advice_if_external_member_responds(
 ) -> Option<Advice> {
     let is_ours =
         |report: &&MemberStatusResponse| observed.is_recorded_cluster_id(report.cluster_id);
-    observed.others.reports().find(is_ours)?;
+    observed.external_members.reports().find(is_ours)?;
     let is_our_voter = |report: &&MemberStatusResponse| !report.learner && is_ours(report);
-    let answers = observed.others.answers.iter();
+    let answers = observed.external_members.answers.iter();
     let voters =
         answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
     let newest = voters.max_by_key(|(_, report)| report.raft_index);

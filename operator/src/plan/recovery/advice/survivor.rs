@@ -109,7 +109,7 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
              outage and is ignored"
         )
     });
-    let stop = observed.second_cluster.map(|_| {
+    let stop = observed.split_brain_member.map(|_| {
         let first = desired.identity.member_name(0);
         format!(
             "urgent: stop the clients now. After losing its data, {first} restarted as a separate, \

@@ -106,7 +106,7 @@ fn filter_fault_kinds(
 /// A filter is compared with the faults' names, and with their current sentences only if no name contains it. Rewording
 /// a sentence therefore does not affect a filter that matches a name.
 fn find_fault_kinds(all: &[Fault], filters: &[String]) -> CommandResult<Vec<Fault>> {
-    let sentence = |fault: &Fault| format_pattern_for_help(fault.definition().words);
+    let sentence = |fault: &Fault| format_pattern_for_help(fault.definition().syntax);
     let mut found = Vec::new();
     for filter in filters {
         let is_in_name = |fault: &Fault| fault.kind_name().contains(filter.as_str());

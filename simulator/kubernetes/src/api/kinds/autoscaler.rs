@@ -24,7 +24,10 @@ pub(super) static HORIZONTAL_POD_AUTOSCALERS: Resource =
 
 pub(super) static HORIZONTAL_POD_AUTOSCALERS_V1: Resource =
     Resource::from_built_in_kind(&KindDefinition {
-        view: Some(ApiGroupConversion { outward: convert_to_v1, inward: convert_to_v2 }),
+        view: Some(ApiGroupConversion {
+            from_stored_form: convert_to_v1,
+            to_stored_form: convert_to_v2,
+        }),
         default: |it| set_if_empty(ensure_object(&mut it["spec"]), "minReplicas", 1),
         ..autoscaler_kind(discovered::AUTOSCALING_V1_HORIZONTALPODAUTOSCALERS)
     });

@@ -41,8 +41,8 @@ pub static EVENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
 /// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
 pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&KindDefinition {
     view: Some(ApiGroupConversion {
-        outward: convert_to_events_v1,
-        inward: |event| {
+        from_stored_form: convert_to_events_v1,
+        to_stored_form: |event| {
             rename_fields(event, CORE_TO_EVENTS_API_FIELD_NAMES.map(|(core, own)| (own, core)))
         },
     }),

@@ -117,8 +117,8 @@ pub(crate) type SubresourceDefinition = (&'static str, [&'static str; 3], &'stat
 
 #[derive(Debug)]
 pub(crate) struct ApiGroupConversion {
-    pub outward: fn(&mut Value),
-    pub inward: fn(&mut Value),
+    pub from_stored_form: fn(&mut Value),
+    pub to_stored_form: fn(&mut Value),
 }
 
 impl KindDefinition {

@@ -106,10 +106,10 @@ impl ApiServer {
             versions.find(|it| it.api_version() == api_version)?.rules.view.as_ref()
         };
         if let Some(view) = view_of(object["apiVersion"].as_str().unwrap_or_default()) {
-            (view.inward)(object);
+            (view.to_stored_form)(object);
         }
         if let Some(view) = view_of(api_version) {
-            (view.outward)(object);
+            (view.from_stored_form)(object);
         }
         object["apiVersion"] = api_version.into();
     }

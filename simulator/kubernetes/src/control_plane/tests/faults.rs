@@ -5,13 +5,13 @@ use serde_json::json;
 use super::world::{World, on_first_node, pod};
 use crate::{
     api::resource::{NODES, PODS},
-    control_plane::Options,
+    control_plane::ControlPlaneOptions,
     controllers::object::Meta,
-    kubelet::Power,
+    kubelet::NodePowerState,
 };
 
-fn power(world: &mut World, node: &str, power: Power) {
-    world.plane.set_power(&mut world.api, &mut world.runtime, world.now, node, power);
+fn power(world: &mut World, node: &str, power: NodePowerState) {
+    world.plane.set_node_power_state(&mut world.api, &mut world.runtime, world.now, node, power);
 }
 
 fn solo() -> World {
@@ -24,7 +24,7 @@ fn solo() -> World {
 #[test]
 fn a_node_without_power_is_found_silent_and_its_pods_are_evicted_after_300_seconds() {
     let mut world = solo();
-    power(&mut world, "node-1", Power::Off);
+    power(&mut world, "node-1", NodePowerState::Off);
     let took = world
         .until("it is not ready", |world| !world.get(&NODES, "node-1").condition_is_true("Ready"));
     assert!((40..=55).contains(&took.as_secs()), "{took:?}");
@@ -36,7 +36,7 @@ fn a_node_without_power_is_found_silent_and_its_pods_are_evicted_after_300_secon
     assert!((299..=301).contains(&took.as_secs()), "{took:?}");
     world.run_seconds(600);
     assert!(world.find(&PODS, "solo").is_some(), "only its kubelet can say that it has stopped");
-    power(&mut world, "node-1", Power::On);
+    power(&mut world, "node-1", NodePowerState::On);
     world.until("it is gone", |world| world.names(&PODS).is_empty());
     let node = world.get(&NODES, "node-1");
     assert!(node.condition_is_true("Ready") && node.items("/spec/taints").is_empty());
@@ -46,11 +46,11 @@ fn a_node_without_power_is_found_silent_and_its_pods_are_evicted_after_300_secon
 fn after_a_short_loss_of_power_a_pod_runs_again_in_a_new_sandbox() {
     let mut world = solo();
     let before = world.get(&PODS, "solo");
-    power(&mut world, "node-1", Power::Off);
+    power(&mut world, "node-1", NodePowerState::Off);
     world.run_seconds(20);
     assert!(world.ready("solo"), "nobody has noticed yet");
     assert!(!world.runtime.runs("solo"));
-    power(&mut world, "node-1", Power::On);
+    power(&mut world, "node-1", NodePowerState::On);
     world.run_millis(100);
     world.until("it is ready", |world| world.ready("solo"));
     let after = world.get(&PODS, "solo");
@@ -63,14 +63,14 @@ fn after_a_short_loss_of_power_a_pod_runs_again_in_a_new_sandbox() {
 #[test]
 fn containers_go_on_while_their_kubelet_is_down_and_it_learns_what_happened() {
     let mut world = solo();
-    power(&mut world, "node-1", Power::KubeletDown);
+    power(&mut world, "node-1", NodePowerState::KubeletDown);
     world.run_seconds(10);
     assert!(world.runtime.runs("solo"));
     world.runtime.exit("solo", 1);
     world.run_seconds(10);
     assert!(!world.runtime.runs("solo"));
     assert!(world.ready("solo"), "nobody has noticed yet");
-    power(&mut world, "node-1", Power::On);
+    power(&mut world, "node-1", NodePowerState::On);
     world.until("it runs again", |world| world.runtime.runs("solo"));
     world.until("it says so", |world| {
         world.get(&PODS, "solo").pointer("/status/containerStatuses/0/restartCount").unwrap() == 1
@@ -109,7 +109,7 @@ fn a_cordoned_node_gets_no_new_pods() {
 #[test]
 fn pods_of_a_node_that_is_deleted_are_removed_after_40_seconds() {
     let mut world = solo();
-    power(&mut world, "node-1", Power::Off);
+    power(&mut world, "node-1", NodePowerState::Off);
     world.delete(&NODES, "node-1");
     let took = world.until("it is gone", |world| world.names(&PODS).is_empty());
     assert!((40..42).contains(&took.as_secs()), "{took:?}");
@@ -118,7 +118,7 @@ fn pods_of_a_node_that_is_deleted_are_removed_after_40_seconds() {
 #[test]
 fn the_same_seed_gives_the_same_run_and_another_seed_another() {
     let run = |seed| {
-        let mut world = World::with(Options { seed, ..Options::default() });
+        let mut world = World::with(ControlPlaneOptions { seed, ..ControlPlaneOptions::default() });
         world.create_set(3, |_| {});
         world.run_seconds(5);
         world.delete(&PODS, "demo-1");

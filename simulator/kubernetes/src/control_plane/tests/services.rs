@@ -9,13 +9,13 @@ use crate::{
     api::resource::{
         ENDPOINT_SLICES, ENDPOINTS, POD_DISRUPTION_BUDGETS, PODS, SERVICES, STATEFUL_SETS,
     },
-    control_plane::backend,
+    control_plane::pick_service_backend,
     controllers::object::Meta,
     proxy::Route,
 };
 
 fn lookup(world: &World, name: &str) -> Vec<String> {
-    let zone = world.plane.zone();
+    let zone = world.plane.dns_zone();
     let mut found: Vec<String> =
         zone.lock().lookup(name, world.now).iter().map(ToString::to_string).collect();
     found.sort();
@@ -84,8 +84,9 @@ fn a_service_with_an_address_sends_connections_to_ready_pods_in_turn() {
     world.until("two are ready", |world| world.ready_replicas("demo") == 2);
     world.run_millis(300);
     assert_eq!(lookup(&world, "client.default.svc"), [address.to_string()]);
-    let mut seen: Vec<String> =
-        (0..4).map(|_| backend(&proxy, address, 80, world.now).unwrap().to_string()).collect();
+    let mut seen: Vec<String> = (0..4)
+        .map(|_| pick_service_backend(&proxy, address, 80, world.now).unwrap().to_string())
+        .collect();
     seen.sort();
     seen.dedup();
     let mut ready = [ip(&world, "demo-0") + ":2379", ip(&world, "demo-1") + ":2379"];

@@ -14,10 +14,10 @@ use crate::{
         ApiServer, DeleteOptions, Propagation, Resource,
         resource::{EVENTS, PODS, SERVICES, STATEFUL_SETS},
     },
-    control_plane::{ControlPlane, Options},
+    control_plane::{ControlPlane, ControlPlaneOptions},
     controllers::object::Meta,
     runtime::{
-        Container, ContainerId, ContainerRuntime, HttpProbe, Observation, Sandbox, Signal,
+        Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Signal,
         StartFailed,
     },
 };
@@ -43,7 +43,7 @@ pub(super) struct Scripted {
     /// Whether the runtime says that it runs no programs.
     pub(super) without_programs: bool,
     exits: BTreeMap<(Timestamp, ContainerId), i32>,
-    seen: Vec<Observation>,
+    seen: Vec<RuntimeEvent>,
 }
 
 impl Scripted {
@@ -124,10 +124,10 @@ impl ContainerRuntime for Scripted {
         let now = self.now();
         self.probes.entry(pod.clone()).or_default().push(now);
         let result = self.answers.get(&pod).cloned().unwrap_or(Ok(200));
-        self.seen.push(Observation::Probed { container, token, result });
+        self.seen.push(RuntimeEvent::Probed { container, token, result });
     }
 
-    fn observe(&mut self) -> Vec<Observation> {
+    fn observe(&mut self) -> Vec<RuntimeEvent> {
         let now = self.now();
         while let Some(entry) = self.exits.first_entry() {
             let (at, container) = *entry.key();
@@ -136,7 +136,7 @@ impl ContainerRuntime for Scripted {
             }
             let code = entry.remove();
             if self.running.remove(&container).is_some() {
-                self.seen.push(Observation::Exited { container, code, out_of_memory: false, at });
+                self.seen.push(RuntimeEvent::Exited { container, code, out_of_memory: false, at });
             }
         }
         std::mem::take(&mut self.seen)
@@ -168,10 +168,10 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new() -> Self {
-        Self::with(Options { seed: 7, ..Options::default() })
+        Self::with(ControlPlaneOptions { seed: 7, ..ControlPlaneOptions::default() })
     }
 
-    pub(super) fn with(options: Options) -> Self {
+    pub(super) fn with(options: ControlPlaneOptions) -> Self {
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let mut world = Self {
             api: ApiServer::new(1),
@@ -193,7 +193,7 @@ impl World {
             self.runtime.now = Some(self.now);
             let next = self.plane.step(&mut self.api, &mut self.runtime, self.now);
             self.steps += 1;
-            for note in self.plane.take_notes() {
+            for note in self.plane.take_trace_entries() {
                 let at = self.now.duration_since(self.begin).as_millis();
                 self.log.push(format!("{at:>7} {} {}", note.who, note.what));
             }

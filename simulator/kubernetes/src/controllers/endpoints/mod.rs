@@ -21,7 +21,6 @@ use crate::api::{
     ApiServer, ObjectChange, Resource,
     resource::{ENDPOINT_SLICES, ENDPOINTS, PODS, SERVICES},
 };
-pub use crate::compat::controllers_endpoints::*;
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 const SLICE_MANAGED_BY_LABEL: (&str, &str) =

@@ -5,7 +5,6 @@
 
 use serde_json::Value;
 
-pub use crate::compat::controllers_scheduler_tolerations::*;
 use crate::controllers::object::Meta;
 
 const NODE_FAILURE_TAINTS: [&str; 2] =

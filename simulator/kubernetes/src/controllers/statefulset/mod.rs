@@ -14,7 +14,6 @@ use serde_json::Value;
 
 use self::plan::{StatefulSetAction, StatefulSetPods, StatefulSetSpec};
 use super::client::{ApiResult, ControllerClient};
-pub use crate::compat::controllers_statefulset::*;
 use crate::{
     api::{
         ApiError, ApiServer, ObjectChange,

@@ -9,4 +9,3 @@ mod binder;
 mod protection;
 
 pub use self::{binder::VolumeBinder, protection::VolumeProtectionController};
-pub use crate::compat::controllers_volumes::*;
