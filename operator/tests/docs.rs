@@ -54,9 +54,7 @@ fn heading_anchor(heading: &str) -> String {
 fn page_anchors(page: &str) -> BTreeSet<String> {
     let text = strip_code_blocks(page);
     let headings = text.lines().filter(|line| line.starts_with('#'));
-    let headings = headings.map(|line| heading_anchor(line.trim_start_matches('#').trim()));
-    let ids = text.split("<a id=\"").skip(1).filter_map(|rest| rest.split('"').next());
-    headings.chain(ids.map(str::to_owned)).collect()
+    headings.map(|line| heading_anchor(line.trim_start_matches('#').trim())).collect()
 }
 
 #[test]
@@ -97,11 +95,10 @@ fn the_index_links_to_every_page() {
     }
 }
 
-/// The loose files are the index, and redirects for the links in released alerts and messages.
 #[test]
-fn docs_has_at_most_four_loose_files() {
+fn the_index_is_the_only_loose_file() {
     let files: Vec<PathBuf> = docs_entries().filter(|path| path.is_file()).collect();
-    assert!(files.len() <= 4, "put new pages in a subfolder of docs: {files:?}");
+    assert!(files.len() == 1, "put new pages in a subfolder of docs: {files:?}");
 }
 
 #[test]
