@@ -73,7 +73,7 @@ fn read_sources(folder: &Path) -> String {
 #[test]
 fn alerts_and_dashboard_use_only_existing_metrics() {
     let code = read_sources(&crate_dir().join("src/metrics"));
-    let page = read_crate_file("../docs/operator/monitoring.md");
+    let page = read_crate_file("../docs/reference/metrics.md");
     let texts = alert_rules().to_string() + &read_crate_file("../kind-config/dashboard.json");
     let asked = referenced_metrics(&texts);
     assert!(asked.len() > 10, "{asked:?}");
