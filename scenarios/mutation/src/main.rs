@@ -1,4 +1,4 @@
-//! A mutation testing tool that compiles all mutants into one binary. See `docs/reference/test-results.md`.
+//! A mutation testing tool that compiles all mutants into one binary. See `docs/contributing/mutation-testing.md`.
 
 mod error;
 mod guards;
