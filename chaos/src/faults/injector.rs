@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use simulator::determinism::Seed;
 
-use super::{Fault, FaultDefinition, FaultLocation, World, operator::SUSPEND_OPERATOR};
+use super::{Fault, FaultLocation, World, operator::SUSPEND_OPERATOR};
 use crate::{
     targeting::FaultVictim,
     world::{ActiveFault, WorldOperationError, WorldResult},
@@ -26,29 +26,18 @@ pub struct FaultInjector {
     stale_until: Mutex<Duration>,
     /// The number of faults started so far, by kind.
     counts: Mutex<BTreeMap<String, u64>>,
-    trace_syntax: fn(&FaultDefinition) -> &'static str,
 }
 
 impl FaultInjector {
     #[must_use]
     pub fn new(world: Arc<dyn World>, namespace: &str) -> Arc<Self> {
-        Self::with_trace_syntax(world, namespace, |definition| definition.syntax)
-    }
-
-    /// Creates an injector that writes each fault to the trace in the syntax that `trace_syntax` returns.
-    #[must_use]
-    pub fn with_trace_syntax(
-        world: Arc<dyn World>,
-        namespace: &str,
-        trace_syntax: fn(&FaultDefinition) -> &'static str,
-    ) -> Arc<Self> {
         let namespace = namespace.to_owned();
         let (active_faults, stale_until, counts) = Default::default();
-        Arc::new(Self { world, namespace, active_faults, stale_until, counts, trace_syntax })
+        Arc::new(Self { world, namespace, active_faults, stale_until, counts })
     }
 
     fn describe_for_trace(&self, fault: &Fault) -> String {
-        fault.fill_placeholders((self.trace_syntax)(fault.definition))
+        fault.fill_placeholders(self.world.fault_syntax_in_trace(fault.definition.syntax))
     }
 
     fn next_fault_seed(&self, fault: &Fault) -> Seed {

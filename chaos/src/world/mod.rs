@@ -126,6 +126,11 @@ pub trait World: Send + Sync {
         None
     }
 
+    /// Returns the wording in which the trace records a fault that has this `syntax`.
+    fn fault_syntax_in_trace(&self, syntax: &'static str) -> &'static str {
+        syntax
+    }
+
     /// Returns the pods' processes, disks and network, if they are simulated.
     fn pods(&self) -> Option<&SimPods> {
         None

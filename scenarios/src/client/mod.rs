@@ -67,7 +67,6 @@ use self::{
     endpoint::EtcdEndpointConnector, member_connections::MemberConnections, members::MemberClients,
 };
 use crate::oracles::advice::RecommendedCommandScheduler;
-use crate::scenario::aliases::fault_syntax_in_traces;
 
 /// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
 /// etcd members that the operator does not manage.
@@ -132,11 +131,7 @@ impl User {
             cache: Mutex::default(),
             external_cache: Mutex::default(),
             external_security: Mutex::default(),
-            faults: FaultInjector::with_trace_syntax(
-                Arc::clone(&world),
-                namespace,
-                fault_syntax_in_traces,
-            ),
+            faults: FaultInjector::new(Arc::clone(&world), namespace),
             last_observed: Mutex::default(),
             saved_approval: Mutex::default(),
             user_objects: Mutex::default(),

@@ -1,7 +1,5 @@
 //! The older wordings of sentences. Saved scenarios and adapters use them, so they still parse.
 
-use chaos::faults::FaultDefinition;
-
 /// Older wordings of scenario lines that are still accepted, as `(current pattern, older pattern)`.
 ///
 /// Both patterns must have the same placeholders in the same order.
@@ -156,11 +154,9 @@ pub(crate) fn current_and_legacy_syntax_pairs() -> impl Iterator<Item = (&'stati
     ALIASES.iter().copied()
 }
 
-/// Returns the syntax in which traces record `fault`. It is the older one, because saved reports hold the hashes of
-/// their traces, and `scenarios replay` compares them.
-pub(crate) fn fault_syntax_in_traces(fault: &FaultDefinition) -> &'static str {
-    let alias = ALIASES.iter().find(|(current, _)| *current == fault.syntax);
-    alias.map_or(fault.syntax, |(_, older)| older)
+/// Returns the older wording of `pattern`, or `pattern` itself if it was never reworded.
+pub(crate) fn original_pattern(pattern: &'static str) -> &'static str {
+    ALIASES.iter().find(|(current, _)| *current == pattern).map_or(pattern, |(_, older)| older)
 }
 
 /// Rewrites a scenario line in its older wording. For example, `resume the cluster` becomes `end the pause`. Returns

@@ -171,9 +171,7 @@ fn parse_fault(words: &[Word], word_index: usize) -> ParseResult<SlotValue> {
 mod tests {
     use super::*;
     use crate::scenario::{
-        aliases::{
-            current_and_legacy_syntax_pairs, fault_syntax_in_traces, sentence_in_older_wording,
-        },
+        aliases::{current_and_legacy_syntax_pairs, original_pattern, sentence_in_older_wording},
         lexer::split_words,
     };
 
@@ -230,7 +228,7 @@ mod tests {
         };
         assert_eq!(it.to_string(), "partition member 2 from the leader for 5s");
         assert_eq!(it.fault.kind_name(), "cut the link between");
-        let in_traces = fault_syntax_in_traces(it.fault.definition());
+        let in_traces = original_pattern(it.fault.definition().syntax);
         assert_eq!(in_traces, "cut the link between <member> and <peer> for <duration>");
         assert_eq!(sentence_in_older_wording(&it.to_string()).as_deref(), Some(older));
     }

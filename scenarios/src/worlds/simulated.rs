@@ -215,6 +215,11 @@ impl World for SimulatedWorld {
         Some(self.pods.access())
     }
 
+    /// Saved reports hold trace hashes, which `scenarios replay` compares. So a reworded fault keeps its text.
+    fn fault_syntax_in_trace(&self, syntax: &'static str) -> &'static str {
+        crate::scenario::aliases::original_pattern(syntax)
+    }
+
     fn direct_member_statuses(&self, pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         let simulated = self.pods.simulated_pods()?;
         let see = |uid: &&str| {
