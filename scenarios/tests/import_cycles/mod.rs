@@ -16,7 +16,7 @@ use std::{
 
 use tokens::{is_identifier, non_test_tokens};
 
-/// The segments of a path. A module's path starts below the crate root, so it is empty for `lib.rs`.
+/// The segments of a path. A module's path starts below the crate root, so it is empty for `lib.rs` and `main.rs`.
 type Segments = Vec<String>;
 
 #[derive(Default)]
@@ -106,13 +106,14 @@ struct CrateSources(BTreeMap<Segments, SourceFile>);
 type ImportGraph<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
 impl CrateSources {
-    /// Loads the modules that `lib.rs` declares, recursively. `read_file` takes a path below `src`.
-    fn load(read_file: impl Fn(&str) -> Option<String>) -> Self {
+    /// Loads the modules that `root` (`lib` or `main`) declares, recursively. `read_file` takes a path below `src`.
+    fn load(root: &str, read_file: impl Fn(&str) -> Option<String>) -> Self {
         let (mut files, mut pending) = (BTreeMap::new(), vec![Segments::new()]);
         while let Some(module) = pending.pop() {
-            let stem = if module.is_empty() { "lib".to_owned() } else { module.join("/") };
-            let mut names = [format!("{stem}.rs"), format!("{stem}/mod.rs")].into_iter();
-            let found = names.find_map(|name| Some((read_file(&name)?, name)));
+            let stem = if module.is_empty() { root.to_owned() } else { module.join("/") };
+            let names =
+                [format!("{stem}.rs"), format!("{stem}/mod.rs"), format!("{root}/{stem}.rs")];
+            let found = names.into_iter().find_map(|name| Some((read_file(&name)?, name)));
             let (code, name) = found.unwrap_or_else(|| panic!("the module {stem} has no file"));
             let file = SourceFile::parse(name, &code);
             let submodules = file.submodules.iter();
@@ -186,29 +187,35 @@ fn describe_cycles(graph: &ImportGraph<'_>) -> Vec<String> {
     cycles
 }
 
-fn assert_no_cycles(package: &str) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(package).join("src");
-    let sources = CrateSources::load(|name| fs::read_to_string(folder.join(name)).ok());
-    let graph = sources.import_graph();
-    let imports: usize = graph.values().map(BTreeSet::len).sum();
-    assert!(imports > 500, "found only {imports} imports in {package}");
-    let cycles = describe_cycles(&graph);
+/// Returns the folder of each package of the workspace.
+fn workspace_members(workspace: &Path) -> Vec<String> {
+    let manifest = fs::read_to_string(workspace.join("Cargo.toml")).expect("the root manifest");
+    let members = manifest.lines().find(|line| line.starts_with("members =")).expect("members");
+    members.split('"').skip(1).step_by(2).map(str::to_owned).collect()
+}
+
+#[test]
+fn no_crate_has_an_import_cycle() {
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let (mut imports, mut cycles) = (0, Vec::new());
+    for package in workspace_members(&workspace) {
+        let folder = workspace.join(&package).join("src");
+        let read = |name: &str| fs::read_to_string(folder.join(name)).ok();
+        let roots = ["lib", "main"].into_iter().filter(|it| read(&format!("{it}.rs")).is_some());
+        let crates: Vec<_> = roots.map(|root| CrateSources::load(root, read)).collect();
+        assert!(!crates.is_empty(), "{package} has no crate root");
+        for sources in crates {
+            let graph = sources.import_graph();
+            imports += graph.values().map(BTreeSet::len).sum::<usize>();
+            cycles.extend(describe_cycles(&graph).iter().map(|it| format!("{package}/src: {it}")));
+        }
+    }
+    assert!(imports > 3000, "found only {imports} imports");
     assert!(
         cycles.is_empty(),
-        "files in {package}/src import each other. Move the shared items to a file that both can \
-         import:\n{}",
+        "files import each other. Move the shared items to a file that both can import:\n{}",
         cycles.join("\n")
     );
-}
-
-#[test]
-fn operator_files_have_no_import_cycles() {
-    assert_no_cycles("operator");
-}
-
-#[test]
-fn scenarios_files_have_no_import_cycles() {
-    assert_no_cycles("scenarios");
 }
 
 /// Returns the cycles of a crate in which `m/mod.rs` and `m/a.rs` depend on `m/b.rs`, which contains `code`.
@@ -219,7 +226,7 @@ fn cycles_with(code: &str) -> Vec<String> {
         ("m/a.rs", "use super::b::B;"),
         ("m/b.rs", code),
     ]);
-    let sources = CrateSources::load(|name| files.get(name).map(|code| (*code).to_owned()));
+    let sources = CrateSources::load("lib", |name| files.get(name).map(|code| (*code).to_owned()));
     describe_cycles(&sources.import_graph())
 }
 
