@@ -109,7 +109,7 @@ fn reasons_in_file(file: &str) -> Vec<String> {
 fn every_reason_is_listed() {
     let page = fs::read_to_string(page_path(CONDITIONS_PAGE)).expect("the reference");
     let files = [
-        "plan/waiting/message.rs",
+        "plan/waiting/reason.rs",
         "plan/action.rs",
         "api/version.rs",
         "report/conditions/certificates.rs",

@@ -1,6 +1,7 @@
 //! The reasons why the planner waits. Each becomes a status condition and a log line.
 
 mod message;
+mod reason;
 
 use jiff::Timestamp;
 
@@ -244,60 +245,10 @@ pub enum Waiting {
     },
 }
 
-/// The category of a wait, which decides how it is reported in the conditions.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum WaitCategory {
-    /// A normal step of an operation.
-    Step,
-    /// A normal step of an operation, in which the operator waits for a member's pod to start running.
-    Start,
-    /// A member is unhealthy. Reported as a fault, but may clear by itself once the member's pod is running.
-    Unhealthy,
-    /// A fault that needs the user's attention.
-    Fault,
-    /// The cluster is healthy, and the remaining work waits for a maintenance window.
-    Scheduled,
-    /// The spec cannot be applied, and the cluster stays unchanged.
-    Refused,
-}
-
 impl Waiting {
     /// Returns why validation rejected the spec's version or another of its fields, if it did.
     pub(crate) fn for_rejected_spec(desired: &Desired) -> Option<Self> {
         let other_field = || desired.refused.clone().map(|why| Self::SpecRefused { why });
         desired.version_refused.map(Self::VersionRefused).or_else(other_field)
-    }
-
-    /// Returns the stable reason used in conditions and metrics.
-    #[must_use]
-    pub fn reason(&self) -> &'static str {
-        self.reason_category_and_message(|_| ()).0
-    }
-
-    /// Whether this wait is reported as a fault rather than as a normal step.
-    #[must_use]
-    pub fn is_fault(&self) -> bool {
-        use WaitCategory::{Fault, Refused, Unhealthy};
-        matches!(self.reason_category_and_message(|_| ()).1, Unhealthy | Fault | Refused)
-    }
-
-    /// Whether the spec cannot be applied, so that the cluster stays unchanged until the user acts.
-    #[must_use]
-    pub fn is_spec_rejected(&self) -> bool {
-        self.reason_category_and_message(|_| ()).1 == WaitCategory::Refused
-    }
-
-    /// Whether the remaining work only waits for a maintenance window.
-    #[must_use]
-    pub fn awaits_maintenance_window(&self) -> bool {
-        self.reason_category_and_message(|_| ()).1 == WaitCategory::Scheduled
-    }
-
-    /// Whether this wait may end once a member's pod is running.
-    pub(crate) fn awaits_pod(&self) -> bool {
-        matches!(
-            self.reason_category_and_message(|_| ()).1,
-            WaitCategory::Start | WaitCategory::Unhealthy
-        )
     }
 }
