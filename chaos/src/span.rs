@@ -4,6 +4,8 @@
 
 use std::{fmt, str::FromStr, time::Duration};
 
+use jiff::SignedDuration;
+
 /// A duration in whole milliseconds, from 1 ms to 24 h.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span {
@@ -13,19 +15,8 @@ pub struct Span {
 /// The maximum duration, one day. A longer one is assumed to be a mistake in the scenario file.
 const MAX_SPAN_MILLIS: u64 = 24 * 3_600_000;
 
-const UNIT_ALIASES: [(&str, &[&str]); 5] = [
-    ("d", &["day", "days"]),
-    ("h", &["hr", "hrs", "hour", "hours"]),
-    ("m", &["min", "mins", "minute", "minutes"]),
-    ("s", &["sec", "secs", "second", "seconds"]),
-    ("ms", &["msec", "millisecond", "milliseconds"]),
-];
-
 /// The units, largest first, each with its length in milliseconds.
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
-
-/// The day unit in milliseconds. It is accepted when parsing, but a day is printed as `24h`.
-const DAY_SUFFIX_AND_MILLIS: (&str, u64) = ("d", 24 * 3_600_000);
 
 impl Span {
     pub const SECOND: Self = Self { millis: 1_000 };
@@ -55,38 +46,27 @@ impl FromStr for Span {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let typed = text.trim().to_ascii_lowercase();
-        let (mut left, mut millis) = (typed.as_str(), Some(0_u64));
-        while !left.is_empty() {
-            let (part, rest) = parse_leading_number_and_unit(left);
-            millis = millis.zip(part).and_then(|(sum, part)| sum.checked_add(part));
-            left = rest;
-        }
+        // Saved scenarios may have their units in any order, each with a fraction. jiff accepts one such term.
+        let is_same_term = |a: &u8, b: &u8| !b.is_ascii_digit() || a.is_ascii_digit() || *a == b'.';
+        let mut terms = typed.as_bytes().chunk_by(is_same_term);
+        let millis = terms.try_fold(0_u64, |sum, term| sum.checked_add(parse_millis(term)?));
         millis.and_then(Self::from_millis).ok_or_else(|| {
             format!("`{text}` is not a duration between 1ms and 24h, like 500ms, 60s, 2m or 1h")
         })
     }
 }
 
-/// Parses the leading number and unit, such as `1m` in `1m30s`. Returns the milliseconds and the remaining text.
-fn parse_leading_number_and_unit(text: &str) -> (Option<u64>, &str) {
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, rest) = text.split_at(digits);
-    let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
-    let (unit, rest) = rest.split_at(end);
-    let unit = unit.trim();
-    let alias = UNIT_ALIASES.iter().find(|(_, aliases)| aliases.contains(&unit));
-    let unit = alias.map_or(unit, |(unit, _)| unit);
-    let known = UNITS.into_iter().chain([DAY_SUFFIX_AND_MILLIS]).find(|(name, _)| *name == unit);
-    (known.and_then(|(_, millis)| decimal_to_millis(number, millis)), rest)
-}
-
-/// Multiplies a decimal `number` by `unit_millis` milliseconds. Returns `None` unless the result is a whole number.
-fn decimal_to_millis(number: &str, unit_millis: u64) -> Option<u64> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    let of = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit_millis);
-    let scale = 10_u64.checked_pow(fraction.len().try_into().ok()?)?;
-    let part = of(fraction).filter(|part| part.is_multiple_of(scale))?;
-    of(whole)?.checked_add(part / scale)
+/// Parses one number with its unit, such as `1.5m`. Returns `None` unless that is a whole number of milliseconds.
+fn parse_millis(term: &[u8]) -> Option<u64> {
+    let term = str::from_utf8(term).ok()?.trim_end();
+    let duration = match ["d", "day", "days"].iter().find_map(|unit| term.strip_suffix(unit)) {
+        // A day has no fixed length in jiff.
+        Some(days) if !days.ends_with(char::is_alphabetic) => {
+            format!("{days}h").parse::<SignedDuration>().ok()?.checked_mul(24)?
+        }
+        _ => term.parse().ok()?,
+    };
+    u64::try_from(duration.as_millis()).ok().filter(|_| duration.subsec_nanos() % 1_000_000 == 0)
 }
 
 #[cfg(test)]
@@ -106,6 +86,9 @@ mod tests {
             ("1.5m", "90s"),
             ("1d", "24h"),
             ("1h 30m", "90m"),
+            ("0.5 days", "12h"),
+            ("1 second", "1s"),
+            ("30s1.5m 5 msec", "120005ms"),
         ] {
             assert_eq!(text.parse::<Span>().map(|span| span.to_string()), Ok(printed.to_owned()));
         }

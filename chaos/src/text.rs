@@ -1,7 +1,7 @@
-//! Decodes text files, and replaces the typographic quotes, spaces and dashes of pasted text with plain ones.
+//! Decodes text files, and finds the typographic quotes, spaces and dashes of pasted text.
 //!
-//! Invariants: the encoding must be UTF-8 (with or without a BOM) or UTF-16, and is never guessed. Any other encoding
-//! causes an error with a line number. Text inside straight quotes is never changed.
+//! Invariants: a file is UTF-8 unless a byte order mark says UTF-16. The encoding is never guessed, and no character of
+//! a command is rewritten.
 
 use std::{fs, io, path::Path};
 
@@ -9,7 +9,7 @@ use std::{fs, io, path::Path};
 pub enum TextFileReadError {
     #[error(transparent)]
     Unreadable(#[from] io::Error),
-    /// The file is neither UTF-8 nor UTF-16. `line` is the first line with invalid bytes, counted from 1.
+    /// The file is neither UTF-8 nor UTF-16 with a byte order mark. `line` is the first line with invalid bytes, counted from 1.
     #[error("line {line} has a character that is not UTF-8: save the file as UTF-8")]
     Encoding { line: usize },
 }
@@ -23,41 +23,19 @@ pub fn read_file(path: &Path) -> Result<String, TextFileReadError> {
 /// # Errors
 /// Returns [`TextFileReadError::Encoding`] for any other encoding.
 pub fn decode_text(bytes: &[u8]) -> Result<String, TextFileReadError> {
-    Ok(decode_unicode(bytes)?.replace("\r\n", "\n").replace('\r', "\n"))
-}
-
-fn decode_unicode(bytes: &[u8]) -> Result<String, TextFileReadError> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = bytes.as_chunks().0.iter().copied().map(unit);
-        String::from_utf16_lossy(&units.collect::<Vec<u16>>())
-    };
-    match bytes {
-        [0xef, 0xbb, 0xbf, text @ ..] => decode_utf8(text),
-        [0xff, 0xfe, text @ ..] => Ok(utf16(text, u16::from_le_bytes)),
-        [0xfe, 0xff, text @ ..] => Ok(utf16(text, u16::from_be_bytes)),
-        // Without a BOM, a zero byte identifies UTF-16: the files never contain NUL characters.
-        [first, 0, ..] if *first != 0 => Ok(utf16(bytes, u16::from_le_bytes)),
-        [0, second, ..] if *second != 0 => Ok(utf16(bytes, u16::from_be_bytes)),
-        text => decode_utf8(text),
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    // UTF-16 without a byte order mark is often valid UTF-8, with a NUL in every other place.
+    let is_invalid = |c| c == '\0' || is_malformed && c == char::REPLACEMENT_CHARACTER;
+    match text.lines().position(|line| line.contains(is_invalid)) {
+        Some(index) => Err(TextFileReadError::Encoding { line: index + 1 }),
+        None => Ok(text),
     }
-}
-
-fn decode_utf8(bytes: &[u8]) -> Result<String, TextFileReadError> {
-    let text = std::str::from_utf8(bytes).map_err(|wrong| {
-        let before = bytes.iter().take(wrong.valid_up_to());
-        let line = before.filter(|byte| **byte == b'\n').count() + 1;
-        TextFileReadError::Encoding { line }
-    })?;
-    Ok(text.to_owned())
 }
 
 #[must_use]
 pub fn is_whitespace_or_zero_width(c: char) -> bool {
-    c.is_whitespace() || is_invisible(c)
-}
-
-fn is_invisible(c: char) -> bool {
-    matches!(c, '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}')
+    c.is_whitespace() || matches!(c, '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}')
 }
 
 #[must_use]
@@ -69,48 +47,46 @@ pub fn to_ascii_quote(c: char) -> Option<char> {
     }
 }
 
-/// Replaces the typographic quotes, spaces and dashes in a pasted shell command with their ASCII forms.
-#[must_use]
-pub fn normalize_shell_line(line: &str) -> String {
-    let mut plain = String::with_capacity(line.len());
-    // The open quote, and whether it was typographic (a typographic quote may then close it).
-    let mut open: Option<(char, bool)> = None;
-    let mut chars = line.chars().peekable();
-    while let Some(c) = chars.next() {
-        match (open, to_ascii_quote(c)) {
-            (Some((quote, typographic)), found) => {
-                let closes = c == quote || typographic && found == Some(quote);
-                plain.push(if closes { quote } else { c });
-                open = open.filter(|_| !closes);
-            }
-            (None, Some(quote)) => {
-                plain.push(quote);
-                open = Some((quote, c != quote));
-            }
-            (None, None) if c == '\\' => {
-                let escaped = chars.next();
-                plain.push(c);
-                plain.extend(escaped.map(|it| to_ascii_quote(it).unwrap_or(it)));
-            }
-            (None, None) if is_invisible(c) => {}
-            (None, None) if c.is_whitespace() && !c.is_ascii() => plain.push(' '),
-            (None, None) if matches!(c, '\u{2013}' | '\u{2014}') => {
-                let begins = plain.chars().next_back().is_none_or(char::is_whitespace);
-                let is_option = begins && chars.peek().is_some_and(char::is_ascii_alphabetic);
-                if is_option { plain.push_str("--") } else { plain.push(c) }
-            }
-            (None, None) => plain.push(c),
-        }
-    }
-    plain
+/// A character that a word processor puts in place of shell or YAML syntax.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{what} (U+{:04X}) in line {line}: replace it with {fix}", u32::from(*.character))]
+pub struct TypographicCharacter {
+    character: char,
+    line: usize,
+    what: &'static str,
+    fix: &'static str,
 }
 
-/// Replaces the typographic quotes, spaces and dashes in a shell script with their ASCII forms.
+/// Rejects a typographic character in a shell command or YAML file. Comments and straight quotes may contain any.
 ///
-/// Each line is handled separately, so that an apostrophe in a comment does not make later lines look quoted.
-#[must_use]
-pub fn normalize_shell_script(text: &str) -> String {
-    text.split_inclusive('\n').map(normalize_shell_line).collect()
+/// # Errors
+/// Names the first such character and its line.
+pub fn check_plain_punctuation(text: &str) -> Result<(), TypographicCharacter> {
+    for (line, text) in (1..).zip(text.lines()) {
+        let (mut open_quote, mut previous) = (None, ' ');
+        for (at, character) in text.char_indices() {
+            let before = std::mem::replace(&mut previous, character);
+            let is_option = || text[at..].chars().nth(1).is_some_and(|it| it.is_ascii_alphabetic());
+            let (what, fix) = match character {
+                '"' | '\'' if before != '\\' && open_quote.is_none_or(|it| it == character) => {
+                    open_quote = open_quote.xor(Some(character));
+                    continue;
+                }
+                '#' if open_quote.is_none() && before.is_whitespace() => break,
+                _ if open_quote.is_some() || character.is_ascii() => continue,
+                c if to_ascii_quote(c).is_some() => ("a curly quote", "a straight quote"),
+                c if is_whitespace_or_zero_width(c) => {
+                    ("a no-break or zero-width space", "an ordinary space, or delete it")
+                }
+                '\u{2013}' | '\u{2014}' if before.is_whitespace() && is_option() => {
+                    ("a long dash", "hyphens")
+                }
+                _ => continue,
+            };
+            return Err(TypographicCharacter { character, line, what, fix });
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -118,40 +94,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn normalizes_pasted_shell_lines() {
-        let typed = "docker stop --time 0 \"$NODE\" 'a b'";
-        for pasted in [
-            typed,
-            "docker stop \u{2014}time 0 \u{201c}$NODE\u{201d} \u{2018}a b\u{2019}",
-            "docker\u{a0}stop \u{2013}time 0 \u{201e}$NODE\u{201c} \u{201a}a b\u{2018}\u{200b}",
-            "\u{feff}docker stop --time 0 \u{ab}$NODE\u{bb} 'a b'",
+    fn typographic_characters_in_a_command_are_named() {
+        for (pasted, named) in [
+            ("docker stop \u{2014}time 0", "a long dash (U+2014) in line 1"),
+            ("# don't\ndocker stop \u{201c}$NODE\u{201d}", "a curly quote (U+201C) in line 2"),
+            ("echo 'a' \\\" \u{2018}b\u{2019}", "a curly quote (U+2018)"),
+            ("docker\u{a0}stop", "space (U+00A0)"),
+            ("docker stop ${#A}\u{200b}", "space (U+200B)"),
         ] {
-            assert_eq!(normalize_shell_line(pasted), typed);
+            let error = check_plain_punctuation(pasted).expect_err(pasted).to_string();
+            assert!(error.contains(named), "{error}");
         }
     }
 
     #[test]
-    fn quoted_text_is_preserved() {
-        let text = "echo \"a \u{201c}word\u{201d}\" 'it\u{2019}s \u{2014}so'\n# don't\necho 1 \u{2013} 2\n";
-        assert_eq!(normalize_shell_script(text), text);
-        let pasted = "echo \u{201c}it\u{2019}s\u{201d} \\\u{2019}";
-        assert_eq!(normalize_shell_line(pasted), "echo \"it\u{2019}s\" \\'");
+    fn comments_and_quoted_text_may_be_typographic() {
+        let text = "echo \"a \u{201c}word\u{201d}\" 'it\u{2019}s \u{2014}so'\n# don\u{2019}t\necho 1 \u{2013} 2\n";
+        assert_eq!(check_plain_punctuation(text), Ok(()));
     }
 
     #[test]
     fn decodes_all_encodings_and_line_endings() {
-        let text = "cluster demo: size 3, version 3.5.21\n# Gr\u{fc}\u{df}e\n";
-        let units = || text.encode_utf16();
-        let marked = |mark: &[u8], bytes: Vec<u8>| [mark, &bytes].concat();
-        let little: Vec<u8> = units().flat_map(u16::to_le_bytes).collect();
-        let big: Vec<u8> = units().flat_map(u16::to_be_bytes).collect();
+        let text = "cluster demo: size 3, version 3.5.21\n# Gr\u{fc}\u{df}e \u{fffd}\n";
+        let marked = format!("\u{feff}{text}");
         for saved in [
             text.as_bytes().to_vec(),
-            marked(&[0xef, 0xbb, 0xbf], text.as_bytes().to_vec()),
-            marked(&[0xff, 0xfe], little.clone()),
-            marked(&[0xfe, 0xff], big.clone()),
-            little,
-            big,
+            marked.as_bytes().to_vec(),
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
             text.replace('\n', "\r\n").into_bytes(),
             text.replace('\n', "\r").into_bytes(),
         ] {
@@ -163,5 +133,7 @@ mod tests {
     fn rejects_other_encodings_with_line_number() {
         let error = decode_text(b"one\ntwo \x93quoted\x94\n").expect_err("Windows-1252");
         assert!(error.to_string().contains("line 2"), "{error}");
+        let error = decode_text(b"o\0n\0e\0").expect_err("UTF-16 without a byte order mark");
+        assert!(error.to_string().contains("save the file as UTF-8"), "{error}");
     }
 }

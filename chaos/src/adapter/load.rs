@@ -55,8 +55,8 @@ impl Adapter {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let text = text::normalize_shell_script(text);
-        let all = serde_saphyr::from_multiple(&text).map_err(|error| {
+        text::check_plain_punctuation(text).map_err(|found| format!("it has {found}"))?;
+        let all = serde_saphyr::from_multiple(text).map_err(|error| {
             let mut why = error.to_string();
             if why.contains("expected ','") && why.contains("${") {
                 why += "\nif a ${placeholder} is inside a YAML flow mapping ({...}), put the \
@@ -135,6 +135,7 @@ mod tests {
         let long = format!("{}object{}", "(".repeat(300), ")".repeat(300));
         let unknown = "the `create` template uses the unknown placeholder ${replicas}";
         for (right, wrong, named) in [
+            ("size: ${size}", "size: \u{201c}${size}\u{201d}", "a curly quote (U+201C)"),
             ("pods:", "pod:", "unknown field `pod`"),
             ("size: ${size}", "size: ${replicas}", unknown),
             ("size: ${size}", "size: 3", "must contain the placeholder ${size}"),

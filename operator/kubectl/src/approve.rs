@@ -10,7 +10,6 @@ use operator::{
     EtcdCluster,
     api::{EtcdClusterStatus, PROGRESSING, PendingApproval},
     cluster::identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION},
-    k8s::shell::unquote_shell_word,
 };
 
 use crate::{
@@ -72,7 +71,7 @@ fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalReques
     let rest = command.strip_prefix("kubectl annotate etcdcluster ")?;
     let (_, written) = rest.split_once("--overwrite ")?;
     let (annotation, value) = written.trim().split_once('=')?;
-    let value = unquote_shell_word(value);
+    let value = shlex::split(value)?.join(" ");
     let (_, word) = annotation.split_once('/')?;
     // Skip values with an upper-case placeholder, which the user must fill in manually.
     let is_placeholder = |it: &str| it.len() > 1 && it.bytes().all(|it| it.is_ascii_uppercase());

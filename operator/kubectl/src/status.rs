@@ -139,19 +139,9 @@ fn format_conditions(
     text
 }
 
-/// Formats a duration in its two largest units, such as `2 h 5 min`.
-pub(crate) fn format_age(age: SignedDuration) -> String {
-    let seconds = age.as_secs().max(0);
-    let units = [(86400, "d"), (3600, "h"), (60, "min"), (1, "s")];
-    let first = units.iter().position(|(size, _)| seconds >= *size).unwrap_or(units.len() - 1);
-    let (size, unit) = units[first];
-    let mut text = format!("{} {unit}", seconds / size);
-    if let Some((next, unit)) = units.get(first + 1)
-        && seconds % size >= *next
-    {
-        let _ = write!(text, " {} {unit}", seconds % size / next);
-    }
-    text
+/// Formats an age, which is negative if the clocks differ.
+fn format_age(age: SignedDuration) -> String {
+    operator::k8s::time::format_rough_duration(age.try_into().unwrap_or_default())
 }
 
 /// Describes the members by querying them with [`explain`]. If the query fails, shows the members from the status.

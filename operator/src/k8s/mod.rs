@@ -9,5 +9,5 @@ pub(crate) mod object;
 pub mod quantity;
 pub mod shell;
 pub mod spec_filter;
-pub(crate) mod time;
+pub mod time;
 pub mod timeout;

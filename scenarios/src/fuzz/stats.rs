@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use operator::k8s::time::format_rough_duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -124,16 +125,8 @@ impl CampaignStats {
             self.unexpected_failure_count(),
             self.coverage_target_count(),
             self.runs_per_cpu_minute(elapsed, jobs),
-            format_duration(left.unwrap_or_default().as_secs()),
+            format_rough_duration(left.unwrap_or_default()),
         )
-    }
-}
-
-fn format_duration(seconds: u64) -> String {
-    match seconds {
-        0..=119 => format!("{seconds} s"),
-        120..=7199 => format!("{} min", seconds / 60),
-        _ => format!("{} h {} min", seconds / 3600, seconds % 3600 / 60),
     }
 }
 
@@ -183,9 +176,9 @@ mod tests {
         let minute = Duration::from_secs(60);
         let line = tally.progress_line(Some(120), None, minute, 2);
         let expected = "30 of 120 runs, 0 failed, 1 of 2 coverage targets reached, 15 runs per \
-             core-minute, 3 min to go";
+             core-minute, 3m to go";
         assert_eq!(line, expected);
         let line = tally.progress_line(None, Some(minute * 2), minute, 2);
-        assert!(line.starts_with("30 runs, ") && line.ends_with(", 60 s to go"), "{line}");
+        assert!(line.starts_with("30 runs, ") && line.ends_with(", 1m to go"), "{line}");
     }
 }

@@ -11,35 +11,21 @@ pub fn join(words: &[String]) -> String {
     words.iter().map(|word| quote_for_shell(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// Splits a line into arguments, for the subset of POSIX shell syntax that [`join`] produces. Typographic quotes,
-/// dashes and spaces in pasted text are normalised first.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidCommandLine {
+    #[error("the command line has an unclosed quote")]
+    UnclosedQuote,
+    #[error("the command line has {0}")]
+    Typographic(#[from] text::TypographicCharacter),
+}
+
+/// Splits a line into arguments as a POSIX shell does, without expanding anything.
 ///
 /// # Errors
-/// When a quote is never closed.
-pub fn split(line: &str) -> Result<Vec<String>, &'static str> {
-    let mut words = Vec::new();
-    let mut word: Option<String> = None;
-    let line = text::normalize_shell_line(line);
-    let mut chars = line.chars();
-    while let Some(c) = chars.next() {
-        match c {
-            '\'' | '"' => {
-                let word = word.get_or_insert_default();
-                loop {
-                    match chars.next() {
-                        Some(inside) if inside == c => break,
-                        Some(inside) => word.push(inside),
-                        None => return Err("the command line has an unclosed quote"),
-                    }
-                }
-            }
-            '\\' => word.get_or_insert_default().extend(chars.next()),
-            c if c.is_whitespace() => words.extend(word.take()),
-            c => word.get_or_insert_default().push(c),
-        }
-    }
-    words.extend(word);
-    Ok(words)
+/// When a quote is never closed, or a word processor has changed the punctuation.
+pub fn split(line: &str) -> Result<Vec<String>, InvalidCommandLine> {
+    text::check_plain_punctuation(line)?;
+    shlex::split(line).ok_or(InvalidCommandLine::UnclosedQuote)
 }
 
 #[cfg(test)]
@@ -55,10 +41,9 @@ mod tests {
     }
 
     #[test]
-    fn split_normalises_typographic_characters() {
-        let pasted = "run\u{a0}\u{2018}a b.scenario\u{2019} \u{2014}seed 7";
-        let words = ["run", "a b.scenario", "--seed", "7"].map(str::to_owned);
-        assert_eq!(split(pasted), Ok(words.to_vec()));
+    fn split_rejects_typographic_characters() {
+        let error = split("run a.scenario \u{2014}seed 7").expect_err("a dash");
+        assert!(error.to_string().contains("a long dash (U+2014)"), "{error}");
     }
 
     proptest! {

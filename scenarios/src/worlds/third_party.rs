@@ -18,7 +18,6 @@ use super::{
     simulated::OperatorStartResult,
     world_setup_error,
 };
-use crate::report::reproduce;
 
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -50,7 +49,11 @@ impl ThirdPartyOperator {
         command: &str,
         second_build_command: Option<&str>,
     ) -> Result<Self, WorldSetupError> {
-        let arguments = reproduce::split(command).unwrap_or_default();
+        for command in [Some(command), second_build_command].into_iter().flatten() {
+            chaos::text::check_plain_punctuation(command)
+                .map_err(|found| WorldSetupError(format!("the command `{command}` has {found}")))?;
+        }
+        let arguments = shlex::split(command).unwrap_or_default();
         let program = arguments.iter().map(Path::new).find(|argument| argument.exists());
         let crds = adapter.load_crds(program.unwrap_or(Path::new("")));
         let crds = crds.map_err(|why| WorldSetupError(format!("failed to {why}")))?;

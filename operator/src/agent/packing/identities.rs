@@ -101,10 +101,10 @@ impl DecryptionKeys {
         Ok(())
     }
 
-    /// Adds the secret keys in `content`. Drops NUL bytes first, so that UTF-16 files from PowerShell work too.
+    /// Adds the secret keys in `content`. A byte order mark selects UTF-16, which PowerShell writes.
     pub(super) fn add_keys_from_file(&mut self, file: &str, content: &[u8]) {
         self.are_named = true;
-        let text = String::from_utf8_lossy(content).replace('\0', "").to_ascii_uppercase();
+        let text = encoding_rs::UTF_8.decode(content).0.to_ascii_uppercase();
         for (line, text) in (1..).zip(text.lines()) {
             let text = text.split('#').next().unwrap_or_default();
             let tokens = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{CommandError, CommandResult, bad_input_error, run};
 use crate::{
-    cli::{Cli, Command, ReplayArgs},
+    cli::{Cli, Command, ReplayArgs, output::markup},
     report::{Verdict, reproduce},
     scenario::parse,
 };
@@ -66,7 +66,8 @@ fn find_recorded_run(input: &str) -> CommandResult<RecordedRun> {
         let words = ["scenarios", "run", input].map(str::to_owned);
         return Ok(RecordedRun { line: reproduce::join(&words), trace_hash: None });
     }
-    let found = find_run_in_json_report(&text).or_else(|| find_run_in_text_output(&text));
+    let json = markup::embedded_json(&text).unwrap_or(&text);
+    let found = find_run_in_json_report(json).or_else(|| find_run_in_text_output(&text));
     found.ok_or_else(|| nothing_to_replay_error(input))
 }
 
@@ -113,8 +114,6 @@ fn find_run_in_text_output(text: &str) -> Option<RecordedRun> {
             let failed = failed || verdict.starts_with("**");
             passed = (passed || is_verdict(&Verdict::Pass)) && !failed;
         }
-        let in_html = line.split_once("reproduce: <code>");
-        let line = in_html.map_or(line, |(_, command)| command);
         // In a JUnit report, the reproduce command is the last line of a failure.
         let (line, ends_a_failure) =
             line.split_once("</").map_or((line, false), |(line, _)| (line, true));
@@ -148,8 +147,8 @@ fn strip_timestamp(line: &str) -> &str {
 }
 
 fn is_run_command(line: &str) -> bool {
-    let words = reproduce::split(line).unwrap_or_default();
-    matches!(&words[..], [program, command, _, ..] if program == "scenarios" && command == "run")
+    let words: Vec<&str> = line.split_whitespace().collect();
+    matches!(words[..], ["scenarios", "run", _, ..])
 }
 
 pub(super) fn parse_run_command(line: &str) -> CommandResult<crate::cli::RunArgs> {
@@ -181,9 +180,10 @@ mod tests {
                       'a &amp; b' --planted always-available</failure>\n";
         let found = find_run_in_text_output(report).map(|found| found.line);
         assert_eq!(found.as_deref(), Some("scenarios run 'a & b' --planted always-available"));
-        let page = "<h1>Scenario a</h1>\n<p>reproduce: <code>scenarios run 'a &lt; b'</code></p>\n";
-        let found = find_run_in_text_output(page).map(|found| found.line);
-        assert_eq!(found.as_deref(), Some("scenarios run 'a < b'"));
+        let page = markup::render_reproduce_command("scenarios run 'a </script> b'");
+        let found = markup::embedded_json(&page).and_then(find_run_in_json_report);
+        let found = found.map(|found| found.line);
+        assert_eq!(found.as_deref(), Some("scenarios run 'a </script> b'"));
     }
 
     #[test]
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn a_record_is_found_however_it_was_saved_or_pasted() {
         let output = "PASS\nreproduce: scenarios run 'a b.scenario' --seed 7\n";
-        let pasted = "\u{a0}scenarios run \u{2018}a b.scenario\u{2019}\u{a0}\u{2014}seed 7\u{200b}";
+        let pasted = "\u{a0}scenarios run 'a b.scenario' --seed 7\u{200b}";
         let utf16 = [0xfeff].into_iter().chain(output.encode_utf16());
         let mut file = tempfile::NamedTempFile::new().expect("a file");
         let bytes: Vec<u8> = utf16.flat_map(u16::to_le_bytes).collect();
@@ -218,6 +218,13 @@ mod tests {
             assert_eq!(options.scenarios, ["a b.scenario"]);
             assert_eq!(options.seed, Some(7));
         }
+    }
+
+    #[test]
+    fn a_command_that_a_word_processor_changed_is_rejected() {
+        let found = find_recorded_run("scenarios\u{a0}run \u{2018}a b\u{2019}").expect("a command");
+        let error = parse_run_command(&found.line).expect_err("not executed");
+        assert!(error.to_string().contains("U+00A0"), "{error}");
     }
 
     #[test]

@@ -1,11 +1,6 @@
 //! ANSI colours for terminal output. When colours are off, text is returned unchanged.
 
-use std::{io::IsTerminal, sync::OnceLock};
-
-use clap::ColorChoice;
-
-/// The colour choice from the command line, which overrides the environment.
-static COLOR_CHOICE: OnceLock<ColorChoice> = OnceLock::new();
+use anstream::{AutoStream, ColorChoice};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Colorizer {
@@ -13,29 +8,22 @@ pub struct Colorizer {
 }
 
 impl Colorizer {
-    /// Sets the colour choice for the whole process. Only the first call has an effect.
-    pub fn set_color_choice(choice: ColorChoice) {
-        COLOR_CHOICE.get_or_init(|| choice);
+    /// Sets the colour choice for the whole process, which overrides the environment.
+    pub fn set_color_choice(choice: clap::ColorChoice) {
+        let is_set = |name| std::env::var_os(name).is_some_and(|it| !it.is_empty() && it != "0");
+        let choice = match choice {
+            clap::ColorChoice::Always => ColorChoice::Always,
+            clap::ColorChoice::Never => ColorChoice::Never,
+            // anstream reads NO_COLOR and CLICOLOR_FORCE, but not FORCE_COLOR.
+            _ if is_set("FORCE_COLOR") && !is_set("NO_COLOR") => ColorChoice::Always,
+            clap::ColorChoice::Auto => ColorChoice::Auto,
+        };
+        choice.write_global();
     }
 
-    /// Creates a colorizer for stdout. The first rule that applies decides whether colours are on:
-    ///
-    /// 1. `--color always` or `--color never`: as requested.
-    /// 2. `NO_COLOR` is set: off.
-    /// 3. `FORCE_COLOR` or `CLICOLOR_FORCE` is set: on.
-    /// 4. Otherwise: on if stdout is a terminal and `TERM` is not `dumb`.
     #[must_use]
     pub fn for_stdout() -> Self {
-        let variable = |name| std::env::var(name).unwrap_or_default();
-        let is_set = |name| !["", "0"].contains(&variable(name).as_str());
-        let shows = std::io::stdout().is_terminal() && variable("TERM") != "dumb";
-        let asked = is_set("FORCE_COLOR") || is_set("CLICOLOR_FORCE");
-        let on = match COLOR_CHOICE.get() {
-            Some(ColorChoice::Always) => true,
-            Some(ColorChoice::Never) => false,
-            _ => (shows || asked) && variable("NO_COLOR").is_empty(),
-        };
-        Self { on }
+        Self { on: AutoStream::choice(&std::io::stdout()) != ColorChoice::Never }
     }
 
     #[must_use]

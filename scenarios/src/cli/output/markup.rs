@@ -10,6 +10,21 @@ pub(super) fn render_page_start(title: &str, css: &str) -> String {
     )
 }
 
+const EMBEDDED_JSON_START: &str = "<script type=\"application/json\" id=\"run\">";
+
+/// Renders the command that reproduces a run: as text for the reader, and as JSON for `scenarios replay`.
+pub(crate) fn render_reproduce_command(command: &str) -> String {
+    // A `<` could end the script element.
+    let json = serde_json::json!({"reproduce": command}).to_string().replace('<', "\\u003c");
+    let text = escape_markup(command);
+    format!("<p>reproduce: <code>{text}</code></p>\n{EMBEDDED_JSON_START}{json}</script>\n")
+}
+
+/// Returns the JSON that [`render_reproduce_command`] has put into `page`.
+pub(crate) fn embedded_json(page: &str) -> Option<&str> {
+    Some(page.split_once(EMBEDDED_JSON_START)?.1.split_once("</script>")?.0)
+}
+
 /// Escapes text for element content and attribute values. Control characters other than newline and tab become `?`.
 pub(super) fn escape_markup(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());

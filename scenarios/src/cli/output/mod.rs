@@ -11,7 +11,7 @@ pub mod corpus;
 pub mod index;
 pub mod json;
 pub mod junit;
-mod markup;
+pub(crate) mod markup;
 pub mod page;
 pub mod progress;
 pub mod summary;
@@ -23,6 +23,7 @@ use crate::{
     report::{Report, RunParameters, run::RunEvent},
     scenario::Scenario,
 };
+use operator::k8s::time::format_rough_duration;
 
 pub trait RunReporter: Send {
     fn begin(&mut self, parameters: &RunParameters, scenario: &Scenario);
@@ -51,15 +52,9 @@ pub(crate) fn format_seconds(time: Duration) -> String {
     format!("{:.2} s", time.as_secs_f64())
 }
 
-/// Formats an elapsed time like [`format_seconds`] if it is under ten minutes, and otherwise like `1 h 2 min 3 s`.
+/// Formats an elapsed time like [`format_seconds`] if it is under ten minutes, and otherwise like `1h 2m`.
 pub(crate) fn format_elapsed(time: Duration) -> String {
-    let all = time.as_secs();
-    let (hours, minutes, left) = (all / 3600, all / 60 % 60, all % 60);
-    match hours {
-        0 if minutes < 10 => format_seconds(time),
-        0 => format!("{minutes} min {left} s"),
-        _ => format!("{hours} h {minutes} min {left} s"),
-    }
+    if time < Duration::from_secs(600) { format_seconds(time) } else { format_rough_duration(time) }
 }
 
 /// Formats a duration in milliseconds if it is under a second, otherwise in seconds.
@@ -79,7 +74,7 @@ mod tests {
     fn formats_long_durations_with_minutes_and_hours() {
         let format = |millis| format_elapsed(Duration::from_millis(millis));
         assert_eq!(format(12_340), "12.34 s");
-        assert_eq!(format(605_910), "10 min 5 s");
-        assert_eq!(format(3_602_250), "1 h 0 min 2 s");
+        assert_eq!(format(605_910), "10m 5s");
+        assert_eq!(format(3_602_250), "1h");
     }
 }

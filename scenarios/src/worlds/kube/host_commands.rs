@@ -96,8 +96,16 @@ impl ConfiguredHostShellCommands {
     pub fn from_file(path: &Path) -> Result<Self, String> {
         let text = text::read_file(path);
         let text = text.map_err(|error| format!("failed to read {}: {error}", path.display()))?;
-        serde_saphyr::from_str(&text::normalize_shell_script(&text))
-            .map_err(|error| format!("{} is not a valid commands file: {error}", path.display()))
+        let invalid =
+            |why: String| format!("{} is not a valid commands file: {why}", path.display());
+        text::check_plain_punctuation(&text).map_err(|found| invalid(format!("it has {found}")))?;
+        let commands: Self = serde_saphyr::from_str(&text).map_err(|it| invalid(it.to_string()))?;
+        // YAML's quotes around a command hide its characters from the first check.
+        for (name, command) in &commands.0 {
+            text::check_plain_punctuation(command)
+                .map_err(|found| invalid(format!("the command `{}` has {found}", name.name())))?;
+        }
+        Ok(commands)
     }
 
     /// Fails if the command is not defined, naming the command to add to the `--commands` file.
@@ -179,10 +187,9 @@ mod tests {
     }
 
     #[test]
-    fn file_encoding_and_quote_style_are_normalized() {
+    fn the_file_is_read_however_it_was_saved() {
         let plain = "# don't\nnode-off: docker stop \"$NODE\"\nnode-on: docker start \"$NODE\"\n";
-        let typographic = plain.replace("\"$NODE\"", "\u{201c}$NODE\u{201d}");
-        let utf16 = [0xfeff].into_iter().chain(typographic.encode_utf16());
+        let utf16 = [0xfeff].into_iter().chain(plain.encode_utf16());
         let saved = [
             plain.as_bytes().to_vec(),
             format!("\u{feff}{}", plain.replace('\n', "\r\n")).into_bytes(),
@@ -192,6 +199,17 @@ mod tests {
             let mut file = tempfile::NamedTempFile::new().expect("a file");
             file.write_all(&bytes).expect("written");
             assert_eq!(ConfiguredHostShellCommands::from_file(file.path()), Ok(parse_table(plain)));
+        }
+    }
+
+    #[test]
+    fn a_curly_quote_is_rejected_instead_of_rewritten() {
+        for command in ["docker stop \u{201c}$NODE\u{201d}", "'docker stop \u{201c}$NODE\u{201d}'"]
+        {
+            let mut file = tempfile::NamedTempFile::new().expect("a file");
+            writeln!(file, "node-off: {command}").expect("written");
+            let error = ConfiguredHostShellCommands::from_file(file.path()).expect_err(command);
+            assert!(error.contains("a curly quote (U+201C)"), "{error}");
         }
     }
 

@@ -13,6 +13,7 @@ use std::{
 };
 
 use crc_fast::{CrcAlgorithm, Digest};
+use prost::encoding::decode_varint;
 use serde_json::Value;
 use simulator::etcd::LogEntryId;
 
@@ -249,7 +250,7 @@ struct Message<'a> {
 impl<'a> Message<'a> {
     fn parse(mut rest: &'a [u8]) -> Self {
         let mut integers = Vec::new();
-        while let (Some(key), Some(value)) = (take_varint(&mut rest), take_varint(&mut rest)) {
+        while let (Ok(key), Ok(value)) = (decode_varint(&mut rest), decode_varint(&mut rest)) {
             let is_integer = key & 0x7 == 0;
             if !is_integer {
                 let length = usize::try_from(value).unwrap_or(usize::MAX);
@@ -265,12 +266,6 @@ impl<'a> Message<'a> {
     }
 }
 
-fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let last = bytes.iter().take(10).position(|byte| *byte < 0x80)?;
-    let digits = bytes.split_off(..=last)?;
-    Some(digits.iter().rev().fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -279,13 +274,9 @@ mod tests {
     fn message(integers: &[u64], bytes: &[u8]) -> Vec<u8> {
         let mut encoded = Vec::new();
         let fields = integers.iter().map(|it| (0, *it)).chain([(2, bytes.len() as u64)]);
-        for (number, (wire_type, mut value)) in (1..).zip(fields) {
+        for (number, (wire_type, value)) in (1..).zip(fields) {
             encoded.push(number << 3 | wire_type);
-            while value >= 0x80 {
-                encoded.push(value as u8 | 0x80);
-                value >>= 7;
-            }
-            encoded.push(value as u8);
+            prost::encoding::encode_varint(value, &mut encoded);
         }
         [&encoded, bytes].concat()
     }

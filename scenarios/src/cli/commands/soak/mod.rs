@@ -15,6 +15,7 @@ use std::{sync::Arc, time::Duration};
 
 use chaos::{faults::Fault, world::Ability};
 use checkpoint::SoakCheckpoint;
+use operator::k8s::time::format_rough_duration;
 use reporter::SoakReporter;
 use serde_json::json;
 
@@ -110,7 +111,7 @@ fn report_soak_already_finished(options: &cli::SoakArgs, checkpoint: SoakCheckpo
     } else {
         reason.iter().for_each(|reason| println!("why: {reason}"));
         let (verdict, elapsed) =
-            (verdict.to_string().to_uppercase(), reporter::format_duration(checkpoint.world));
+            (verdict.to_string().to_uppercase(), format_rough_duration(checkpoint.world));
         println!(
             "{verdict}  this soak run already ended after {elapsed}. To start a new one, omit --resume"
         );

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use operator::k8s::time::format_rough_duration;
 use serde_json::{Value, json};
 use simulator::determinism::real_monotonic_time;
 
@@ -87,7 +88,7 @@ impl<'a> SoakReporter<'a> {
         let mut text = format!("seed {seed}, etcd {etcd_version}, world {world}, started {now:.0}");
         let elapsed = reporter.before.world;
         if !elapsed.is_zero() {
-            text = format!("{text}, resumed after {}", format_duration(elapsed));
+            text = format!("{text}, resumed after {}", format_rough_duration(elapsed));
         }
         let line = json!({
             "what": "begin",
@@ -214,7 +215,7 @@ impl<'a> SoakReporter<'a> {
         let SoakCheckpoint { world, episodes, faults, clients, samples, .. } = &self.reached;
         let totals = format!(
             "{} scenario time: {}, {}, {} acknowledged",
-            format_duration(*world),
+            format_rough_duration(*world),
             format_count(*episodes, "episode"),
             format_count(*faults, "fault"),
             format_count(clients.acknowledged, "write"),
@@ -255,7 +256,7 @@ impl<'a> SoakReporter<'a> {
             "{:>8} scenario time, {:>8.0} s wall-clock: {}, {}, {} verified; {} acknowledged, {} \
              with unknown outcome, {}; longest write stall {:.1} s, largest database {:.1} MiB, \
              memory {mib}",
-            format_duration(reached.world),
+            format_rough_duration(reached.world),
             wall.as_secs_f64(),
             format_count(reached.episodes, "episode"),
             format_count(reached.faults, "fault"),
@@ -325,7 +326,7 @@ impl<'a> SoakReporter<'a> {
         if let Some(why) = reason.filter(|_| !interrupted) {
             self.record_failure(verdict, &why);
         }
-        let (label, took) = (verdict.to_string().to_uppercase(), format_duration(took));
+        let (label, took) = (verdict.to_string().to_uppercase(), format_rough_duration(took));
         text.extend(self.save_html_report(&label, verdict == Verdict::Pass, &text));
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
         text.push(format!("{label}  {took} scenario time, seed {seed}, etcd {version}"));
@@ -349,14 +350,5 @@ impl<'a> SoakReporter<'a> {
             "the failed episode (one round of changes and faults) is saved in the scenario file \
              {file}, which replays it on a new cluster. The HTML report is {page}"
         )])
-    }
-}
-
-pub(super) fn format_duration(time: Duration) -> String {
-    let minutes = time.as_secs() / 60;
-    match minutes {
-        0..=119 => format!("{minutes} min"),
-        120..=2879 => format!("{:.1} h", minutes as f64 / 60.0),
-        _ => format!("{:.1} d", minutes as f64 / 1440.0),
     }
 }

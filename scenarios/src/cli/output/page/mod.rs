@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use super::{
     format_elapsed, format_seconds,
-    markup::{escape_markup, render_page_start},
+    markup::{escape_markup, render_page_start, render_reproduce_command},
 };
 use crate::{
     report::{RUN_TIME_AFTER_VIOLATION, Report, Verdict},
@@ -54,7 +54,7 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
     {
         html += &format!("<p class=\"said\">{}</p>\n", escape_markup(&line));
     }
-    html += &format!("<p>reproduce: <code>{}</code></p>\n", escape_markup(&subject.reproduce));
+    html += &render_reproduce_command(&subject.reproduce);
     html.push_str(&events::render_events_before_violation(report));
     let early = truncate_after_first_violation(report);
     html.push_str(&render_charts(report, early.as_ref(), log));

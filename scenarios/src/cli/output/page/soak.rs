@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     PAGE_CSS,
     canvas::{Canvas, LEFT_MARGIN},
-    escape_markup, render_page_start,
+    escape_markup, render_page_start, render_reproduce_command,
 };
 use crate::report::RunParameters;
 
@@ -70,7 +70,7 @@ pub(crate) fn render_soak_html(
         seed = subject.seed,
     );
     html.extend(lines.iter().map(|it| format!("<p class=\"said\">{}</p>\n", escape_markup(it))));
-    html += &format!("<p>reproduce: <code>{}</code></p>\n", escape_markup(&subject.reproduce));
+    html += &render_reproduce_command(&subject.reproduce);
     html += &render_plot("Memory of the scenarios process", "MiB", samples, |it| {
         it.resident_kib.map(|kib| kib as f64 / 1024.0)
     });
