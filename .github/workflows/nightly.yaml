@@ -59,6 +59,15 @@ jobs:
       - uses: ./.github/actions/merge
         with: {program: bin/scenarios, require-coverage: true}
 
+  planted-bugs:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/download-artifact@v8
+        with: {name: program, path: bin}
+      - run: chmod +x bin/scenarios && bin/scenarios planted --seeds 0
+
   real-etcd:
     runs-on: ubuntu-24.04
     timeout-minutes: 330

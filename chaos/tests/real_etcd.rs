@@ -25,7 +25,7 @@ fn etcd() -> Option<PathBuf> {
         || std::env::split_paths(&path).map(|dir| dir.join("etcd")).find(|it| it.is_file());
     let found = named.or_else(installed);
     if found.is_none() {
-        eprintln!("real arm skipped: no etcd (set ETCD_BIN, or put etcd on the PATH)");
+        crate::skipped::report_skipped("no etcd (set ETCD_BIN, or put etcd on the PATH)");
     }
     found
 }

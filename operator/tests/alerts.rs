@@ -37,7 +37,7 @@ fn alert_rules() -> Value {
 fn alerts_fire_as_expected() {
     let promtool = env::var("PROMTOOL").unwrap_or_else(|_| "promtool".to_owned());
     if Command::new(&promtool).arg("--version").output().is_err() {
-        eprintln!("skipped: promtool is not installed");
+        crate::skipped::report_skipped("promtool is not installed");
         return;
     }
     let scratch = tempfile::tempdir().expect("a folder");

@@ -26,7 +26,7 @@ fn helm_binaries() -> Vec<String> {
     let runs = |helm: &str| Command::new(helm).arg("version").output().is_ok();
     let found: Vec<String> = named.split(',').filter(|it| runs(it)).map(str::to_owned).collect();
     if found.is_empty() {
-        eprintln!("skipped: helm is not installed");
+        crate::skipped::report_skipped("helm is not installed");
     }
     found
 }

@@ -13,5 +13,6 @@ mod objects;
 mod platforms;
 mod reference;
 mod removal;
+mod skipped;
 mod stores;
 mod takeover;

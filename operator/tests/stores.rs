@@ -380,7 +380,7 @@ fn check_round_trip(store: &TestStore, etcd: u16, folder: &Path) {
 #[test]
 fn backups_round_trip_through_every_store_kind() {
     let Some(program) = find_program("ETCD_BIN", &["etcd"]) else {
-        println!("skipped: etcd is not installed");
+        crate::skipped::report_skipped("etcd is not installed");
         return;
     };
     let folder = tempfile::tempdir().expect("a folder");
@@ -395,7 +395,7 @@ fn backups_round_trip_through_every_store_kind() {
     ];
     for (variable, name, begin) in kinds {
         let Some(program) = find_program(variable, &[name]) else {
-            println!("skipped: {name} is not installed");
+            crate::skipped::report_skipped(format!("{name} is not installed"));
             continue;
         };
         let own = folder.path().join(name);

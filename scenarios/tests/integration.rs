@@ -21,6 +21,8 @@ mod program;
 mod real_etcd;
 mod released_files;
 mod runner;
+#[path = "../../operator/tests/skipped/mod.rs"]
+mod skipped;
 mod soak;
 mod test_targets;
 mod unscripted;

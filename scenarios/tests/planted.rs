@@ -1,20 +1,25 @@
-//! Every planted bug fails the check that it states, in the step that it states.
+//! A planted bug fails the check that it states, in the step that it states.
+//!
+//! These tests check ten bugs. The nightly job runs them all, with `scenarios planted --seeds 0`.
 
 use crate::program::Folder;
 
-fn verify(shard: &str) {
-    let output = Folder::with(&[]).run(&format!("planted --seeds 0 --shard {shard}"));
-    output.expect(0, &["caught by"]);
+fn verify(bugs: &str) {
+    Folder::with(&[]).run(&format!("planted --seeds 0 {bugs}")).expect(0, &["5 of 5 found"]);
 }
 
 #[test]
-fn the_first_half_is_caught_as_stated() {
-    verify("1/2");
+fn bugs_in_managing_members_are_caught_as_stated() {
+    verify(
+        "voter-instead-of-learner pod-goes-first claim-of-a-member adopts-anything heeds-no-pause",
+    );
 }
 
 #[test]
-fn the_second_half_is_caught_as_stated() {
-    verify("2/2");
+fn bugs_in_backups_and_restores_are_caught_as_stated() {
+    verify(
+        "backed-up-too-late restored-for-ever complete-when-it-begins notes-down-first half-a-revision",
+    );
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn find_etcd() -> Option<String> {
 fn find_etcd_in(variables: &[&str]) -> Option<String> {
     let etcd = variables.iter().filter_map(|it| env::var(it).ok()).find(|it| !it.is_empty());
     if etcd.is_none() {
-        println!("skipped: {} is not set", variables[0]);
+        crate::skipped::report_skipped(format!("{} is not set", variables[0]));
     }
     etcd
 }

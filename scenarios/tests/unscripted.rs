@@ -99,9 +99,13 @@ fn the_track_record_lists_exactly_the_known_failures() {
         .collect();
     let page = read_workspace_file("docs/reference/test-results.md");
     let (_, open) = page.split_once("\n## Open failures\n").expect("the section");
-    let links = open.split("](../../").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
-    let listed: BTreeSet<PathBuf> =
-        links.filter(|link| link.ends_with(".scenario")).map(PathBuf::from).collect();
+    let open = open.split("\n## ").next().unwrap_or_default();
+    // Every row of the table counts, so that a failure without a file cannot be listed.
+    let rows = open.lines().filter(|line| line.starts_with('|')).skip(2);
+    let file_of = |row: &str| Some(PathBuf::from(row.split_once("](../../")?.1.split_once(')')?.0));
+    let listed: BTreeSet<PathBuf> = rows
+        .map(|row| file_of(row).unwrap_or_else(|| panic!("no regression file in {row}")))
+        .collect();
     assert_eq!(listed, known);
 }
 

@@ -119,7 +119,7 @@ fn entropy(simulation: &Simulation) {
 
 fn run_in_another_process(seed: u64) -> u64 {
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "child_process", "--nocapture"])
+        .args(["--exact", "the_same_seed_gives_the_same_trace_in_another_process", "--nocapture"])
         .env(CHILD, seed.to_string())
         .output()
         .unwrap();
@@ -128,16 +128,11 @@ fn run_in_another_process(seed: u64) -> u64 {
     hash.unwrap_or_else(|| panic!("{text}")).parse().unwrap()
 }
 
-/// What [`run_in_another_process`] starts; passes by itself.
-#[test]
-fn child_process() {
-    if let Ok(seed) = std::env::var(CHILD) {
-        println!("\nhash {}", run(seed.parse().unwrap()));
-    }
-}
-
 #[test]
 fn the_same_seed_gives_the_same_trace_in_another_process() {
+    if let Ok(seed) = std::env::var(CHILD) {
+        return println!("\nhash {}", run(seed.parse().unwrap()));
+    }
     for seed in [1, 2, 3] {
         let there = run_in_another_process(seed);
         assert_eq!(there, run_in_another_process(seed), "two other processes, seed {seed}");

@@ -9,6 +9,8 @@ mod api;
 mod clients;
 mod s3;
 mod serve;
+#[path = "../../operator/tests/skipped/mod.rs"]
+mod skipped;
 mod wall;
 
 // The tests in `api` import it from the crate root.

@@ -12,6 +12,8 @@ mod log_replay;
 mod member;
 mod point_in_time;
 mod real_etcd;
+#[path = "../skipped/mod.rs"]
+mod skipped;
 mod stores;
 mod workload;
 

@@ -32,7 +32,7 @@ pub fn installed_releases() -> Vec<EtcdBinaries> {
     });
     let found: Vec<EtcdBinaries> = found.collect();
     if found.is_empty() {
-        println!("skipped: ETCD_BIN is not set");
+        crate::skipped::report_skipped("ETCD_BIN is not set");
     }
     found
 }
@@ -48,7 +48,10 @@ pub fn releases_with_etcdutl() -> Vec<EtcdBinaries> {
     let (with, without): (Vec<_>, Vec<_>) =
         installed_releases().into_iter().partition(|it| it.etcdutl.is_some());
     for release in without {
-        println!("skipped: there is no etcdutl beside {}", release.etcd.display());
+        crate::skipped::report_skipped(format!(
+            "there is no etcdutl beside {}",
+            release.etcd.display()
+        ));
     }
     with
 }

@@ -17,8 +17,6 @@ use crate::{
 const KEYS: [&str; 3] = ["/1-before-backup", "/2-before-target", "/3-after-target"];
 /// Restores to a time are accurate to a second.
 const TARGET_DELAY: Duration = Duration::from_secs(2);
-/// Three upload intervals of continuous backup, in virtual time.
-const UPLOAD_DELAY: Duration = Duration::from_secs(30);
 
 /// Creates `demo`. With continuous backup, returns a time that can be restored.
 pub async fn create(world: &World, given: Given) -> Outcome<Option<Timestamp>> {
@@ -28,12 +26,14 @@ pub async fn create(world: &World, given: Given) -> Outcome<Option<Timestamp>> {
     }
     let cluster = demo.get().await;
     let mut etcd = world.connect(&cluster).await?;
-    let mut put =
-        async |key: &str| etcd.put(key, key, None).await.map(drop).map_err(|it| it.to_string());
+    let mut put = async |key: &str| {
+        let response = etcd.put(key, key, None).await.map_err(|it| it.to_string())?;
+        Outcome::Ok(response.header().map_or(0, |header| header.revision()))
+    };
     put(KEYS[0]).await?;
     world.back_up(&cluster, "first").await?;
     if given == Given::Backups {
-        return put(KEYS[1]).await.map(|()| None);
+        return put(KEYS[1]).await.map(|_| None);
     }
     demo.wait_until("following", |it| it["status"]["backup"]["continuous"]["following"] == true)
         .await?;
@@ -41,8 +41,7 @@ pub async fn create(world: &World, given: Given) -> Outcome<Option<Timestamp>> {
     sleep(TARGET_DELAY).await;
     let target = Timestamp::from_second(world.sim.world.clock().now().as_second()).expect("a time");
     sleep(TARGET_DELAY).await;
-    put(KEYS[2]).await?;
-    sleep(UPLOAD_DELAY).await;
+    world.wait_until_archived(put(KEYS[2]).await?).await?;
     Ok(Some(target))
 }
 

@@ -58,6 +58,8 @@ mod programs;
 mod scenario;
 mod self_tests;
 mod session;
+#[path = "../../../operator/tests/skipped/mod.rs"]
+mod skipped;
 mod world;
 
 use page::{Block, Language, Page};

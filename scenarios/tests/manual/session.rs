@@ -3,13 +3,7 @@
 //! Invariants: a session inherits only the PATH, so it cannot use the developer's kubeconfig or credentials. No process
 //! of its group outlives it.
 
-use std::{
-    env, fs,
-    io::{self, Write},
-    path::Path,
-    process::Stdio,
-    time::Duration,
-};
+use std::{env, fs, path::Path, process::Stdio, time::Duration};
 
 use tokio::{process::Command, runtime::Builder, time::timeout};
 
@@ -48,9 +42,8 @@ fn skip(page: &Page, program: &str) -> Outcome {
     if env::var_os("GITHUB_ACTIONS").is_some() {
         return Err(format!("{page}: {program} is not installed"));
     }
-    // The test harness would hide `eprintln!`.
-    writeln!(io::stderr(), "skipped: {page}: {program} is not installed")
-        .map_err(|it| it.to_string())
+    crate::skipped::report_skipped(format!("{page}: {program} is not installed"));
+    Ok(())
 }
 
 /// Writes a script in which step N creates `output/N` when it starts, and which exits at the first step that fails.

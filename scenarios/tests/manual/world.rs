@@ -1,7 +1,8 @@
 //! A simulated cluster with the operator, and the user's access to it.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures::TryStreamExt as _;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, Client,
@@ -9,7 +10,9 @@ use kube::{
     core::ApiResource,
     discovery::{self, Scope},
 };
+use object_store::ObjectStore;
 use operator::tls::{CertKeyPair, TlsClient, split_pem_bundle};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use simulator::{
     determinism::Simulation,
@@ -31,6 +34,8 @@ pub struct World {
     user: Client,
     buckets: BTreeSet<String>,
     topology: VolumeTopology,
+    /// The volumes that backup pods have mounted.
+    agent_volumes: Arc<Mutex<Vec<Arc<dyn ObjectStore>>>>,
     _operator: Operator,
 }
 
@@ -50,11 +55,39 @@ impl World {
         }
         let topology = options.places.volumes;
         let sim = SimWorld::start(simulation, options, Vec::new()).await.expect("a world");
+        let agent_volumes = Arc::new(Mutex::new(Vec::new()));
+        let mounted = Arc::clone(&agent_volumes);
+        sim.set_wrapper_for_agent_volumes(Arc::new(move |_, volume| {
+            mounted.lock().push(Arc::clone(&volume));
+            volume
+        }));
         sim.world.install_crds().expect("the CRDs");
         let operator = sim.world.start_operator(operator_options()).expect("an operator");
         let host = sim.world.net().add_host("user").expect("a host");
         let user = sim.world.kube_client(host, "kubectl", &CallCounter::default());
-        Self { sim, user, buckets: BTreeSet::new(), topology, _operator: operator }
+        Self { sim, user, buckets: BTreeSet::new(), topology, agent_volumes, _operator: operator }
+    }
+
+    /// Waits until a backup volume has the change log up to `revision`. The status does not show that.
+    pub async fn wait_until_archived(&self, revision: i64) -> Outcome {
+        // The files are named FIRST-LAST-UNTIL.jsonl.zst.
+        let last_revision = |name: &str| name.split('-').nth(1)?.parse::<i64>().ok();
+        let started = Instant::now();
+        while started.elapsed() < WAIT_TIMEOUT {
+            let volumes = self.agent_volumes.lock().clone();
+            for volume in volumes {
+                let files: Vec<_> = volume.list(None).try_collect().await.unwrap_or_default();
+                let names = files.iter().filter_map(|it| it.location.filename());
+                if names
+                    .filter(|it| it.contains(".jsonl"))
+                    .any(|it| last_revision(it) >= Some(revision))
+                {
+                    return Ok(());
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(format!("revision {revision} was not archived"))
     }
 
     /// Acts like `kubectl apply --server-side`, or like `kubectl create` if the name is generated.

@@ -104,17 +104,13 @@ fn run(seed: u64) -> u64 {
     .unwrap()
 }
 
-/// What [`run_in_another_process`] starts; passes by itself.
-#[test]
-fn child_process() {
-    if let Ok(seed) = std::env::var(CHILD) {
-        println!("\nhash {}", run(seed.parse().unwrap()));
-    }
-}
-
 fn run_in_another_process(seed: u64) -> u64 {
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "world::child_process", "--nocapture"])
+        .args([
+            "--exact",
+            "world::the_same_seed_gives_the_same_world_in_another_process",
+            "--nocapture",
+        ])
         .env(CHILD, seed.to_string())
         .output()
         .unwrap();
@@ -125,6 +121,9 @@ fn run_in_another_process(seed: u64) -> u64 {
 
 #[test]
 fn the_same_seed_gives_the_same_world_in_another_process() {
+    if let Ok(seed) = std::env::var(CHILD) {
+        return println!("\nhash {}", run(seed.parse().unwrap()));
+    }
     let here = run(5);
     assert_eq!(here, run_in_another_process(5));
     assert_ne!(here, run(6));

@@ -12,6 +12,8 @@
 mod cluster;
 mod inside;
 mod outside;
+#[path = "../../../operator/tests/skipped/mod.rs"]
+mod skipped;
 
 use std::{env, path::Path, process::ExitCode};
 
@@ -34,7 +36,9 @@ fn main() -> ExitCode {
     let etcds = match etcds() {
         Ok(etcds) => etcds,
         Err(FindEtcdError::NotFound) => {
-            println!("real arm skipped: no etcd\n{}", FindEtcdError::NotFound);
+            crate::skipped::report_skipped(
+                "the process world needs etcd in ETCD_BIN or on the PATH",
+            );
             return ExitCode::SUCCESS;
         }
         Err(reason) => {

@@ -7,7 +7,6 @@ use std::{
     pin::Pin,
     process::{Command, Stdio},
     sync::Arc,
-    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -70,7 +69,7 @@ impl Drop for Kubectl {
 
 fn with_kubectl(test: impl FnOnce(&Kubectl)) {
     if Command::new("kubectl").args(["version", "--client"]).output().is_err() {
-        eprintln!("skipped: kubectl is not on PATH");
+        crate::skipped::report_skipped("kubectl is not on PATH");
         return;
     }
     let (tell, port) = std::sync::mpsc::channel();
@@ -141,18 +140,17 @@ fn kubectl_follows_changes() {
         std::fs::write(&file, stateful_set("web").to_string()).unwrap();
         kubectl.run(&["create", "-f", file.to_str().unwrap()]);
         let mut follower = kubectl
-            .command(&["get", "sts", "-w", "--no-headers"])
+            .command(&["get", "sts", "-w", "--no-headers", "--request-timeout=60s"])
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        std::thread::sleep(Duration::from_millis(700));
+        let mut lines = io::BufRead::lines(io::BufReader::new(follower.stdout.take().unwrap()));
+        let mut next_ready = || lines.next()?.ok()?.split_whitespace().nth(1).map(str::to_owned);
+        let before = next_ready();
         kubectl.run(&["scale", "sts", "web", "--replicas=5"]);
-        std::thread::sleep(Duration::from_millis(300));
+        let after = next_ready();
         follower.kill().unwrap();
-        let shown = follower.wait_with_output().unwrap().stdout;
-        let shown = String::from_utf8_lossy(&shown);
-        let ready: Vec<&str> =
-            shown.lines().filter_map(|line| line.split_whitespace().nth(1)).collect();
-        assert_eq!(ready, ["0/1", "0/5"], "{shown}");
+        follower.wait().unwrap();
+        assert_eq!([before.as_deref(), after.as_deref()], [Some("0/1"), Some("0/5")]);
     });
 }

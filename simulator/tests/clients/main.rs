@@ -51,7 +51,7 @@ impl Drop for Serving {
 /// Runs a program of this folder to its good end.
 fn run(script: &str) {
     let Some(python) = std::env::var_os("PYTHON") else {
-        println!("skipped: PYTHON names no Python with kubernetes and kopf");
+        crate::skipped::report_skipped("PYTHON names no Python with kubernetes and kopf");
         return;
     };
     let serving = Serving::start();

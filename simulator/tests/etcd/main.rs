@@ -22,6 +22,8 @@ mod play;
 mod random;
 mod real;
 mod simulated;
+#[path = "../../../operator/tests/skipped/mod.rs"]
+mod skipped;
 #[path = "../two_arms/mod.rs"]
 mod two_arms;
 
@@ -43,7 +45,10 @@ fn the_simulation_answers_as_real_etcd_did() {
     for version in recorded_versions() {
         for case in cases() {
             let Some(expected) = recorded(&version, &case) else {
-                println!("{} {version}: simulated arm only", case.name);
+                crate::skipped::report_skipped(format!(
+                    "{} has no recording of {version}",
+                    case.name
+                ));
                 simulated::play(&version, &case.script);
                 continue;
             };
@@ -67,7 +72,9 @@ fn real_etcd_answers_as_it_was_recorded() {
         }
     }
     if real::binaries().is_empty() {
-        println!("simulated arm only: start Docker, or set REAL=1 with ETCD_BIN and ETCD_BIN_3_6");
+        crate::skipped::report_skipped(
+            "start Docker, or set REAL=1 with ETCD_BIN and ETCD_BIN_3_6",
+        );
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -16,6 +16,8 @@
 mod arms;
 mod plain;
 mod session;
+#[path = "../../../operator/tests/skipped/mod.rs"]
+mod skipped;
 
 use std::{env, fs, path::PathBuf, process::Command};
 
@@ -50,7 +52,7 @@ fn programs(variables: &[&str], ask: &str, prefix: &str) -> Vec<Program> {
 fn clients() -> Vec<Program> {
     let found = programs(&["ETCDCTL_BIN", "ETCDCTL_BIN_3_6"], "version", "etcdctl version: ");
     if found.is_empty() {
-        println!("skipped: ETCDCTL_BIN and ETCDCTL_BIN_3_6 name no etcdctl");
+        crate::skipped::report_skipped("ETCDCTL_BIN and ETCDCTL_BIN_3_6 name no etcdctl");
     }
     found
 }
@@ -87,7 +89,7 @@ fn compare(client: &Program, server: &str, arm: &mut dyn Arm, differences: &mut 
     let path = recording(&client.version, server);
     let about = format!("etcdctl {} on {} etcd {server}", client.version, arm.name());
     let Ok(expected) = fs::read_to_string(&path) else {
-        println!("{about}: simulated arm only");
+        crate::skipped::report_skipped(format!("there is no recording of {about}"));
         return;
     };
     println!("{about}: {} commands compared", script().len());
@@ -111,7 +113,7 @@ fn etcdctl_prints_the_same_on_simulated_members_as_it_did_on_real_ones() {
 fn etcdctl_prints_on_real_etcd_what_was_recorded() {
     let records = env::var_os("RECORD").is_some();
     if !records && env::var_os("REAL").is_none() {
-        println!("simulated arm only: REAL=1 with ETCD_BIN and ETCD_BIN_3_6 asks real etcd");
+        crate::skipped::report_skipped("REAL=1 with ETCD_BIN and ETCD_BIN_3_6 asks real etcd");
         return;
     }
     let servers = programs(&["ETCD_BIN", "ETCD_BIN_3_6"], "--version", "etcd Version: ");

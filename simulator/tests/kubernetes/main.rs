@@ -25,6 +25,8 @@ mod play;
 mod random;
 mod real;
 mod simulated;
+#[path = "../../../operator/tests/skipped/mod.rs"]
+mod skipped;
 mod tables;
 #[path = "../two_arms/mod.rs"]
 mod two_arms;
@@ -59,7 +61,10 @@ fn the_simulation_answers_as_the_real_server_was_recorded() {
         for case in cases() {
             let answers = simulated::play(&case.script);
             let Some(expected) = recorded(&version, &case) else {
-                println!("{} {version}: simulated arm only", case.name);
+                crate::skipped::report_skipped(format!(
+                    "{} has no recording of {version}",
+                    case.name
+                ));
                 continue;
             };
             compared += 1;
@@ -85,7 +90,10 @@ fn the_real_server_answers_as_it_was_recorded() {
         let of_this = |case: &Case| play::wants_controllers(&case.script) == controllers;
         let chosen: Vec<Case> = cases().into_iter().filter(of_this).collect();
         let Some(server) = real::Server::asked_for(controllers) else {
-            println!("{} cases: simulated arm only: {HOW}", chosen.len());
+            crate::skipped::report_skipped(format!(
+                "{} cases need a real server: {HOW}",
+                chosen.len()
+            ));
             continue;
         };
         for case in chosen {

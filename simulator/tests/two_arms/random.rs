@@ -1,8 +1,8 @@
 //! Random scripts, played on both arms.
 //!
 //! Always holds: a script that the arms answer differently is shrunk to the shortest that still
-//! does, and printed as a case. Without a real arm the simulation is played twice and compared with
-//! itself. `SCRIPTS=n` is how many scripts there are of each kind; `SEED=n` picks others; `WORKERS=n`
+//! does, and printed as a case. Without a real server there is nothing to compare, and the test
+//! is skipped. `SCRIPTS=n` is how many scripts there are of each kind; `SEED=n` picks others; `WORKERS=n`
 //! is how many are played at the same time, since most of them wait for the real thing.
 
 use std::{
@@ -50,8 +50,12 @@ pub(crate) fn compare<'a>(
 ) {
     // What workers share lives as long as these.
     let first = arms();
-    let two = first.iter().any(|it| it.real.is_some());
-    let all = number("SCRIPTS", if two { 2 } else { 10 });
+    if first.iter().all(|it| it.real.is_none()) {
+        return crate::skipped::report_skipped(
+            "there is no real server to compare with: set REAL=1, as CONTRIBUTING.md says",
+        );
+    }
+    let all = number("SCRIPTS", 2);
     let workers = number("WORKERS", 1).clamp(1, all.max(1));
     let count = Count::default();
     let (scripts, arms, counted) = (&scripts, &arms, &count);
@@ -64,10 +68,9 @@ pub(crate) fn compare<'a>(
         let ends = working.into_iter().map(|it| it.join().expect("a worker"));
         ends.flatten().collect()
     });
-    let which = if two { "two arms" } else { "simulated arm only" };
     let (scripts, lines) = (count.scripts.into_inner(), count.lines.into_inner());
     let found = mismatches.len();
-    println!("{kind}: {scripts} scripts alike with {lines} lines, {found} mismatches, {which}");
+    println!("{kind}: {scripts} scripts alike with {lines} lines, {found} mismatches");
     assert!(mismatches.is_empty(), "{kind}: {}", mismatches.join("\n"));
 }
 
@@ -92,8 +95,8 @@ fn play(
         let begin = begin.iter().map(|line| (*line).to_owned());
         let script: Vec<String> = begin.chain(lines).collect();
         for arm in arms {
-            let simulated = (arm.simulated)(&script);
-            let real = arm.real.as_ref().unwrap_or(&arm.simulated)(&script);
+            let Some(real) = &arm.real else { continue };
+            let (simulated, real) = ((arm.simulated)(&script), real(&script));
             same(&arm.version, &script, &real, &simulated)?;
             count.scripts.fetch_add(1, Relaxed);
             count.lines.fetch_add(script.len(), Relaxed);
